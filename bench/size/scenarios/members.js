@@ -16,10 +16,9 @@ export async function run({ connect, phase, sleep }, size) {
     await repeat(100, (i) => members[i].update('moved'));
     for (let updated = 0; updated < 100;) updated += (await next()).updated.length;
   });
-  const leaving = next();
-  await phase('idle', () => sleep(11_000));
-  await phase('all leave', async () => {
-    await owner.close();
-    for (let change = await leaving; change.members.length > 0;) change = await next();
-  });
+  const emptied = (async () => {
+    while ((await next()).members.length > 0);
+  })();
+  await phase('resync', () => sleep(16_000));
+  await phase('leave', () => Promise.all([repeat(size, (i) => members[i].leave()), emptied]));
 }

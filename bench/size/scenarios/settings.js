@@ -14,5 +14,5 @@ export async function run({ connect, phase, sleep, until }, size) {
     await until(() => reader.revision === revision);
     equal(reader.current.get('flag-0'), 'new');
   });
-  await phase('idle', () => sleep(11_000));
+  await phase('resync', () => sleep(16_000));
 }

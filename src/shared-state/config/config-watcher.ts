@@ -51,7 +51,7 @@ export class ConfigWatcher {
   #running: Promise<void> | undefined;
   #lastState: ProcessedState | undefined;
   /** The last observed mod revision of each key. */
-  #modRevisions = new Map<KeyText, bigint>();
+  readonly #modRevisions = new Map<KeyText, bigint>();
   /**
    * The `store.generation` in which the last state was observed. The generation changes when the etcd cluster
    * is re-created or restored from a snapshot.
@@ -189,7 +189,10 @@ export class ConfigWatcher {
 
   #record({ revision, events, kvs }: RangeChange): void {
     this.#lastState = { revision };
-    if (!events) this.#modRevisions = new Map([...kvs].map(([key, { modRevision }]) => [key, modRevision]));
+    if (!events) {
+      this.#modRevisions.clear();
+      for (const [key, { modRevision }] of kvs) this.#modRevisions.set(key, modRevision);
+    }
     for (const { type, kv } of events ?? []) {
       if (type === 'delete') this.#modRevisions.delete(keyText(kv.key));
       else this.#modRevisions.set(keyText(kv.key), kv.modRevision);

@@ -1,6 +1,8 @@
 import { toText } from '../../base/bytes.js';
 import type { Reporter } from '../../base/reporter.js';
 import type { InvalidValueError } from '../../base/errors.js';
+import { allInTurns, mapInTurns } from '../../base/in-turns.js';
+import type { Runtime } from '../../base/runtime.js';
 import { configKey, type Place, placeText } from '../../base/keys.js';
 import type { InputOf, OutputOf } from '../../base/schema.js';
 import { serializable, serializableMap } from '../../base/serializable.js';
@@ -100,6 +102,7 @@ export class LiveSettings<Value, Input = Value> implements AsyncDisposable {
   readonly #title: string;
   readonly #codec: Codec<Value>;
   readonly #reporter: Reporter;
+  readonly #runtime: Runtime;
   readonly #watcher: ConfigWatcher;
   readonly #writer: ConfigWriter;
   readonly #changes = new Broadcast<TreeState<Value>>(maxBuffered);
@@ -118,6 +121,7 @@ export class LiveSettings<Value, Input = Value> implements AsyncDisposable {
     checkConfigOptions(options, ['schema'], this.#title);
     this.#codec = new Codec(options.schema, this.#title);
     this.#reporter = client.reporter;
+    this.#runtime = client.runtime;
     this.#watcher = new ConfigWatcher(client, {
       target: prefix(this.prefix),
       key: this.prefix,
@@ -167,7 +171,9 @@ export class LiveSettings<Value, Input = Value> implements AsyncDisposable {
     let last: TreeState<Value> | undefined;
     for await (const state of this.#watcher.read(this.#changes, options, 'changes')) {
       const isNext = state.sequence - 1 === last?.sequence;
-      const { changed, removed } = isNext ? state : differenceBetween(last?.valid, state.valid);
+      const { changed, removed } = isNext
+        ? state
+        : await differenceBetween(this.#runtime, last?.valid, state.valid);
       const { revision } = state;
       const change: SettingsChange<Value> = {
         get settings() {
@@ -250,24 +256,42 @@ export class LiveSettings<Value, Input = Value> implements AsyncDisposable {
   }
 
   async #applyChange(change: RangeChange): Promise<void> {
-    const validated = await Promise.all(this.#touchedBy(change).map((touched) => this.#validate(touched)));
-    if (this.#watcher.signal.aborted) return; // closed during validation
-    validated.sort(([one], [other]) => (one < other ? -1 : 1));
-    this.#reportProblems(validated);
-    this.#updateState(change.revision, validated);
-    for (const [name, entry] of validated) {
+    const touched = [...(await this.#touchedBy(change))].sort(([one], [other]) => (one < other ? -1 : 1));
+    const validated = await allInTurns(this.#runtime, touched, (setting) => this.#validate(setting));
+    let { valid } = this.#state;
+    let invalid = this.#invalid;
+    const changed: string[] = [];
+    const removed: string[] = [];
+    const problems: InvalidValueError[] = [];
+    await mapInTurns(this.#runtime, validated, ([name, entry]) => {
+      if (entry?.problem !== this.#entries.get(name)?.problem) {
+        invalid = invalid.with(name, entry?.problem);
+        if (entry?.problem) problems.push(entry.problem);
+      }
+      if (!isSame(valid.get(name), entry?.valid)) {
+        valid = valid.with(name, entry?.valid);
+        (entry?.valid ? changed : removed).push(name);
+      }
       if (entry) this.#entries.set(name, entry);
       else this.#entries.delete(name);
-    }
+    });
+    if (this.#watcher.signal.aborted) return;
+    if (invalid !== this.#invalid) this.#publishProblems(invalid, problems);
+    this.#publishState(change.revision, valid, { changed, removed });
   }
 
-  /** Returns the settings that may have changed, without duplicates. */
-  #touchedBy({ events, kvs }: RangeChange): readonly Touched[] {
+  /** Returns the settings that may have changed. */
+  async #touchedBy({ events, kvs }: RangeChange): Promise<Iterable<Touched>> {
     const nameOf = ({ key }: KeyValue): string => toText(key).slice(this.prefix.length);
-    if (events) return events.map(({ type, kv }) => [nameOf(kv), type === 'put' ? kv : undefined]);
-    const latest = new Map([...kvs.values()].map((kv) => [nameOf(kv), kv]));
-    const deletedNames = [...this.#entries.keys()].filter((name) => !latest.has(name));
-    return [...latest, ...deletedNames.map((name) => [name, undefined] as const)];
+    if (events)
+      return mapInTurns(this.#runtime, events, ({ type, kv }): Touched => [
+        nameOf(kv),
+        type === 'put' ? kv : undefined,
+      ]);
+    const touched = new Map<string, KeyValue | undefined>();
+    await mapInTurns(this.#runtime, kvs.values(), (kv) => touched.set(nameOf(kv), kv));
+    for (const name of this.#entries.keys()) if (!touched.has(name)) touched.set(name, undefined);
+    return touched;
   }
 
   async #validate([name, kv]: Touched): Promise<ValidatedSetting<Value>> {
@@ -287,55 +311,46 @@ export class LiveSettings<Value, Input = Value> implements AsyncDisposable {
     }
   }
 
-  #reportProblems(validated: readonly ValidatedSetting<Value>[]): void {
-    const affected = validated.filter(([name, entry]) => entry?.problem !== this.#entries.get(name)?.problem);
-    if (affected.length === 0) return;
-    for (const [name, entry] of affected) this.#invalid = this.#invalid.with(name, entry?.problem);
-    const latest = [...this.#invalid.toMap((problem) => problem).values()];
+  #publishProblems(invalid: SettingsSnapshot<InvalidValueError>, added: readonly InvalidValueError[]): void {
+    this.#invalid = invalid;
+    const latest = Array.from(invalid, ([, problem]) => problem);
     this.#problems.initialItems = latest;
-    for (const [, entry] of affected) {
-      const problem = entry?.problem;
-      if (!problem?.storedAt) continue;
-      this.#problems.send(problem, latest);
+    for (const error of added) {
+      this.#problems.send(error, latest);
       this.#reporter.report('conclave:config-failed', () => ({
-        key: problem.storedAt?.key ?? this.prefix,
-        error: problem,
+        key: error.storedAt?.key ?? this.prefix,
+        error,
       }));
     }
   }
 
-  #updateState(revision: bigint, validated: readonly ValidatedSetting<Value>[]): void {
-    let { valid } = this.#state;
-    const changed: string[] = [];
-    const removed: string[] = [];
-    for (const [name, entry] of validated) {
-      const [last, now] = [valid.get(name), entry?.valid];
-      if (last === now || (last && now && isSameValue(last, now))) continue;
-      valid = valid.with(name, now);
-      (now ? changed : removed).push(name);
-    }
+  #publishState(revision: bigint, valid: ValidValues<Value>, { changed, removed }: Difference): void {
     const isFirst = this.#changes.initialItems.length === 0;
     if (!isFirst && changed.length + removed.length === 0) return;
     this.#state = new TreeState(revision, valid, { changed, removed, previousState: this.#state });
     this.#changes.send(this.#state);
-    for (const name of [...changed, ...removed])
+    for (const name of changed.concat(removed))
       this.#reporter.report('conclave:config-changed', () => ({ key: this.prefix + name, revision }));
   }
 }
 
 /** Computes the difference for a reader that missed intermediate states or has not seen any state. */
-function differenceBetween<Value>(
+async function differenceBetween<Value>(
+  runtime: Runtime,
   before: ValidValues<Value> | undefined,
   now: ValidValues<Value>,
-): Difference {
-  const last = before?.toMap((valid) => valid) ?? new Map<string, ValidValue<Value>>();
-  const latest = now.toMap((valid) => valid);
-  const isChanged = (name: string): boolean => {
-    const [existing, valid] = [last.get(name), latest.get(name)];
-    return !existing || !valid || !isSameValue(existing, valid);
-  };
-  return {
-    changed: [...latest.keys()].filter(isChanged),
-    removed: [...last.keys()].filter((name) => !latest.has(name)),
-  };
+): Promise<Difference> {
+  const changed: string[] = [];
+  const removed: string[] = [];
+  await mapInTurns(runtime, now, ([name, valid]) => {
+    if (!isSame(before?.get(name), valid)) changed.push(name);
+  });
+  await mapInTurns(runtime, before ?? [], ([name]) => {
+    if (!now.get(name)) removed.push(name);
+  });
+  return { changed, removed };
+}
+
+function isSame(one: ValidValue<unknown> | undefined, other: ValidValue<unknown> | undefined): boolean {
+  return one && other ? isSameValue(one, other) : one === other;
 }

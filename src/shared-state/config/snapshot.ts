@@ -1,3 +1,5 @@
+import { countWhile } from '../../base/count-while.js';
+
 /** The maximum number of names per part. An update copies one part and the list of parts. */
 const maxPart = 128;
 
@@ -14,18 +16,23 @@ export class SettingsSnapshot<T extends object> {
   }
 
   get(name: string): T | undefined {
-    return this.#parts[this.#partIndexOf(name)]?.find(([each]) => each === name)?.[1];
+    const part = this.#parts[this.#partIndexOf(name)] ?? [];
+    const item = part[countWhile(part, ([each]) => each < name)];
+    return item?.[0] === name ? item[1] : undefined;
   }
 
   /** @param value the new value, or undefined to remove the name */
   with(name: string, value: T | undefined): SettingsSnapshot<T> {
     const partIndex = this.#partIndexOf(name);
     const part = this.#parts[partIndex] ?? [];
-    const next = part.findIndex(([each]) => each >= name);
-    const at = next < 0 ? part.length : next;
+    const at = countWhile(part, ([each]) => each < name);
     const deleteCount = part[at]?.[0] === name ? 1 : 0;
     const changed = part.toSpliced(at, deleteCount, ...(value ? [[name, value] as const] : []));
     return new SettingsSnapshot(this.#parts.toSpliced(partIndex, 1, ...split(changed)));
+  }
+
+  *[Symbol.iterator](): Iterator<Item<T>> {
+    for (const part of this.#parts) yield* part;
   }
 
   /** Returns all entries in order. */
@@ -37,8 +44,7 @@ export class SettingsSnapshot<T extends object> {
 
   /** Returns the index of the part that contains the name, or would contain it. */
   #partIndexOf(name: string): number {
-    const next = this.#parts.findIndex(([first]) => first !== undefined && first[0] > name);
-    return Math.max(0, (next < 0 ? this.#parts.length : next) - 1);
+    return Math.max(0, countWhile(this.#parts, ([first]) => first !== undefined && first[0] <= name) - 1);
   }
 }
 

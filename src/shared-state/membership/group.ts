@@ -6,6 +6,7 @@ import { checkOptions, Wait, type WaitOptions } from '../../base/wait.js';
 import { Acquirer } from '../../core/hold/acquirer.js';
 import type { ClientContext } from '../../core/context/client-context.js';
 import { mirrorChanges } from '../../store/read/mirror.js';
+import { readAll } from '../../store/read/scan.js';
 import { GroupLayout } from './group-layout.js';
 import { MemberValue } from './member-value.js';
 import { Membership } from './membership.js';
@@ -106,7 +107,7 @@ export class Group<T = StandardSchema<string>> {
   }
 
   /**
-   * Returns the current members. Costs one read.
+   * Returns the current members. Costs one read for up to 1,000 members.
    *
    * @throws ClosedError; UnavailableError; AuthError
    */
@@ -116,8 +117,8 @@ export class Group<T = StandardSchema<string>> {
   async members(options?: AbortOptions): Promise<MemberList<OutputOf<T>>> {
     this.#client.closing.throwIfAborted();
     const signal = signalOf(options, 'group.members');
-    const { header, kvs } = await this.#client.store.get(this.#layout.range, { signal });
-    const { revision, members, unreadable } = await this.#reader().reset(header.revision, kvs);
+    const { revision, kvs } = await readAll(this.#client.store, this.#layout.range, { signal });
+    const { members, unreadable } = await this.#reader().reset(revision, kvs);
     return serializable({ revision, members, unreadable });
   }
 
@@ -141,8 +142,6 @@ export class Group<T = StandardSchema<string>> {
       const { signal } = wait;
       const changes = mirrorChanges(this.#client.store, this.#layout.range, { signal });
       for await (const { revision, events, kvs } of changes) {
-        // Each change copies the member list, so a backlog must not be processed in one event loop turn.
-        await this.#client.runtime.untilLoopTurns?.();
         const reading = events ? reader.apply(revision, events) : reader.reset(revision, kvs.values());
         const change = await wait.race(reading); // async validation may never settle
         if (isFirst || change.joined.length + change.updated.length + change.left.length > 0) yield change;
@@ -175,6 +174,6 @@ export class Group<T = StandardSchema<string>> {
   }
 
   #reader(): MemberListReader<OutputOf<T>> {
-    return new MemberListReader(this.#layout, this.#values);
+    return new MemberListReader(this.#client.runtime, this.#layout, this.#values);
   }
 }

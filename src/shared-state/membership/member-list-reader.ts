@@ -1,5 +1,8 @@
 import { toText } from '../../base/bytes.js';
+import { countWhile } from '../../base/count-while.js';
 import { ConclaveError, InvalidValueError } from '../../base/errors.js';
+import { allInTurns, mapInTurns } from '../../base/in-turns.js';
+import type { Runtime } from '../../base/runtime.js';
 import { serializable } from '../../base/serializable.js';
 import { compareTickets } from '../../core/wait-queue/wait-queue.js';
 import { readContent, readTicket } from '../../core/wait-queue/ticket-value.js';
@@ -15,34 +18,38 @@ interface Entry<Value> {
   readonly unreadable?: UnreadableMember;
 }
 
+type Difference<Value> = Record<'joined' | 'updated' | 'left', Member<Value>[]>;
+
 /**
  * Maintains the member list of a group from its tickets. A change decodes and compares only the ids that it
  * affects. Calls must not overlap.
  */
 export class MemberListReader<Value> {
+  readonly #runtime: Runtime;
   readonly #layout: GroupLayout;
   readonly #values: MemberCodec;
   /** The tickets of each id, by key. The oldest is the member, and the others are waiting for that id. */
   readonly #tickets = new Map<string, Map<string, KeyValue>>();
   readonly #entries = new Map<string, Entry<Value>>();
-  /** The values of `#entries`, oldest first. */
-  #sorted: readonly Entry<Value>[] = [];
+  readonly #members: Member<Value>[] = [];
+  readonly #unreadable: UnreadableMember[] = [];
 
-  constructor(layout: GroupLayout, values: MemberCodec) {
+  constructor(runtime: Runtime, layout: GroupLayout, values: MemberCodec) {
+    this.#runtime = runtime;
     this.#layout = layout;
     this.#values = values;
   }
 
   /** Replaces all tickets with the result of a read. */
-  reset(revision: bigint, kvs: Iterable<KeyValue>): Promise<GroupChange<Value>> {
+  async reset(revision: bigint, kvs: Iterable<KeyValue>): Promise<GroupChange<Value>> {
     this.#tickets.clear();
-    const ids = [...kvs].map((kv) => this.#record('put', kv));
-    return this.#refresh(revision, [...this.#entries.keys(), ...ids]);
+    const ids = await mapInTurns(this.#runtime, kvs, (kv) => this.#record('put', kv));
+    return this.#refresh(revision, ids.concat([...this.#entries.keys()]));
   }
 
   /** Applies the events of one revision. */
-  apply(revision: bigint, events: readonly StoreEvent[]): Promise<GroupChange<Value>> {
-    const ids = events.map(({ type, kv }) => this.#record(type, kv));
+  async apply(revision: bigint, events: readonly StoreEvent[]): Promise<GroupChange<Value>> {
+    const ids = await mapInTurns(this.#runtime, events, ({ type, kv }) => this.#record(type, kv));
     return this.#refresh(revision, ids);
   }
 
@@ -61,33 +68,33 @@ export class MemberListReader<Value> {
 
   /** Brings the entries of these ids up to date. */
   async #refresh(revision: bigint, ids: readonly (string | undefined)[]): Promise<GroupChange<Value>> {
-    const removed = new Set<Entry<Value>>();
-    const reading: Promise<Entry<Value>>[] = [];
-    for (const id of new Set(ids.filter((each) => each !== undefined))) {
-      const known = this.#entries.get(id);
-      const [oldest] = [...(this.#tickets.get(id)?.values() ?? [])].sort(compareTickets);
-      if (isSameVersion(known?.ticket, oldest)) continue;
-      if (known) removed.add(known);
-      this.#entries.delete(id);
-      if (oldest) reading.push(this.#add(id, oldest));
-    }
-    const added = (await Promise.all(reading)).sort(byAge);
-    this.#sorted = this.#sorted
-      .filter((entry) => !removed.has(entry))
-      .concat(added)
-      .sort(byAge);
+    const difference: Difference<Value> = { joined: [], updated: [], left: [] };
+    await allInTurns(this.#runtime, new Set(ids), async (id) => {
+      if (id !== undefined) await this.#refreshEntry(id, difference);
+    });
     return serializable({
       revision,
-      members: membersIn(this.#sorted),
-      unreadable: this.#sorted.map(({ unreadable }) => unreadable).filter((each) => each !== undefined),
-      ...difference(membersIn([...removed].sort(byAge)), membersIn(added)),
+      members: this.#members.slice(),
+      unreadable: this.#unreadable.slice(),
+      ...difference,
     });
   }
 
-  async #add(id: string, ticket: KeyValue): Promise<Entry<Value>> {
-    const entry = await this.#readEntry(id, ticket);
-    this.#entries.set(id, entry);
-    return entry;
+  async #refreshEntry(id: string, { joined, updated, left }: Difference<Value>): Promise<void> {
+    const before = this.#entries.get(id);
+    const [oldest] = [...(this.#tickets.get(id)?.values() ?? [])].sort(compareTickets);
+    if (isSameVersion(before?.ticket, oldest)) return;
+    const after = oldest && (await this.#readEntry(id, oldest));
+    if (after) this.#entries.set(id, after);
+    else this.#entries.delete(id);
+    remove(this.#members, before?.member);
+    insert(this.#members, after?.member);
+    remove(this.#unreadable, before?.unreadable);
+    insert(this.#unreadable, after?.unreadable);
+    // A ticket key is never reused. If one member replaced another under the same id, one left and one joined.
+    if (before?.member?.key === after?.member?.key) return insert(updated, after?.member);
+    insert(left, before?.member);
+    insert(joined, after?.member);
   }
 
   async #readEntry(id: string, ticket: KeyValue): Promise<Entry<Value>> {
@@ -114,31 +121,19 @@ function isSameVersion(one: KeyValue | undefined, other: KeyValue | undefined): 
     : one === other;
 }
 
-function byAge(one: Entry<unknown>, other: Entry<unknown>): number {
-  return compareTickets(one.ticket, other.ticket);
+/** An item of a list that is sorted oldest first. */
+type Listed = Pick<Member, 'fencingToken' | 'key'>;
+
+function insert<T extends Listed>(list: T[], item: T | undefined): void {
+  if (item) list.splice(countOlder(list, item), 0, item);
 }
 
-function membersIn<Value>(entries: readonly Entry<Value>[]): Member<Value>[] {
-  return entries.map(({ member }) => member).filter((member) => member !== undefined);
+function remove(list: Listed[], item: Listed | undefined): void {
+  if (item) list.splice(countOlder(list, item), 1);
 }
 
-/**
- * Compares members by ticket key, which is never reused. If one member replaced another under the same id,
- * that is one join and one leave.
- */
-function difference<Value>(
-  removed: readonly Member<Value>[],
-  added: readonly Member<Value>[],
-): Pick<GroupChange<Value>, 'joined' | 'updated' | 'left'> {
-  const before = new Set(removed.map(identityOf));
-  const after = new Set(added.map(identityOf));
-  return {
-    joined: added.filter((member) => !before.has(identityOf(member))),
-    updated: added.filter((member) => before.has(identityOf(member))),
-    left: removed.filter((member) => !after.has(identityOf(member))),
-  };
-}
-
-function identityOf(member: Member<unknown>): string {
-  return member.key;
+function countOlder(list: readonly Listed[], { fencingToken, key }: Listed): number {
+  return countWhile(list, (other) =>
+    other.fencingToken === fencingToken ? other.key < key : other.fencingToken < fencingToken,
+  );
 }

@@ -62,8 +62,8 @@ export const sharedStateMutants: readonly Mutant[] = [
   {
     name: 'group: a member that was replaced under the same id is not reported as left',
     file: 'src/shared-state/membership/member-list-reader.ts',
-    find: 'return member.key;',
-    replace: 'return member.id;',
+    find: 'before?.member?.key === after?.member?.key',
+    replace: 'before?.member?.id === after?.member?.id',
     test: 'membership-19',
     simulation: { workload: 'group', size: 'micro', rule: 'I7' },
   },
