@@ -8,6 +8,7 @@ import { FirstSeen } from '../first-seen.js';
 import { readEtcdState, unknownEtcd } from '../etcd-members.js';
 import type { Histories } from '../queues/history.js';
 import { type Snapshot, snapshotOf } from '../snapshot.js';
+import { predecodeMembers } from '../resources/groups.js';
 import { predecodeWaitQueues } from '../resources/wait-queues.js';
 import { Namespaces, type NamespaceScope } from './namespaces.js';
 
@@ -117,9 +118,12 @@ export class Cache {
     await this.#repeat(this.#paced(countEveryMs, () => this.#countJobs()));
     await this.#repeat(this.#paced(indexEveryMs, () => this.#namespaces.index()));
     await this.#namespaces.ready();
-    // A wait queue that cannot be decoded fails the snapshot instead, where the error reaches the caller.
+    // A key that cannot be decoded fails the snapshot instead, where the error reaches the caller.
     for (const { cache } of this.#namespaces.shown)
-      await predecodeWaitQueues(cache, this.#runtime).catch(() => {});
+      await Promise.allSettled([
+        predecodeWaitQueues(cache, this.#runtime),
+        predecodeMembers(cache, this.#runtime),
+      ]);
   }
 
   async #countJobs(): Promise<void> {

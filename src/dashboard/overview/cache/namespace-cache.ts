@@ -1,10 +1,11 @@
 import { toText } from '../../../base/bytes.js';
+import { mapInTurns } from '../../../base/in-turns.js';
 import { sleep } from '../../../base/runtime.js';
 import { keyText, type KeyText } from '../../../store/model/key-text.js';
 import { prefix } from '../../../store/model/operations.js';
 import type { KeyValue, StoreEvent } from '../../../store/model/results.js';
-import { mirrorChanges, type RangeState } from '../../../store/read/mirror.js';
-import { type ScanPage, scanPage, type ScanPosition } from '../../../store/read/scan.js';
+import { mirrorChanges } from '../../../store/read/mirror.js';
+import { readAll } from '../../../store/read/scan.js';
 import { isDenied } from '../../../store/request/rejections.js';
 import type { Store } from '../../../store/store.js';
 
@@ -25,8 +26,6 @@ export const folders = [
 ] as const;
 export type Folder = (typeof folders)[number];
 
-/** Limits the time for which one response blocks the event loop. */
-const keysPerRead = 1_000;
 const retryMs = 1_000;
 /** A permission may be granted later. */
 const retryDeniedMs = 30_000;
@@ -108,27 +107,21 @@ export class NamespaceCache {
   /** Runs until it throws. After the first read, it outlasts outages. */
   async #mirror(folder: Folder, { onChange, signal }: WatchContext): Promise<void> {
     const start = `${this.name}/${folder}/`;
-    const entries = new Map<string, CacheEntry>();
-    const known = await readByPages(this.#store, start, {
-      signal,
-      onPage: (kvs) => addAll(entries, start, kvs),
-    });
-    this.#folders[folder] = entries;
+    const load = async (kvs: Iterable<KeyValue>): Promise<Map<string, CacheEntry>> => {
+      const loaded = new Map<string, CacheEntry>();
+      await mapInTurns(this.#store.runtime, kvs, (kv) => apply(loaded, start, { type: 'put', kv }));
+      return (this.#folders[folder] = loaded);
+    };
+    const known = await readAll(this.#store, prefix(start), { signal });
+    let entries = await load(known.kvs);
     this.failures.delete(folder);
     onChange();
     for await (const { events, kvs } of mirrorChanges(this.#store, prefix(start), { signal, known })) {
       if (events) for (const event of events) apply(entries, start, event);
-      else {
-        entries.clear();
-        addAll(entries, start, kvs.values());
-      }
+      else entries = await load(kvs.values());
       onChange();
     }
   }
-}
-
-function addAll(entries: Map<string, CacheEntry>, start: string, kvs: Iterable<KeyValue>): void {
-  for (const kv of kvs) apply(entries, start, { type: 'put', kv });
 }
 
 function apply(entries: Map<string, CacheEntry>, start: string, { type, kv }: StoreEvent): void {
@@ -138,27 +131,4 @@ function apply(entries: Map<string, CacheEntry>, start: string, { type, kv }: St
   else kvs.delete(keyText(kv.key));
   if (kvs.size === 0) entries.delete(name);
   else entries.set(name, { kvs });
-}
-
-/**
- * Reads all keys at the revision of the first page. `onPage` processes each page as it arrives, so that the
- * work does not block the event loop all at once.
- *
- * @throws the same errors as `Store.get`
- */
-async function readByPages(
-  store: Store,
-  start: string,
-  { signal, onPage }: { readonly signal: AbortSignal; readonly onPage: (kvs: readonly KeyValue[]) => void },
-): Promise<RangeState> {
-  const all = prefix(start);
-  const kvs: KeyValue[] = [];
-  let revision = 0n;
-  for (let position: ScanPosition | undefined = { from: all.key }; position;) {
-    const page: ScanPage = await scanPage(store, all, position, { pageSize: keysPerRead, signal, revision });
-    ({ revision, next: position } = page);
-    kvs.push(...page.kvs);
-    onPage(page.kvs);
-  }
-  return { revision, kvs };
 }

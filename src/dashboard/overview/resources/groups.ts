@@ -4,11 +4,18 @@ import { compareTickets } from '../../../core/wait-queue/wait-queue.js';
 import { contentOf } from '../../../core/wait-queue/ticket-value.js';
 import type { KeyValue } from '../../../store/model/results.js';
 import { holderOf, sinceOf } from './tickets.js';
-import { isoTime } from '../../../base/runtime.js';
+import { mapInTurns } from '../../../base/in-turns.js';
+import { isoTime, type Runtime } from '../../../base/runtime.js';
+import { weakMemo } from '../../../base/weak-memo.js';
 import type { CacheEntry, NamespaceCache } from '../cache/namespace-cache.js';
 import type { GateView, GroupView } from '../views.js';
 
 const maxValueLength = 200;
+
+interface DecodedMember {
+  readonly lease: bigint;
+  readonly view: GroupView['members'][number];
+}
 
 /** Returns the groups that have members or a shard plan. */
 export function groupsIn(cache: NamespaceCache): readonly GroupView[] {
@@ -17,7 +24,8 @@ export function groupsIn(cache: NamespaceCache): readonly GroupView[] {
 }
 
 function groupOf({ name: namespace, folders }: NamespaceCache, encoded: string): GroupView {
-  const members = membersIn(folders.group.get(encoded));
+  const entry = folders.group.get(encoded);
+  const members = entry ? membersIn(entry) : [];
   const name = decodeName(encoded);
   const shardCount = shardCountIn(folders.shards.get(encoded));
   const owned = new Map<bigint, number[]>();
@@ -25,36 +33,45 @@ function groupOf({ name: namespace, folders }: NamespaceCache, encoded: string):
   for (let shard = 0; shard < (shardCount ?? 0); shard++) {
     const owner = ownerIn(folders.lock.get(`${encoded}%2Fshards%2F${shard}`));
     if (owner === undefined) orphanShards.push(shard);
-    else owned.set(owner, (owned.get(owner) ?? []).concat(shard));
+    else if (owned.has(owner)) owned.get(owner)?.push(shard);
+    else owned.set(owner, [shard]);
   }
   return {
     ...{ namespace, kind: 'group', name },
-    members: members.map(({ id, ticket }) => {
-      const [holder, since] = [holderOf(ticket), sinceOf(ticket)];
-      const value = contentOf(ticket)?.value ?? '';
-      return {
-        ...{ id, value: value.slice(0, maxValueLength) },
-        ...(holder && { holder }),
-        ...(since !== undefined && { since: isoTime(since) }),
-        shards: owned.get(ticket.lease) ?? [],
-      };
+    members: members.map(({ lease, view }) => {
+      const shards = owned.get(lease);
+      return shards ? { ...view, shards } : view;
     }),
     memberCount: members.length,
     ...(shardCount !== undefined && { shardCount, orphanShards }),
   };
 }
 
-/** The oldest ticket of each id is the member. */
-function membersIn(
-  entry: CacheEntry | undefined,
-): readonly { readonly id: string; readonly ticket: KeyValue }[] {
-  const members = new Map<string, KeyValue>();
-  for (const ticket of [...(entry?.kvs.values() ?? [])].sort(compareTickets)) {
-    const [id] = toText(ticket.key).split('/').slice(-2);
-    if (id && !members.has(id)) members.set(id, ticket);
-  }
-  return [...members].map(([id, ticket]) => ({ id: decodeName(id), ticket }));
+/** Decodes all members ahead of use, so that the first snapshot does not decode thousands in one block. */
+export async function predecodeMembers({ folders }: NamespaceCache, runtime: Runtime): Promise<void> {
+  const tickets = [...folders.group.values()].flatMap(({ kvs }) => [...kvs.values()]);
+  await mapInTurns(runtime, tickets, memberOf);
 }
+
+/** The oldest ticket of each id is the member. */
+const membersIn = weakMemo(({ kvs }: CacheEntry): readonly DecodedMember[] => {
+  const members = new Map<string, DecodedMember>();
+  for (const member of [...kvs.values()].sort(compareTickets).map(memberOf))
+    if (member.view.id && !members.has(member.view.id)) members.set(member.view.id, member);
+  return [...members.values()];
+});
+
+const memberOf = weakMemo((ticket: KeyValue): DecodedMember => {
+  const { holder, since, value = '' } = contentOf(ticket) ?? {};
+  const view = {
+    id: decodeName(toText(ticket.key).split('/').at(-2) ?? ''),
+    value: value.slice(0, maxValueLength),
+    ...(holder && { holder }),
+    ...(since !== undefined && { since: isoTime(since) }),
+    shards: [],
+  };
+  return { lease: ticket.lease, view };
+});
 
 /** Returns the number of shards in the latest plan. */
 function shardCountIn(entry: CacheEntry | undefined): number | undefined {
