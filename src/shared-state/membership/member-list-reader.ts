@@ -92,9 +92,11 @@ export class MemberListReader<Value> {
     remove(this.#unreadable, before?.unreadable);
     insert(this.#unreadable, after?.unreadable);
     // A ticket key is never reused. If one member replaced another under the same id, one left and one joined.
-    if (before?.member?.key === after?.member?.key) return insert(updated, after?.member);
-    insert(left, before?.member);
-    insert(joined, after?.member);
+    if (before?.member?.key === after?.member?.key) insert(updated, after?.member);
+    else {
+      insert(left, before?.member);
+      insert(joined, after?.member);
+    }
   }
 
   async #readEntry(id: string, ticket: KeyValue): Promise<Entry<Value>> {
