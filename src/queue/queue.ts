@@ -35,7 +35,7 @@ import {
   type QueueEventsOptions,
 } from './read/events.js';
 import type { JobStreamEvent } from './read/watch-job.js';
-import { type FlowOptions, prepareFlow } from './enqueue/flow.js';
+import type { FlowOptions } from './enqueue/flow.js';
 import {
   type DetailedJob,
   type FinishedJob,
@@ -184,7 +184,7 @@ export class Queue<T = unknown, Result = unknown> {
       typeof options === 'object' && (options as object | null) !== null && 'signal' in options;
     const [enqueued] = await (isAbortable
       ? this.#enqueueWithSignal(value, options)
-      : this.#producer.enqueue([[value, options]]));
+      : this.#producer.enqueue(value, options));
     if (!enqueued) throw new TypeError('nothing was enqueued');
     return enqueued;
   }
@@ -195,7 +195,7 @@ export class Queue<T = unknown, Result = unknown> {
   ): Promise<readonly Enqueued[]> {
     const what = this.#title('enqueue');
     return EnqueueAbort.run(checkSignal({ signal }, what), what, (abort) =>
-      this.#producer.enqueue([[value, options]], { abort }),
+      this.#producer.enqueue(value, options, { abort }),
     );
   }
 
@@ -218,16 +218,14 @@ export class Queue<T = unknown, Result = unknown> {
   ): Promise<readonly Enqueued[]> {
     if (!Array.isArray(jobs)) throw new TypeError('enqueueAll requires an array of { value, ...options }');
     const what = this.#title('enqueueAll');
-    const inputs = (jobs as readonly NewJob<unknown, JobId>[]).map(
-      ({ value, ...rest }) => [value, rest] as const,
-    );
+    const { length } = jobs;
     const results: (Enqueued | undefined)[] = [];
     try {
       return await EnqueueAbort.run(signalOf(options, what), what, (abort) =>
-        this.#producer.enqueue(inputs, { abort, results }),
+        this.#producer.enqueueAll(jobs, { abort, results }),
       );
     } catch (error) {
-      const enqueued = inputs.map((_, i) => results[i]);
+      const enqueued = Array.from({ length }, (_, i) => results[i]);
       throw withEnqueued(error, what, enqueued);
     }
   }
@@ -263,7 +261,9 @@ export class Queue<T = unknown, Result = unknown> {
       return jobs.map(({ id }) => byId.get(String(id)));
     };
     return EnqueueAbort.run(signalOf(options, what), what, async (abort) => {
-      await this.#producer.send(await prepareFlow(this.#context, this.#options, jobs), { abort, results });
+      if (!Array.isArray(jobs))
+        throw new TypeError(`${what}: expected an array of { id, value, after, ...options }`);
+      await this.#producer.enqueueFlow(jobs, { abort, results });
       this.#afterHolding();
       return inGivenOrder().flatMap((each) => each ?? []);
     }).catch((error: unknown) => {

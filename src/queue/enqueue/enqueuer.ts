@@ -57,8 +57,7 @@ export class Enqueuer {
    * Splits the jobs of one call into transactions. Batches of `jobsPerTransaction` jobs are merged where more
    * jobs fit, and never divided, so that each of them is atomic.
    */
-  split(jobs: readonly PreparedJob[]): readonly (readonly PreparedJob[])[] {
-    if (jobs.length === 1) return [jobs];
+  split(jobs: readonly PreparedJob[]): Iterable<readonly PreparedJob[]> {
     const batches = splitForTransactions(jobs, areDuplicates);
     return mergeBatches(batches, areDuplicates, (batch) => this.#creator.capacityFor(batch));
   }

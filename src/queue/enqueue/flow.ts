@@ -1,5 +1,5 @@
 import type { IfFailed, Dependency } from '../model/records.js';
-import { prepareJob, type PreparedJob } from '../model/prepare-job.js';
+import { type PreparedJob, prepareWithoutSchema } from '../model/prepare-job.js';
 import type { CheckedQueueOptions, EnqueueOptions } from '../model/options.js';
 import { type JobId, toJobId } from '../model/job-id.js';
 import type { QueueContext } from '../model/context.js';
@@ -22,7 +22,7 @@ export interface FlowOptions<Id extends JobId = string> extends EnqueueOptions<I
   readonly dependentsIfFailed?: IfFailed | undefined;
 }
 
-type FlowJob<Id extends JobId = string> = FlowOptions<Id> & { readonly value: unknown };
+export type FlowJob<Id extends JobId = string> = FlowOptions<Id> & { readonly value: unknown };
 
 const policies: readonly IfFailed[] = ['hold', 'fail', 'run'];
 
@@ -30,30 +30,25 @@ const policies: readonly IfFailed[] = ['hold', 'fail', 'run'];
 const maxAfterBytes = 400_000;
 
 /**
- * Validates the jobs of a flow and fills in the queue's defaults. Performs no I/O.
+ * Validates the jobs of a flow, except against the schema, and fills in the queue's defaults. Performs no I/O.
  *
- * @returns the jobs, with each one after its dependencies
- * @throws TypeError, RangeError, InvalidValueError
+ * Yields each job after its dependencies, and undefined wherever else the caller may pause.
+ *
+ * @throws TypeError, RangeError
  */
-export async function prepareFlow(
+export function* prepareFlow(
   context: QueueContext,
   options: CheckedQueueOptions,
   jobs: readonly FlowJob<JobId>[],
-): Promise<readonly PreparedJob[]> {
+): Iterable<PreparedJob | undefined> {
   const what = `${context.layout.title}: enqueueFlow`;
-  if (!Array.isArray(jobs))
-    throw new TypeError(`${what}: expected an array of { id, value, after, ...options }`);
   if (options.keepMs === 0)
     throw new RangeError(
       `${what}: the queue's keepMs is 0, but the outcome of a job must be retained until its dependents start. Set keepMs to at least 1000.`,
     );
-  const byId = checkIds(
-    (jobs as readonly FlowJob<JobId>[]).map((job) => withStringIds(job, what)),
-    what,
-  );
-  const dependedOn = new Set([...byId.values()].flatMap(({ after = [] }) => after));
-  const prepare = async (flowJob: FlowJob): Promise<PreparedJob> => {
-    const { value, after = [], ...rest } = flowJob;
+  const byId = yield* checkIds(jobs, what);
+  const dependents = yield* findDependents(byId, what);
+  for (const { value, after = [], ...rest } of yield* inOrder(byId, dependents, what)) {
     delete rest.dependentsIfFailed;
     const dependencies = after.map((id): Dependency => {
       const { dependentsIfFailed: ifFailed = 'hold' } = byId.get(id) ?? {};
@@ -65,23 +60,24 @@ export async function prepareFlow(
         `${what}: job ${JSON.stringify(rest.id)} has too many dependencies: their ids total ${bytes} bytes (maximum ` +
           `${maxAfterBytes}). Split them among intermediate jobs.`,
       );
-    const job = await prepareJob(context, options, value, rest);
-    const body = dependedOn.has(job.id) ? { ...job.body, hasDependents: true as const } : job.body;
-    return { ...job, body, ...(after.length > 0 && { bytes: job.bytes + bytes, after: dependencies }) };
-  };
-  return Promise.all(inOrder(byId, what).map(prepare));
+    const job = prepareWithoutSchema(context, options, value, rest);
+    const body = dependents.has(job.id) ? { ...job.body, hasDependents: true as const } : job.body;
+    yield { ...job, body, ...(after.length > 0 && { bytes: job.bytes + bytes, after: dependencies }) };
+  }
 }
 
 type FlowJobs = ReadonlyMap<string, FlowJob>;
+type Dependents = ReadonlyMap<string, readonly FlowJob[]>;
 
 function withStringIds({ id, after = [], ...job }: FlowJob<JobId>, what: string): FlowJob {
   if (!Array.isArray(after)) throw new TypeError(`${what}: job "${id}": after must be an array of ids`);
   return { ...job, id: toJobId(id, what), after: after.map((other: JobId) => toJobId(other, what)) };
 }
 
-function checkIds(jobs: readonly FlowJob[], what: string): FlowJobs {
+function* checkIds(jobs: readonly FlowJob<JobId>[], what: string): Generator<undefined, FlowJobs> {
   const byId = new Map<string, FlowJob>();
-  for (const job of jobs) {
+  for (const given of jobs) {
+    const job = withStringIds(given, what);
     const { id, dependentsIfFailed = 'hold' } = job;
     if (typeof id !== 'string') throw new TypeError(`${what}: every job must have an id`);
     if (byId.has(id)) throw new TypeError(`${what}: two jobs have the id ${JSON.stringify(id)}`);
@@ -91,38 +87,47 @@ function checkIds(jobs: readonly FlowJob[], what: string): FlowJobs {
         `${what}: dependentsIfFailed must be one of ${policies.join(', ')}; got ${JSON.stringify(dependentsIfFailed)}`,
       );
     byId.set(id, job);
-  }
-  for (const { id, after = [] } of jobs) {
-    const name = `${what}: job ${JSON.stringify(id)}`;
-    if (new Set(after).size < after.length) throw new TypeError(`${name} lists the same job twice in after`);
-    for (const other of after)
-      if (!byId.has(other))
-        throw new TypeError(`${name} depends on ${JSON.stringify(other)}, which is not in this flow`);
+    yield;
   }
   return byId;
 }
 
-/** Sorts the jobs topologically, and otherwise keeps their order. @throws TypeError for a cycle */
-function inOrder(jobs: FlowJobs, what: string): readonly FlowJob[] {
-  const dependents = new Map<string, string[]>([...jobs.keys()].map((id) => [id, []]));
-  /** For each job, the number of dependencies that are not in `order` yet. */
-  const missing = new Map<string, number>();
-  for (const { id, after = [] } of jobs.values()) {
-    missing.set(id, after.length);
-    for (const other of after) dependents.get(other)?.push(id);
-  }
-  const order = [...jobs.keys()].filter((id) => missing.get(id) === 0);
-  for (const id of order)
-    for (const dependent of dependents.get(id) ?? []) {
-      const left = (missing.get(dependent) ?? 0) - 1;
-      missing.set(dependent, left);
-      if (left === 0) order.push(dependent);
+function* findDependents(jobs: FlowJobs, what: string): Generator<undefined, Dependents> {
+  const dependents = new Map<string, FlowJob[]>();
+  for (const job of jobs.values()) {
+    const name = `${what}: job ${JSON.stringify(job.id)}`;
+    for (const other of job.after ?? []) {
+      if (!jobs.has(other))
+        throw new TypeError(`${name} depends on ${JSON.stringify(other)}, which is not in this flow`);
+      const known = dependents.get(other) ?? [];
+      if (known.at(-1) === job) throw new TypeError(`${name} lists the same job twice in after`);
+      known.push(job);
+      dependents.set(other, known);
     }
-  if (order.length < jobs.size) {
-    const cycle = cycleAmong(jobs, new Set(order));
-    throw new TypeError(`${what}: the dependencies form a cycle: ${cycle.join(' after ')}`);
+    yield;
   }
-  return order.flatMap((id) => jobs.get(id) ?? []);
+  return dependents;
+}
+
+/** Sorts the jobs topologically, and otherwise keeps their order. @throws TypeError for a cycle */
+function* inOrder(
+  jobs: FlowJobs,
+  dependents: Dependents,
+  what: string,
+): Generator<undefined, readonly FlowJob[]> {
+  /** For each job, the number of its dependencies that are in `order`. */
+  const placed = new Map<FlowJob, number>();
+  const order = [...jobs.values()].filter(({ after }) => !after?.length);
+  for (const { id } of order) {
+    for (const dependent of dependents.get(id) ?? []) {
+      placed.set(dependent, (placed.get(dependent) ?? 0) + 1);
+      if (placed.get(dependent) === dependent.after?.length) order.push(dependent);
+    }
+    yield;
+  }
+  if (order.length === jobs.size) return order;
+  const cycle = cycleAmong(jobs, new Set(order.map(({ id }) => id)));
+  throw new TypeError(`${what}: the dependencies form a cycle: ${cycle.join(' after ')}`);
 }
 
 /** @param ordered the jobs that do not depend on a cycle. Every other job has a dependency that does. */

@@ -1,13 +1,21 @@
 import { isConclaveError } from '../../base/errors.js';
+import { mapInTurns } from '../../base/in-turns.js';
+import { mapLazily } from '../../base/map-lazily.js';
 import { weakMemo } from '../../base/weak-memo.js';
 import type { ClientContext } from '../../core/context/client-context.js';
 import type { QueueContext } from '../model/context.js';
 import type { JobId } from '../model/job-id.js';
 import type { KnownJobState } from '../model/locate.js';
 import type { CheckedQueueOptions, EnqueueOptions } from '../model/options.js';
-import { prepareJob, type PreparedJob, prepareWithoutSchema } from '../model/prepare-job.js';
+import {
+  checkAgainstSchema,
+  type PreparedJob,
+  prepareWithoutSchema,
+  SerializedValue,
+} from '../model/prepare-job.js';
 import { EnqueueTimeout } from './enqueue-timeout.js';
 import { type CallLimits, Enqueuer, type JobResult } from './enqueuer.js';
+import { type FlowJob, prepareFlow } from './flow.js';
 import { beginSending, withTrace } from './tracing.js';
 
 export interface Enqueued {
@@ -37,8 +45,19 @@ interface SendOptions extends CallLimits {
   readonly onSubmitted?: (() => void) | undefined;
 }
 
-type JobInput = readonly [value: unknown, options: EnqueueOptions<JobId>];
+type JobInput = EnqueueOptions<JobId> & Pick<FlowJob<JobId>, 'value' | 'after'>;
 
+/** The jobs of a call, and the validation of each by the queue's schema, if it has one. */
+interface PreparedCall {
+  readonly jobs: readonly PreparedJob[];
+  readonly validations: readonly Promise<void>[] | undefined;
+}
+
+/** The most jobs that a call prepares synchronously, which takes a few milliseconds. */
+const maxJobsAtOnce = 250;
+
+/** For each queue's prefix, the last call that is being prepared in turns, or is waiting for such a call. */
+const deferredOf = weakMemo<ClientContext, Map<string, Promise<void>>>(() => new Map());
 /** For each job key, the progress of the calls that replace the job. */
 const replacementsOf = weakMemo<ClientContext, Map<string, Submission>>(() => new Map());
 
@@ -62,24 +81,93 @@ export class Producer {
    *
    * @throws synchronously or as a rejection
    */
-  enqueue(inputs: readonly JobInput[], call: SendOptions = {}): Promise<readonly Enqueued[]> {
-    const context = this.#context;
-    const jobs = this.#options.reuseId ? inputs.map(reusingId) : inputs;
-    const prepared = this.#options.schema
-      ? Promise.all(jobs.map(([value, options]) => prepareJob(context, this.#options, value, options)))
-      : jobs.map(([value, options]) => prepareWithoutSchema(context, this.#options, value, options));
-    const ordered = this.#orderReplacements(
-      jobs.map(([, options]) => options),
-      prepared,
+  enqueue(
+    value: unknown,
+    options: EnqueueOptions<JobId>,
+    call: SendOptions = {},
+  ): Promise<readonly Enqueued[]> {
+    return this.#enqueuePrepared([this.#prepare(value, options)], call);
+  }
+
+  enqueueAll(inputs: readonly JobInput[], call: SendOptions): Promise<readonly Enqueued[]> {
+    const prepare = ({ value, ...options }: JobInput): PreparedJob => this.#prepare(value, options);
+    if (inputs.length <= maxJobsAtOnce) return this.#enqueuePrepared(inputs.map(prepare), call);
+    return this.#enqueueInTurns(mapLazily(copiesOf(inputs), prepare), call);
+  }
+
+  enqueueFlow(inputs: readonly FlowJob<JobId>[], call: SendOptions): Promise<readonly Enqueued[]> {
+    if (inputs.length > maxJobsAtOnce)
+      return this.#enqueueInTurns(prepareFlow(this.#context, this.#options, copiesOf(inputs, 'flow')), call);
+    const jobs = [...prepareFlow(this.#context, this.#options, inputs)].filter((job) => job !== undefined);
+    return this.#enqueuePrepared(jobs, call);
+  }
+
+  #prepare(value: unknown, given: EnqueueOptions<JobId>): PreparedJob {
+    const options = this.#options.reuseId ? reusingId(given) : given;
+    return prepareWithoutSchema(this.#context, this.#options, value, options);
+  }
+
+  #enqueueInTurns(steps: Iterable<PreparedJob | undefined>, call: SendOptions): Promise<readonly Enqueued[]> {
+    const { runtime } = this.#context.client;
+    return this.#defer(call, async () => {
+      const jobs: PreparedJob[] = [];
+      await mapInTurns(runtime, steps, (job) => job && jobs.push(job));
+      return { jobs, validations: this.#options.schema && (await mapInTurns(runtime, jobs, this.#validate)) };
+    });
+  }
+
+  #enqueuePrepared(jobs: readonly PreparedJob[], call: SendOptions): Promise<readonly Enqueued[]> {
+    const { client, layout } = this.#context;
+    const start = (): PreparedCall => ({
+      jobs,
+      validations: this.#options.schema && jobs.map(this.#validate),
+    });
+    return deferredOf(client).has(layout.prefix) ? this.#defer(call, start) : this.#submit(start(), call);
+  }
+
+  readonly #validate = ({ body }: PreparedJob): Promise<void> => {
+    const validation = checkAgainstSchema(
+      this.#options,
+      body.value,
+      `value for ${this.#context.layout.title}`,
     );
-    return ordered || prepared instanceof Promise
-      ? this.#sendInOrder(prepared, ordered, call)
-      : this.send(prepared, call);
+    validation.catch(() => {}); // a large call awaits it in a later turn
+    return validation;
+  };
+
+  /** Keeps later calls from overtaking this one while it yields to the event loop. */
+  async #defer(
+    call: SendOptions,
+    prepare: () => PreparedCall | Promise<PreparedCall>,
+  ): Promise<readonly Enqueued[]> {
+    const { client, layout } = this.#context;
+    const deferred = deferredOf(client);
+    const earlier = deferred.get(layout.prefix);
+    let end = (): void => {};
+    const submitted = new Promise<void>((resolve) => (end = resolve));
+    deferred.set(layout.prefix, submitted);
+    let sending: Promise<readonly Enqueued[]>;
+    try {
+      await earlier;
+      sending = this.#submit(await prepare(), call);
+    } finally {
+      if (deferred.get(layout.prefix) === submitted) deferred.delete(layout.prefix);
+      end();
+    }
+    return sending;
+  }
+
+  #submit({ jobs, validations }: PreparedCall, call: SendOptions): Promise<readonly Enqueued[]> {
+    const validated = validations && Promise.all(validations).then(() => jobs);
+    const ordered = this.#orderReplacements(jobs, validated);
+    return ordered || validated
+      ? this.#sendInOrder(validated ?? jobs, ordered, call)
+      : this.#send(jobs, call);
   }
 
   /** Replacements reach the enqueuer in call order, even if an asynchronous schema validates them out of order. */
   async #sendInOrder(
-    preparing: PreparedJob[] | Promise<PreparedJob[]>,
+    preparing: readonly PreparedJob[] | Promise<readonly PreparedJob[]>,
     ordered: OrderedCall | undefined,
     call: SendOptions,
   ): Promise<readonly Enqueued[]> {
@@ -92,7 +180,7 @@ export class Producer {
         await ordered.earlier.submitted;
         if (timeout.error) throw timeout.error;
       }
-      return await this.send(prepared, { ...call, timeout, onSubmitted: ordered?.end });
+      return await this.#send(prepared, { ...call, timeout, onSubmitted: ordered?.end });
     } finally {
       timeout?.cancel();
       ordered?.end();
@@ -100,16 +188,15 @@ export class Producer {
   }
 
   /** Sends one transaction at a time. */
-  send(jobs: readonly PreparedJob[], call: SendOptions): Promise<readonly Enqueued[]> {
-    const batches = this.#enqueuer.split(jobs);
-    return batches.length === 1 ? this.#sendBatch(jobs, call) : this.#sendEach(batches, call);
+  #send(jobs: readonly PreparedJob[], call: SendOptions): Promise<readonly Enqueued[]> {
+    return jobs.length === 1 ? this.#sendBatch(jobs, call) : this.#sendEach(jobs, call);
   }
 
-  async #sendEach(batches: readonly (readonly PreparedJob[])[], call: SendOptions): Promise<Enqueued[]> {
+  async #sendEach(jobs: readonly PreparedJob[], call: SendOptions): Promise<Enqueued[]> {
     const notLast = { ...call, onSubmitted: undefined };
     const enqueued: (readonly Enqueued[])[] = [];
-    for (const batch of batches)
-      enqueued.push(await this.#sendBatch(batch, batch === batches.at(-1) ? call : notLast));
+    for (const batch of this.#enqueuer.split(jobs))
+      enqueued.push(await this.#sendBatch(batch, batch.at(-1) === jobs.at(-1) ? call : notLast));
     return enqueued.flat();
   }
 
@@ -145,18 +232,13 @@ export class Producer {
     throw errors.find((error) => isConclaveError(error, 'OUTCOME_UNKNOWN')) ?? errors[0];
   }
 
-  /** @param options not validated yet @returns undefined if the call replaces no job */
-  #orderReplacements(
-    options: readonly (EnqueueOptions<JobId> | null)[],
-    preparing: unknown,
-  ): OrderedCall | undefined {
-    if (!options.some((each) => each?.replace)) return undefined;
+  /** @returns undefined if the call replaces no job */
+  #orderReplacements(jobs: readonly PreparedJob[], preparing: unknown): OrderedCall | undefined {
+    if (!jobs.some(({ replaces }) => replaces)) return undefined;
     const { client, layout } = this.#context;
-    const keys = options.flatMap((each) =>
-      each?.replace && each.id !== undefined ? layout.prefix + String(each.id) : [],
-    );
+    const keys = jobs.flatMap(({ id, replaces }) => (replaces ? layout.prefix + id : []));
     const latest = replacementsOf(client);
-    const pending = keys.flatMap((key) => latest.get(key) ?? []);
+    const pending = [...new Set(keys.flatMap((key) => latest.get(key) ?? []))];
     const earlier = pending.length > 0 ? allOf(pending) : undefined;
     let end = (): void => {};
     const submitted = new Promise<void>((resolve) => (end = resolve));
@@ -170,9 +252,25 @@ export class Producer {
 }
 
 /** Applies the queue's `reuseId` to a job that is not validated yet. */
-function reusingId([value, options]: JobInput): JobInput {
+function reusingId(options: EnqueueOptions<JobId>): EnqueueOptions<JobId> {
   const applies = (options as typeof options | null)?.id !== undefined && options.reuseId === undefined;
-  return [value, applies ? { ...options, reuseId: true } : options];
+  return applies ? { ...options, reuseId: true } : options;
+}
+
+/** Copies all that the caller could change in jobs that are not validated yet. */
+function copiesOf<Job extends JobInput>(jobs: readonly Job[], kind?: 'flow'): readonly Job[] {
+  return jobs.map((job) => {
+    const copy: { -readonly [Name in keyof JobInput]: JobInput[Name] } & Job = { ...job };
+    const { runAt, expiresAt, backoff } = copy;
+    copy.value = new SerializedValue(job.value);
+    if (runAt instanceof Date) copy.runAt = new Date(runAt);
+    if (expiresAt instanceof Date) copy.expiresAt = new Date(expiresAt);
+    if (backoff && typeof backoff === 'object')
+      copy.backoff = { ...backoff, minMs: backoff.minMs, maxMs: backoff.maxMs };
+    if (kind !== 'flow') return copy;
+    const { id, after } = job; // may be getters of a class, which a spread omits
+    return Object.assign(copy, { id, after: Array.isArray(after) ? after.slice() : after });
+  });
 }
 
 interface Submission {

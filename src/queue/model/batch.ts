@@ -1,4 +1,5 @@
 import { chunks } from '../../base/chunks.js';
+import { mapLazily } from '../../base/map-lazily.js';
 import { type Compare, type Op, txn } from '../../store/model/operations.js';
 
 /**
@@ -53,31 +54,30 @@ type AreDuplicates<Job> = (earlier: Job, later: Job) => boolean;
 
 /** Splits jobs, in order, into batches that each fit in one transaction. Only duplicates share an id in a batch. */
 export function splitForTransactions<Job extends Sized>(
-  jobs: readonly Job[],
+  jobs: Iterable<Job>,
   areDuplicates?: AreDuplicates<Job>,
-): readonly (readonly Job[])[] {
-  const singles = jobs.map((job) => [job]);
+): Iterable<readonly Job[]> {
+  const singles = mapLazily(jobs, (job) => [job]);
   return mergeBatches(singles, areDuplicates);
 }
 
-/** Merges consecutive batches while they fit in one transaction, and never divides one. */
-export function mergeBatches<Job extends Sized>(
-  batches: readonly (readonly Job[])[],
+/** Merges consecutive batches while they fit in one transaction, and never divides one. It reads one batch ahead. */
+export function* mergeBatches<Job extends Sized>(
+  batches: Iterable<readonly Job[]>,
   areDuplicates?: AreDuplicates<Job>,
   capacityFor?: (batch: readonly Job[]) => number,
-): readonly (readonly Job[])[] {
-  const merged: Job[][] = [];
-  let budget: Budget<Job> | undefined;
+): Iterable<readonly Job[]> {
+  let merged: Job[] = [];
+  let budget = new Budget(areDuplicates);
   for (const batch of batches) {
-    const capacity = capacityFor?.(batch);
-    if (!budget?.add(batch, capacity)) {
-      budget = new Budget(areDuplicates);
-      budget.add(batch, capacity);
-      merged.push([]);
+    if (!budget.add(batch, capacityFor?.(batch))) {
+      yield merged;
+      [merged, budget] = [[], new Budget(areDuplicates)];
+      budget.add(batch, capacityFor?.(batch));
     }
-    for (const job of batch) merged.at(-1)?.push(job); // with duplicates, a batch can be too long to spread
+    for (const job of batch) merged.push(job); // with duplicates, a batch can be too long to spread
   }
-  return merged;
+  if (merged.length > 0) yield merged;
 }
 
 /** Tracks how full a transaction is. */

@@ -1,4 +1,5 @@
 import { toJsonText } from '../../base/json.js';
+import { warnOfJsonLoss } from '../../base/json-loss.js';
 import { encodeName } from '../../base/keys.js';
 import { validate } from '../../base/schema.js';
 import type { Sized } from './batch.js';
@@ -96,6 +97,17 @@ export function overheadBytes(layout: QueueLayout, id: string, group: string | u
   return keys * keyBytes + maxTraceBytes;
 }
 
+/** Stands for a value as it was at the time of a call, in a job that is prepared later. */
+export class SerializedValue {
+  readonly original: unknown;
+  readonly text: string;
+
+  constructor(original: unknown) {
+    this.original = original;
+    this.text = toJsonText(original);
+  }
+}
+
 /** A copy of a value after a JSON round trip, and its size as JSON. */
 interface Snapshot {
   readonly value: unknown;
@@ -125,14 +137,15 @@ export async function snapshotValue(
 }
 
 function snapshotOf(value: unknown, maxBytes: number, { call, what }: Names): Snapshot {
-  const text = toJsonText(value, call);
+  const { text, original } = value instanceof SerializedValue ? value : new SerializedValue(value);
+  warnOfJsonLoss(original, call);
   const bytes = Buffer.byteLength(text);
   if (bytes > maxBytes) throw new RangeError(`${what}: ${bytes} bytes exceeds the maximum of ${maxBytes}`);
   return { value: JSON.parse(text), bytes };
 }
 
 /** The schema sees what a worker will read, such as a string for a Date. It gets a copy of its own to mutate. */
-async function checkAgainstSchema(
+export async function checkAgainstSchema(
   { schema }: Pick<CheckedQueueOptions, 'schema'>,
   snapshot: unknown,
   what: string,
