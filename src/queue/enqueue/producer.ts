@@ -1,3 +1,4 @@
+import { CallOrder } from '../../base/call-order.js';
 import { isConclaveError } from '../../base/errors.js';
 import { mapInTurns } from '../../base/in-turns.js';
 import { mapLazily } from '../../base/map-lazily.js';
@@ -56,8 +57,8 @@ interface PreparedCall {
 /** The most jobs that a call prepares synchronously, which takes a few milliseconds. */
 const maxJobsAtOnce = 250;
 
-/** For each queue's prefix, the last call that is being prepared in turns, or is waiting for such a call. */
-const deferredOf = weakMemo<ClientContext, Map<string, Promise<void>>>(() => new Map());
+/** The calls that are being prepared in turns, and those that wait for them, by the prefix of the queue. */
+const deferredOf = weakMemo<ClientContext, CallOrder>(() => new CallOrder());
 /** For each job key, the progress of the calls that replace the job. */
 const replacementsOf = weakMemo<ClientContext, Map<string, Submission>>(() => new Map());
 
@@ -117,12 +118,11 @@ export class Producer {
   }
 
   #enqueuePrepared(jobs: readonly PreparedJob[], call: SendOptions): Promise<readonly Enqueued[]> {
-    const { client, layout } = this.#context;
     const start = (): PreparedCall => ({
       jobs,
       validations: this.#options.schema && jobs.map(this.#validate),
     });
-    return deferredOf(client).has(layout.prefix) ? this.#defer(call, start) : this.#submit(start(), call);
+    return deferredOf(this.#context.client).size > 0 ? this.#defer(call, start) : this.#submit(start(), call);
   }
 
   readonly #validate = ({ body }: PreparedJob): Promise<void> => {
@@ -141,19 +141,8 @@ export class Producer {
     prepare: () => PreparedCall | Promise<PreparedCall>,
   ): Promise<readonly Enqueued[]> {
     const { client, layout } = this.#context;
-    const deferred = deferredOf(client);
-    const earlier = deferred.get(layout.prefix);
-    let end = (): void => {};
-    const submitted = new Promise<void>((resolve) => (end = resolve));
-    deferred.set(layout.prefix, submitted);
-    let sending: Promise<readonly Enqueued[]>;
-    try {
-      await earlier;
-      sending = this.#submit(await prepare(), call);
-    } finally {
-      if (deferred.get(layout.prefix) === submitted) deferred.delete(layout.prefix);
-      end();
-    }
+    const submit = async () => ({ sending: this.#submit(await prepare(), call) });
+    const { sending } = await deferredOf(client).run(layout.prefix, client.closing, submit);
     return sending;
   }
 

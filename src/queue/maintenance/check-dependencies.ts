@@ -1,12 +1,13 @@
 import { toText } from '../../base/bytes.js';
 import { chunks } from '../../base/chunks.js';
+import { mapInTurns } from '../../base/in-turns.js';
 import { get } from '../../store/model/operations.js';
 import type { KeyValue } from '../../store/model/results.js';
 import { finishedAt, finishedWithin, readHistory } from '../model/history.js';
 import { maxStatusReads, type DependencyStatus, readStatuses } from '../model/dependencies.js';
 import { deadIn, type DeadRecord } from '../model/records.js';
 import type { State } from '../model/state.js';
-import type { Deletion, DependentJob } from './dependency-graph.js';
+import type { Deletion, DependentJob, Pending } from './dependency-graph.js';
 import { skipBadJob } from './move-jobs.js';
 import type { MaintenanceContext } from './reconcile.js';
 
@@ -43,10 +44,14 @@ export class DependencyCheck {
   }
 
   /** Updates `failed`, and `satisfied` in each job, for these dependencies. */
-  async run(edges: readonly (readonly [DependentJob, readonly string[]])[]): Promise<void> {
+  async run(edges: Pending['edges']): Promise<void> {
     const context = this.#context;
-    const unread = [...new Set(edges.flatMap(([, ids]) => ids))].filter((id) => !this.#statuses.has(id));
-    for (const ids of chunks(unread, maxStatusReads))
+    const { runtime } = context.client;
+    const unread = new Set<string>();
+    await mapInTurns(runtime, edges.values(), (ids) => {
+      for (const id of ids) if (!this.#statuses.has(id)) unread.add(id);
+    });
+    for (const ids of chunks([...unread], maxStatusReads))
       for (const [id, status] of await readStatuses(context, ids, context.signal))
         this.#statuses.set(id, status);
     for (const [job, ids] of edges) {
@@ -54,6 +59,7 @@ export class DependencyCheck {
       if (job.isCorrupt)
         this.failed.set(job, { error: "another application overwrote the job's list of dependencies" });
       for (const id of ids) {
+        await runtime.untilLoopTurns?.();
         const verdict = await this.#evaluate(job, id).catch(skip);
         if (verdict === true) job.satisfied.add(id);
         else job.satisfied.delete(id);

@@ -53,10 +53,6 @@ export class DependencyGraph {
     return this.#jobs.size === 0;
   }
 
-  get size(): number {
-    return this.#jobs.size;
-  }
-
   /** Saves the next pass from reading the dependencies that are themselves held, and therefore unfinished. */
   skipHeldDependencies(): void {
     for (const [job, ids] of this.#pending.edges)
@@ -128,14 +124,13 @@ export class DependencyGraph {
 
   /** Returns the ids of up to `count` jobs that block others. Repeated calls rotate through all of them. */
   blockers(count: number): readonly string[] {
-    const blocking = [...this.#dependentsOf].filter(([id, jobs]) =>
-      [...jobs].some((job) => !job.satisfied.has(id)),
-    );
-    return blocking.slice(0, count).map(([id, dependents]) => {
-      this.#dependentsOf.delete(id);
-      this.#dependentsOf.set(id, dependents);
-      return id;
-    });
+    const ids = new Set<string>();
+    for (const [id, dependents] of this.#dependentsOf) {
+      if (ids.size === count || ids.has(id)) break;
+      for (const { satisfied } of dependents) if (!satisfied.has(id)) ids.add(id);
+      if (ids.has(id) && this.#dependentsOf.delete(id)) this.#dependentsOf.set(id, dependents);
+    }
+    return [...ids];
   }
 
   checkDependentsOf(id: string): void {

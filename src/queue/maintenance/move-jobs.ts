@@ -4,6 +4,7 @@ import { get, type GetOp, txn } from '../../store/model/operations.js';
 import type { KeyValue } from '../../store/model/results.js';
 import { ReadPacer } from '../../store/read/read-pacer.js';
 import { readInBatches } from '../../store/read/read-together.js';
+import { maxBatchOps } from '../../store/request/txn-limit.js';
 import { type Move, type Sized, splitForTransactions } from '../model/batch.js';
 import { DeadRetention } from '../model/dead-retention.js';
 import { floorsIn, lanesOf, type LanePosition, readFloors } from '../model/floors.js';
@@ -37,7 +38,7 @@ export const bodiesPerRead = 10;
  */
 export async function moveJobs(
   context: MaintenanceContext,
-  moves: readonly PlannedMove[],
+  moves: Iterable<PlannedMove>,
 ): Promise<ReadonlySet<string>> {
   const conflicts = new Set<string>();
   const commitOrSplit = async (batch: readonly PlannedMove[]): Promise<void> => {
@@ -110,8 +111,12 @@ export async function whereFound<T>(
   items: readonly T[],
   readOf: (item: T) => GetOp,
 ): Promise<ReadonlySet<T>> {
-  const found = await readEach(context, items.map(readOf));
-  return new Set(items.filter((_, i) => found[i]));
+  const found = new Set<T>();
+  for (const chunk of chunks(items, maxBatchOps)) {
+    const kvs = await readEach(context, chunk.map(readOf));
+    for (const [i, item] of chunk.entries()) if (kvs[i]) found.add(item);
+  }
+  return found;
 }
 
 /** Deletes the record of a job whose body another application deleted or overwrote. */

@@ -8,7 +8,6 @@ import { isUnavailableOrUnknown, retry } from '../../store/request/retry.js';
 import { jobsPerTransaction } from '../model/batch.js';
 import { waitingAt, type WaitingLocation } from '../model/location.js';
 import { transition } from '../model/transition.js';
-import { inDueOrder, sortedByDue } from './due-order.js';
 import { ifReadable } from '../model/if-readable.js';
 import {
   bodiesPerRead,
@@ -21,6 +20,9 @@ import {
 } from './move-jobs.js';
 import type { TaskLoop, TaskPass } from './reconcile.js';
 import { StallDetector } from './stall-detector.js';
+import { WriteOrder } from './write-order.js';
+
+type Page = readonly KeyValue[];
 
 /** How far ahead to search for the next due job. While there is none, the distance grows up to `resyncMs`. */
 const aheadMs = 10_000;
@@ -104,14 +106,34 @@ class DelayedPromotion {
     const [first, next] = (await readTogether(store, reads, { signal })).results;
     this.#aheadMs = next.kvs.length > 0 ? aheadMs : Math.min(8 * this.#aheadMs, resyncMs);
     for (const { key } of next.kvs) this.#loop.wakeAt(layout.dueIn(toText(key)));
-    const pages = first.more
-      ? inDueOrder(layout, scan(store, due, { pageSize, signal }))
-      : [sortedByDue(layout, first.kvs)];
-    for await (const page of pages) {
-      if (await this.#promote(this.#decode(page))) continue;
+    const pages = first.more ? scan(store, due, { pageSize, signal }) : [first.kvs];
+    for await (const jobs of this.#inDueOrder(pages)) {
+      if (await this.#promote(jobs)) continue;
       this.#from = Math.min(this.#from, start);
       this.#loop.retry();
     }
+  }
+
+  /**
+   * Orders jobs by due time, and then by the order in which they were given that time. Their keys break ties by
+   * id, so the jobs of one due time are held back until all of them have been read.
+   */
+  async *#inDueOrder(pages: AsyncIterable<Page> | Iterable<Page>): AsyncIterable<readonly WaitingLocation[]> {
+    const tied = new WriteOrder<WaitingLocation>();
+    const ordered: WaitingLocation[] = [];
+    let dueAt: number | undefined;
+    for await (const page of pages) {
+      yield* chunks(ordered.splice(0), pageSize);
+      for (const kv of page) {
+        const [job] = this.#decode([kv]);
+        if (!job) continue;
+        if (job.runAt !== dueAt) for (const each of tied.drain()) ordered.push(each);
+        dueAt = job.runAt;
+        tied.add(job, kv.createRevision, job.record.delay?.index);
+      }
+    }
+    for (const each of tied.drain()) ordered.push(each);
+    yield* chunks(ordered, pageSize);
   }
 
   #expect(dueAt: number): void {
@@ -158,13 +180,14 @@ class DelayedPromotion {
 
   async #correctSkew(): Promise<void> {
     const { client, signal } = this.#loop.context;
-    const jobs = new Map(this.#skewed);
+    const pages = chunks([...this.#skewed], pageSize);
     this.#skewed.clear();
     // Retried here, because the corrected times would be lost if the task restarted.
-    await retry(client.runtime, () => this.#correct(jobs), {
-      signal,
-      shouldRetry: (error) => !signal.aborted && isUnavailableOrUnknown(error),
-    });
+    for (const jobs of pages)
+      await retry(client.runtime, () => this.#correct(new Map(jobs)), {
+        signal,
+        shouldRetry: (error) => !signal.aborted && isUnavailableOrUnknown(error),
+      });
   }
 
   async #correct(jobs: ReadonlyMap<string, WaitingLocation>): Promise<void> {

@@ -213,7 +213,7 @@ export class TaskLoop {
     return cancel;
   }
 
-  /** Reports all keys of a prefix, and then their changes, by whole revisions. At most one call per task. */
+  /** Reports all keys of a prefix in pages, and then their changes by whole revisions. At most one call per task. */
   async mirror(
     start: string,
     intervals: ResyncIntervals,
@@ -222,9 +222,7 @@ export class TaskLoop {
     const { client, signal } = this.context;
     const { header, count } = await client.store.get(prefix(start), { countOnly: true, signal });
     const { revision } = header;
-    const pages = count > 0 ? scan(client.store, prefix(start), { pageSize: 500, revision, signal }) : [];
-    const listed: MirroredChange[] = [];
-    for await (const page of pages) for (const kv of page) listed.push({ key: toText(kv.key), kv });
+    const pages = count > 0 ? scan(client.store, prefix(start), { pageSize: 500, revision, signal }) : [[]];
     const modRevisions = new Map<string, bigint>();
     const apply = (changes: readonly MirroredChange[], at: bigint): void => {
       for (const { key, kv } of changes) {
@@ -235,7 +233,7 @@ export class TaskLoop {
       onChanges(changes, at);
     };
     this.#mirror = { ...intervals, prefix: start, modRevisions, verifiedAt: revision };
-    apply(listed, revision);
+    for await (const page of pages) apply(page.map(toListed), revision);
     this.watch(start, { startRevision: revision + 1n }, (events, at) => apply(events.map(toChange), at));
   }
 
@@ -266,7 +264,7 @@ export class TaskLoop {
   }
 
   /**
-   * Verifies the mirror in one read, which returns only the keys that changed since the last one. The watch
+   * Verifies the mirror, usually in one read of only the keys that changed since the last one. The watch
    * stays open, because a new watch on an idle stream would need a new login.
    */
   async #isInSync(): Promise<boolean> {
@@ -274,12 +272,17 @@ export class TaskLoop {
     const mirror = this.#mirror;
     if (!mirror) return true;
     const { client, signal } = this.context;
-    const options = { keysOnly: true, minModRevision: mirror.verifiedAt + 1n, signal };
-    const { header, kvs, count } = await client.store.get(prefix(mirror.prefix), options);
+    const options = { keysOnly: true, minModRevision: mirror.verifiedAt + 1n, limit: 1_000, signal };
+    const { header, kvs, count, more } = await client.store.get(prefix(mirror.prefix), options);
     mirror.verifiedAt = header.revision;
     this.resyncWithin(count > 0 ? mirror.everyMs : mirror.whileEmptyMs);
     const isKnown = (kv: KeyValue): boolean => mirror.modRevisions.get(toText(kv.key)) === kv.modRevision;
-    return count === mirror.modRevisions.size && kvs.every(isKnown);
+    if (count !== mirror.modRevisions.size || !kvs.every(isKnown)) return false;
+    const pages = more
+      ? scan(client.store, prefix(mirror.prefix), { keysOnly: true, pageSize: 1_000, signal })
+      : [];
+    for await (const page of pages) if (!page.every(isKnown)) return false;
+    return true;
   }
 
   /** Waits until a pass is due, or until the wall clock has jumped back before `since`. */
@@ -308,6 +311,10 @@ export class TaskLoop {
     this.#hasEnded = true;
     this.#rearm?.();
   }
+}
+
+function toListed(kv: KeyValue): MirroredChange {
+  return { key: toText(kv.key), kv };
 }
 
 function toChange({ type, kv }: StoreEvent): MirroredChange {

@@ -1,5 +1,7 @@
 import { chunks } from '../../base/chunks.js';
 import { toText } from '../../base/bytes.js';
+import { mapInTurns } from '../../base/in-turns.js';
+import { mapLazily } from '../../base/map-lazily.js';
 import { compare, get, prefix, put, remove } from '../../store/model/operations.js';
 import type { KeyValue } from '../../store/model/results.js';
 import { readTogether } from '../../store/read/read-together.js';
@@ -24,6 +26,7 @@ import {
   withBodies,
 } from './move-jobs.js';
 import type { TaskLoop, MaintenanceContext, TaskPass } from './reconcile.js';
+import { WriteOrder } from './write-order.js';
 
 /** The dependencies that etcd's 128 operations let a release compare: in a full batch, and alone. */
 const maxGuardedInBatch = 16;
@@ -45,6 +48,7 @@ export async function resolveDependencies(loop: TaskLoop): Promise<TaskPass> {
   /** The numbers of jobs and dead letters at the last resync, unless there has been an event since. */
   let idleCounts: string | undefined;
   let sweptAt = 0n;
+  let isListed = false;
   graph.mayHaveTombstones = context.keepDeadMs !== Infinity;
 
   const watchDeletions = (start: string, startRevision: bigint): (() => void) =>
@@ -58,17 +62,23 @@ export async function resolveDependencies(loop: TaskLoop): Promise<TaskPass> {
     return (await readTogether(client.store, reads, { signal })).results.map(({ count }) => count).join();
   };
 
-  await loop.mirror(layout.held, { everyMs: 60_000, whileEmptyMs: 600_000 }, (changes, revision) => {
-    for (const change of changes) graph.apply(change);
+  const updateWatches = (revision: bigint): void => {
     if (graph.isEmpty) {
       for (const cancel of deletionWatches) cancel();
       deletionWatches = [];
     } else if (deletionWatches.length === 0) {
       deletionWatches = [layout.jobs, layout.dead].map((start) => watchDeletions(start, revision + 1n));
     }
+  };
+
+  await loop.mirror(layout.held, { everyMs: 60_000, whileEmptyMs: 600_000 }, (changes, revision) => {
+    for (const change of changes) graph.apply(change);
+    if (isListed) updateWatches(revision); // the graph ignores a deletion whose dependents it does not have yet
     idleCounts = undefined;
     loop.wakeAt(0);
   });
+  isListed = true;
+  updateWatches(loop.verifiedAt);
   await readNotes(context, graph);
 
   return async (isResync) => {
@@ -98,17 +108,19 @@ export async function resolveDependencies(loop: TaskLoop): Promise<TaskPass> {
 /** Resolves the held jobs from their stored state, without watches. */
 export async function resolveOnce(context: MaintenanceContext): Promise<void> {
   const { client, layout, signal } = context;
-  // A dependent that fails can unblock its own dependents.
-  for (let heldBefore = Infinity; ;) {
-    const graph = new DependencyGraph(layout);
-    for await (const page of scan(client.store, prefix(layout.held), { pageSize: 500, signal }))
-      for (const kv of page) graph.apply({ key: toText(kv.key), kv });
-    if (graph.isEmpty || graph.size >= heldBefore) return;
-    heldBefore = graph.size;
-    await readNotes(context, graph);
-    graph.skipHeldDependencies();
-    const { failures } = await resolve(context, graph, { edges: graph.takePending().edges });
-    if (failures === 0) return;
+  const graph = new DependencyGraph(layout);
+  for await (const page of scan(client.store, prefix(layout.held), { pageSize: 500, signal }))
+    for (const kv of page) graph.apply({ key: toText(kv.key), kv });
+  if (graph.isEmpty) return;
+  await readNotes(context, graph);
+  graph.skipHeldDependencies();
+  for (let { edges } = graph.takePending(); edges.size > 0; { edges } = graph.takePending()) {
+    const { failed } = await resolve(context, graph, { edges });
+    // A dependent that fails can unblock its own dependents.
+    await mapInTurns(client.runtime, failed, ({ location: { id, key } }) => {
+      graph.apply({ key, kv: undefined });
+      graph.checkDependentsOf(id);
+    });
   }
 }
 
@@ -121,45 +133,59 @@ async function readNotes(
     for (const { key, modRevision } of notes) graph.applyNote(...layout.noteIn(toText(key)), modRevision);
 }
 
-/** @returns the jobs whose move failed a comparison, and the number of jobs that can never run */
+/** @returns the jobs whose move failed a comparison, and the jobs that can never run */
 async function resolve(
   context: MaintenanceContext,
   graph: DependencyGraph,
   { edges, deletions }: Pick<Pending, 'edges'> & Partial<Pending>,
-): Promise<{ readonly conflicts: readonly DependentJob[]; readonly failures: number }> {
+): Promise<{ readonly conflicts: readonly DependentJob[]; readonly failed: Iterable<DependentJob> }> {
+  const { runtime } = context.client;
   const check = new DependencyCheck(context, deletions);
   const { failed } = check;
   const isReady = (job: DependentJob): boolean => job.satisfied.size === job.after.size && !failed.has(job);
-  const jobs = [...edges.keys()];
-  await check.run([...edges].map(([job, ids]) => [job, [...ids]]));
+  await check.run(edges);
   // A dependency that was satisfied earlier may have been enqueued again.
-  const candidates = jobs.filter(isReady);
-  for (const job of candidates) edges.set(job, new Set(job.after.keys()));
-  await check.run(candidates.map((job) => [job, [...job.after.keys()]]));
+  const candidates: Pending['edges'] = new Map();
+  await mapInTurns(
+    runtime,
+    edges.keys(),
+    (job) => isReady(job) && candidates.set(job, new Set(job.after.keys())),
+  );
+  await check.run(candidates);
   graph.mayHaveTombstones ||= check.mayHaveExpired;
 
-  const ready = candidates.filter(isReady).sort(inEnqueueOrder);
-  const conflicts = new Set([
-    ...(await moveJobs(
-      context,
-      ready.map((job) => release(context, job)),
-    )),
+  const ready = new WriteOrder<DependentJob>();
+  await mapInTurns(runtime, candidates.keys(), (job) => {
+    if (isReady(job)) ready.add(job, job.createRevision, (job.location.record as HeldRecord).index);
+  });
+  const releases = mapLazily(ready.drain(), (job) => release(context, job));
+  const unmoved = new Set([
+    ...(await moveJobs(context, releases)),
     ...(await failDependents(context, failed)),
   ]);
-  const moved = [...ready, ...failed.keys()];
-  if (moved.length > 0) context.client.runtime.probe('queue.released');
-  for (const { location, noted } of moved.filter(({ location }) => !conflicts.has(location.id))) {
-    noted.clear();
-    graph.leftovers.delete(location.id);
-  }
+  if (candidates.size > 0 || failed.size > 0) runtime.probe('queue.released');
 
-  const waiting = jobs.filter((job) => !isReady(job) && !failed.has(job));
-  const notes = waiting.flatMap((job) => updateNotes(context, job, edges.get(job) ?? []));
-  const leftovers = [...graph.leftovers].map((id) => removeNotes(context, id));
-  graph.leftovers.clear();
-  await moveJobs(context, [...notes, ...leftovers, ...[...check.obsolete].map(removeTombstone)]);
-  if (notes.length > 0) context.client.runtime.probe('queue.noted');
-  return { conflicts: moved.filter(({ location }) => conflicts.has(location.id)), failures: failed.size };
+  const conflicts: DependentJob[] = [];
+  const notes: PlannedMove[] = [];
+  await mapInTurns(runtime, edges, ([job, ids]) => {
+    if (!isReady(job) && !failed.has(job))
+      notes.push(...updateNotes(context, job, candidates.get(job) ?? ids));
+    else if (unmoved.has(job.location.id)) conflicts.push(job);
+    else {
+      job.noted.clear();
+      graph.leftovers.delete(job.location.id);
+    }
+  });
+  const leftovers = await mapInTurns(runtime, graph.leftovers, (id) => {
+    graph.leftovers.delete(id);
+    return removeNotes(context, id);
+  });
+  await moveJobs(
+    context,
+    notes.concat(leftovers, await mapInTurns(runtime, check.obsolete, removeTombstone)),
+  );
+  if (notes.length > 0) runtime.probe('queue.noted');
+  return { conflicts, failed: failed.keys() };
 }
 
 function release(
@@ -236,11 +262,13 @@ function updateNotes(
   const outdated = [...ids].filter((other) => satisfied.has(other) !== noted.has(other));
   for (const other of outdated) if (!noted.delete(other)) noted.add(other);
   return chunks(outdated, notesPerMove).map((others) => {
-    const then = others.map((other) =>
-      satisfied.has(other) ? put(layout.noteOf(id, other), '') : remove(layout.noteOf(id, other)),
-    );
-    const move = { if: [compare.createRevision(key, '=', createRevision)], then };
-    return { id, bytes: bytesOf(others.map((other) => key + other)), build: () => move };
+    const build = (): Move => ({
+      if: [compare.createRevision(key, '=', createRevision)],
+      then: others.map((other) =>
+        satisfied.has(other) ? put(layout.noteOf(id, other), '') : remove(layout.noteOf(id, other)),
+      ),
+    });
+    return { id, bytes: bytesOf(others.map((other) => key + other)), build };
   });
 }
 
@@ -256,9 +284,4 @@ function removeNotes({ layout }: MaintenanceContext, id: string): PlannedMove {
 function removeTombstone({ key, modRevision }: KeyValue): PlannedMove {
   const move = { if: [compare.modRevision(key, '=', modRevision)], then: [remove(key)] };
   return { id: idIn(toText(key)), bytes: bytesOf(), build: () => move };
-}
-
-function inEnqueueOrder(a: DependentJob, b: DependentJob): number {
-  const indexOf = ({ location }: DependentJob): number => (location.record as HeldRecord).index ?? 0;
-  return Number(a.createRevision - b.createRevision) || indexOf(a) - indexOf(b);
 }
