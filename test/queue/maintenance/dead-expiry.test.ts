@@ -499,7 +499,7 @@ describe('a dependent', () => {
     graph.applyDeletion('a', { revision, wasDead: false });
     const { edges, deletions } = graph.takePending();
     const check = new DependencyCheck(context, deletions);
-    await check.run([...edges.keys()].map((job) => [job, ['a']]));
+    await check.run(new Map([...edges.keys()].map((job) => [job, new Set(['a'])])));
 
     expect([...check.failed.values()]).toMatchObject([{ cause: 'a' }]);
   });

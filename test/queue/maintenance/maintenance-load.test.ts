@@ -465,3 +465,54 @@ it('checks whether a queue is empty only after a minute without use', async () =
 
   expect([check.hasFired, await count(world, 'keepers/')]).toEqual([true, 0]);
 });
+
+describe('many held jobs', () => {
+  it('are verified in pages, up to a lost event in the last page', async () => {
+    await using world = await World.open({ trace: false });
+    const client = await world.client();
+    const listen = client.store.listen.bind(client.store);
+    let losesEvents = false;
+    vi.spyOn(client.store, 'listen').mockImplementation((keys, options, listener) =>
+      listen(keys, options, {
+        ...listener,
+        events: (...args) => void (losesEvents || listener.events(...args)),
+      }),
+    );
+    const queue = client.queue('q');
+    await queue.schedule('s', { everyMs: 86_400_000 }, 'x');
+    await world.advance(1_000);
+    const dependents = [...ids(1_100), 'z'].map((id) => ({ id, value: 0, after: ['first'] }));
+    await world.run(queue.enqueueFlow([{ id: 'first', value: 0 }, ...dependents]));
+    await world.advance(1_000);
+    losesEvents = true;
+    await edit(world, 'held/z', { after: [] });
+    await world.advance(1_000);
+    losesEvents = false;
+    const { mock } = vi.spyOn(client.store, 'get');
+    expect(await queue.get('z')).toMatchObject({ state: 'held' });
+
+    await world.advance(65_000);
+
+    expect(await queue.get('z')).toMatchObject({ state: 'ready' });
+    const sizes = mock.settledResults.map((read) => (read.type === 'fulfilled' ? read.value.kvs.length : 0));
+    expect(Math.max(...sizes)).toBe(1_000);
+  });
+
+  it('are listed once by a poll that dead-letters a chain of them', async () => {
+    await using world = await World.open({ trace: false });
+    const { maintainer, queue } = await start(world);
+    const chain = ids(30).map((id, i) => ({ id, value: 0, after: i > 0 ? [`job ${i - 1}`] : [] }));
+    await queue.enqueueFlow(chain.map((job) => ({ ...job, dependentsIfFailed: 'fail' as const })));
+    world.crash(maintainer);
+    await (await queue.receive()).fail(new Error('broken'));
+    const poller = await world.client();
+    const { mock } = vi.spyOn(poller.store, 'get');
+
+    const polling = world.run(poller.queue('q').receive({ timeoutMs: 0 }));
+
+    await expect(polling).rejects.toMatchObject({ code: 'WAIT_TIMEOUT' });
+    expect(await queue.inspect()).toMatchObject({ held: 0, dead: 30 });
+    const kvs = mock.settledResults.flatMap((read) => (read.type === 'fulfilled' ? read.value.kvs : []));
+    expect(kvs.filter(({ key }) => toText(key).startsWith(`${base}held/`))).toHaveLength(29);
+  });
+});
