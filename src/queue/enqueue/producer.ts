@@ -2,6 +2,7 @@ import { CallOrder } from '../../base/call-order.js';
 import { isConclaveError } from '../../base/errors.js';
 import { mapInTurns } from '../../base/in-turns.js';
 import { mapLazily } from '../../base/map-lazily.js';
+import { toWallMs } from '../../base/runtime.js';
 import { weakMemo } from '../../base/weak-memo.js';
 import type { ClientContext } from '../../core/context/client-context.js';
 import type { QueueContext } from '../model/context.js';
@@ -252,8 +253,8 @@ function copiesOf<Job extends JobInput>(jobs: readonly Job[], kind?: 'flow'): re
     const copy: { -readonly [Name in keyof JobInput]: JobInput[Name] } & Job = { ...job };
     const { runAt, expiresAt, backoff } = copy;
     copy.value = new SerializedValue(job.value);
-    if (runAt instanceof Date) copy.runAt = new Date(runAt);
-    if (expiresAt instanceof Date) copy.expiresAt = new Date(expiresAt);
+    if (typeof runAt === 'object') copy.runAt = toWallMs(runAt) ?? runAt;
+    if (typeof expiresAt === 'object') copy.expiresAt = toWallMs(expiresAt) ?? expiresAt;
     if (backoff && typeof backoff === 'object')
       copy.backoff = { ...backoff, minMs: backoff.minMs, maxMs: backoff.maxMs };
     if (kind !== 'flow') return copy;

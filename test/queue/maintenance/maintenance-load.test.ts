@@ -475,7 +475,9 @@ describe('many held jobs', () => {
     vi.spyOn(client.store, 'listen').mockImplementation((keys, options, listener) =>
       listen(keys, options, {
         ...listener,
-        events: (...args) => void (losesEvents || listener.events(...args)),
+        events: (...args) => {
+          if (!losesEvents) listener.events(...args);
+        },
       }),
     );
     const queue = client.queue('q');
