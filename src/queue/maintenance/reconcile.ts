@@ -1,4 +1,5 @@
 import { toText } from '../../base/bytes.js';
+import { mapInTurns } from '../../base/in-turns.js';
 import { sleep, type Timer } from '../../base/runtime.js';
 import { weakMemo } from '../../base/weak-memo.js';
 import { whenAborted } from '../../base/when-aborted.js';
@@ -213,7 +214,7 @@ export class TaskLoop {
     return cancel;
   }
 
-  /** Reports all keys of a prefix in pages, and then their changes by whole revisions. At most one call per task. */
+  /** Reports each key of a prefix, and then the changes by whole revisions. At most one call per task. */
   async mirror(
     start: string,
     intervals: ResyncIntervals,
@@ -222,7 +223,7 @@ export class TaskLoop {
     const { client, signal } = this.context;
     const { header, count } = await client.store.get(prefix(start), { countOnly: true, signal });
     const { revision } = header;
-    const pages = count > 0 ? scan(client.store, prefix(start), { pageSize: 500, revision, signal }) : [[]];
+    const pages = count > 0 ? scan(client.store, prefix(start), { pageSize: 500, revision, signal }) : [];
     const modRevisions = new Map<string, bigint>();
     const apply = (changes: readonly MirroredChange[], at: bigint): void => {
       for (const { key, kv } of changes) {
@@ -233,7 +234,9 @@ export class TaskLoop {
       onChanges(changes, at);
     };
     this.#mirror = { ...intervals, prefix: start, modRevisions, verifiedAt: revision };
-    for await (const page of pages) apply(page.map(toListed), revision);
+    if (count === 0) apply([], revision);
+    for await (const page of pages)
+      await mapInTurns(client.runtime, page, (kv) => apply([{ key: toText(kv.key), kv }], revision));
     this.watch(start, { startRevision: revision + 1n }, (events, at) => apply(events.map(toChange), at));
   }
 
@@ -311,10 +314,6 @@ export class TaskLoop {
     this.#hasEnded = true;
     this.#rearm?.();
   }
-}
-
-function toListed(kv: KeyValue): MirroredChange {
-  return { key: toText(kv.key), kv };
 }
 
 function toChange({ type, kv }: StoreEvent): MirroredChange {

@@ -110,7 +110,7 @@ export async function resolveOnce(context: MaintenanceContext): Promise<void> {
   const { client, layout, signal } = context;
   const graph = new DependencyGraph(layout);
   for await (const page of scan(client.store, prefix(layout.held), { pageSize: 500, signal }))
-    for (const kv of page) graph.apply({ key: toText(kv.key), kv });
+    await mapInTurns(client.runtime, page, (kv) => graph.apply({ key: toText(kv.key), kv }));
   if (graph.isEmpty) return;
   await readNotes(context, graph);
   graph.skipHeldDependencies();

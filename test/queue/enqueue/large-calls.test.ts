@@ -64,12 +64,12 @@ describe.each(['enqueueAll', 'enqueueFlow'] as const)('a large %s', (method) => 
   });
 
   it.each([
-    ['without', {}],
-    ['with', { schema: noStrings }],
-  ])('starts in call order %s a schema', async (_, options) => {
+    ['without', undefined],
+    ['with', noStrings],
+  ])('starts in call order %s a schema', async (_, schema) => {
     await using world = await World.open({ trace: false });
     const client = await busyClient(world);
-    const queue = (): Queue => client.queue('q', options);
+    const queue = (): Queue => (schema ? client.queue('q', { schema }) : client.queue('q'));
 
     const [before, , after] = await world.run(
       Promise.all([
