@@ -1,8 +1,12 @@
 import { listOf, repeat, startWorker } from '../scenario.js';
 
 export async function run({ connect, phase, until }, size) {
-  const producer = await connect();
-  const queue = producer.queue('q');
+  /** A producer of flows also runs maintenance, so it is closed before the next phase. */
+  async function produce(title, enqueue) {
+    const producer = await connect();
+    await phase(title, () => enqueue(producer.queue('q')));
+    await producer.close();
+  }
   const parts = listOf(size, (i) => ({ id: `part-${i}`, value: i, after: ['split'] }));
   // Maintenance decodes one record, or one watched transaction, at once. Their size limits bound that work.
   const merges = listOf(Math.ceil(size / 500), (i) => {
@@ -10,11 +14,8 @@ export async function run({ connect, phase, until }, size) {
     return { id: `merge-${i}`, value: i, after };
   });
 
-  await phase('enqueue one large flow', () =>
-    queue.enqueueFlow([{ id: 'split', value: 0 }, ...parts, ...merges]),
-  );
   // These stay pending, and must not add to the cost of the large flow.
-  await phase('enqueue small flows', () =>
+  await produce('enqueue small flows', (queue) =>
     repeat(size, (i) =>
       queue.enqueueFlow([
         { id: `a-${i}`, value: i, delayMs: 86_400_000 },
@@ -22,7 +23,9 @@ export async function run({ connect, phase, until }, size) {
       ]),
     ),
   );
-  await producer.close();
+  await produce('enqueue one large flow', (queue) =>
+    queue.enqueueFlow([{ id: 'split', value: 0 }, ...parts, ...merges]),
+  );
   await phase('take over, fan out and in', async () => {
     const worker = await startWorker(connect, 'q');
     await until(() => worker.handled === 1 + size + merges.length);
