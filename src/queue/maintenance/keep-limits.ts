@@ -136,16 +136,9 @@ class LimitKeeper {
 
   async #pass(isResync: boolean): Promise<void> {
     const { context } = this.#loop;
-    const now = context.client.runtime.now();
-    const { pause } = this.#limits;
-    if (pause) this.#clock.record(pause.modRevision);
-
-    const due = this.#takeDue(now);
-    const pauses = [pause, ...due.map((group) => this.#stateOf(group).pause)];
-    await this.#endPauses(pauses.flatMap((kv) => (kv && this.#endOf(kv) <= now + 1 ? [kv] : [])));
-    for (const group of due) context.groups.promote(group);
+    const [first = [], ...others] = chunks(this.#takeDue(), maxBatchOps);
+    for (const groups of [first, ...others]) await this.#unblock(groups);
     this.#wakeAt(this.#due.next);
-    if (this.#endOf(pause) > now + 1) this.#wakeAt(this.#endOf(pause));
 
     // A pause may have ended while no process was the keeper.
     if (!this.#hasFilledAll) await promoteAllWaiting(context);
@@ -154,18 +147,34 @@ class LimitKeeper {
     await (this.#groupRate || this.#keysByGroup.size > 0 ? this.#enable() : this.#disableIfUnused(isResync));
   }
 
-  #takeDue(now: number): readonly string[] {
+  /** Returns the groups that may be due. */
+  #takeDue(): readonly string[] {
     const groupRate = this.#limits.keeper?.groupRate;
-    const hasChanged = !isSameRate(groupRate, this.#groupRate);
-    const groups = hasChanged ? [...this.#keysByGroup.keys()] : this.#due.takeUntil(now);
+    if (isSameRate(groupRate, this.#groupRate))
+      return this.#due.takeUntil(this.#loop.context.client.runtime.now());
     // A worker that has left may have held jobs back under its own rate.
-    if (hasChanged) this.#hasFilledAll = false;
+    this.#hasFilledAll = false;
     this.#groupRate = groupRate;
-    return groups.filter((group) => {
+    return [...this.#keysByGroup.keys()];
+  }
+
+  /** Ends the pauses of the queue and of these groups if it is time, and fills the groups that are due. */
+  async #unblock(candidates: readonly string[]): Promise<void> {
+    const { client, groups, signal } = this.#loop.context;
+    const now = client.runtime.now();
+    const { pause } = this.#limits;
+    if (pause) this.#clock.record(pause.modRevision);
+
+    const due = candidates.filter((group) => {
       const at = this.#dueAt(group); // later than before if the clock has been thinned
       this.#due.set(group, at > now ? at : now + refillMs);
       return at <= now;
     });
+    const pauses = [pause, ...due.map((group) => this.#stateOf(group).pause)];
+    await this.#endPauses(pauses.flatMap((kv) => (kv && this.#endOf(kv) <= now + 1 ? [kv] : [])));
+    for (const group of due) groups.promote(group);
+    if (this.#endOf(pause) > now + 1) this.#wakeAt(this.#endOf(pause));
+    await groups.untilStarted(signal);
   }
 
   #dueAt(group: string): number {
@@ -190,14 +199,17 @@ class LimitKeeper {
   /** A reservation outlives its job if the process that removed the job was lost before its fill. */
   async #dropLostReservations(): Promise<void> {
     const { context } = this.#loop;
-    const reserving = [...this.#keysByGroup.keys()].filter((group) => {
-      const state = this.#stateOf(group);
-      return state.starts.length === 0 && hasRateKeys(state);
-    });
-    const busy = await whereFound(context, reserving, (group) =>
-      get(prefix(context.layout.slotsOf(group)), { limit: 1, keysOnly: true }),
-    );
-    for (const group of reserving) if (!busy.has(group)) context.groups.promote(group);
+    for (const groups of chunks([...this.#keysByGroup.keys()], maxBatchOps)) {
+      const reserving = groups.filter((group) => {
+        const state = this.#stateOf(group);
+        return state.starts.length === 0 && hasRateKeys(state);
+      });
+      const busy = await whereFound(context, reserving, (group) =>
+        get(prefix(context.layout.slotsOf(group)), { limit: 1, keysOnly: true }),
+      );
+      for (const group of reserving) if (!busy.has(group)) context.groups.promote(group);
+      await context.groups.untilStarted(context.signal);
+    }
   }
 
   /** Waits for a resync, because enabling limits again wakes all idle workers. */

@@ -1,6 +1,8 @@
 import { toText } from '../../base/bytes.js';
 import { chunks } from '../../base/chunks.js';
 import { isConclaveError } from '../../base/errors.js';
+import { LinkedList } from '../../base/linked-list.js';
+import { raceSignal } from '../../base/wait.js';
 import { weakMemo } from '../../base/weak-memo.js';
 import type { ClientContext } from '../../core/context/client-context.js';
 import { get, prefix } from '../../store/model/operations.js';
@@ -15,6 +17,9 @@ import type { QueueContext } from '../model/context.js';
 import { type FillRequest, GroupFill } from './fill-group.js';
 import { optionsOfWorkers } from './options-of-workers.js';
 
+/** Each check sends its own requests. Thousands together block the event loop, time out, and are all resent. */
+const maxRunning = 100;
+
 /** The groups of one queue that a client is filling. `Queue` objects that count the same slots share a key. */
 interface PendingFills {
   /** The last check that was requested for each key. It starts when the previous one has finished. */
@@ -23,6 +28,11 @@ interface PendingFills {
   readonly due: Set<string>;
   /** The keys whose next check includes the ready jobs. */
   readonly rechecks: Set<string>;
+  running: number;
+  /** Each function starts a check that `maxRunning` holds back. */
+  readonly waiting: LinkedList<() => void>;
+  /** Resolves when the last of them starts. */
+  allStarted?: Promise<void>;
   /** The retries of one group. Others that fail wait for them, so an outage does not cost retries per group. */
   retrying?: Promise<void> | undefined;
 }
@@ -63,6 +73,13 @@ export class GroupPromotion {
     if (fills) await Promise.all([...fills.latest.values()]);
   }
 
+  /** Paces a sweep over many groups, so that the check after an enqueue or ack is not queued behind all of them. */
+  async untilStarted(signal: AbortSignal): Promise<void> {
+    const { client, layout } = this.#context;
+    await client.runtime.untilLoopTurns?.();
+    await raceSignal(Promise.resolve(this.#queues.get(layout.prefix)?.allStarted), signal);
+  }
+
   /**
    * Fills a group's slots in the background, with retries. `close` waits for that. All calls during a check share
    * one further check.
@@ -76,6 +93,8 @@ export class GroupPromotion {
       latest: new Map(),
       due: new Set(),
       rechecks: new Set(),
+      running: 0,
+      waiting: new LinkedList(),
     };
     this.#queues.set(layout.prefix, fills);
     const key = JSON.stringify([group, this.defaults, this.isWorker]);
@@ -118,6 +137,7 @@ export class GroupPromotion {
         if ((results[i]?.count ?? 0) < slotsFor(state, { ...this.defaults, ...ofWorkers, groupRate }))
           this.promote(group);
       }
+      await this.untilStarted(signal);
     }
   }
 
@@ -131,6 +151,8 @@ export class GroupPromotion {
     const { runtime, store, closed: signal } = client;
     const previous = fills.latest.get(key);
     let search = previous && (await previous);
+    if (fills.running < maxRunning) fills.running++;
+    else await (fills.allStarted = new Promise((start) => fills.waiting.add(start)));
     fills.due.delete(key);
     const recheck = fills.rechecks.delete(key) ? [] : undefined;
     const fill = async (): Promise<void> =>
@@ -139,10 +161,12 @@ export class GroupPromotion {
       this.onError(error);
       return isWorthRetrying(client, error);
     };
-    while (await fill().then(() => false, shouldRetry))
+    while (!signal.aborted && (await fill().then(() => false, shouldRetry)))
       await (fills.retrying ??= retry(runtime, fill, { signal, shouldRetry, isBackground: true })
         .catch(() => {})
         .then(() => (fills.retrying = undefined)));
+    if (fills.waiting.isEmpty) fills.running--;
+    else fills.waiting.shift()?.();
     if (!fills.due.has(key)) fills.latest.delete(key);
     if (fills.latest.size === 0) this.#queues.delete(layout.prefix);
     return search;

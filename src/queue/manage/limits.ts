@@ -2,6 +2,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { type AbortOptions } from '../../base/abort-options.js';
 import { toText } from '../../base/bytes.js';
 import { isConclaveError } from '../../base/errors.js';
+import { mapInTurns } from '../../base/in-turns.js';
 import { checkDuration, checkIntegerRange } from '../../base/numbers.js';
 import { checkOptions, checkSignal, raceSignal } from '../../base/wait.js';
 import {
@@ -161,7 +162,7 @@ export class LimitControl {
           groups.set(group, { ...groups.get(group), [name]: kv });
       }
     }
-    return [...groups].map(([group, { overrides, paused }]) => ({
+    return mapInTurns(client.runtime, groups, ([group, { overrides, paused }]) => ({
       group,
       ...storedLimits(overrides, paused),
     }));
