@@ -29,7 +29,10 @@ function overlap(a: KeyRange, b: KeyRange): boolean {
 it('finds the same conflicts as a comparison of every pair of ranges #footprint-pairs', () => {
   const property = fc.property(fc.array(accesses, { maxLength: 4 }), accesses, (members, candidate) => {
     const batch = new BatchFootprint();
-    for (const member of members) batch.add(footprintOf(member));
+    for (const member of members.map(footprintOf)) {
+      batch.conflictsWith(member); // a check builds an index, which `add` must keep current
+      batch.add(member);
+    }
     const joining = candidate.filter(({ range }) => overlap(range, range)); // an empty range may conflict needlessly
     const conflicts = members
       .flat()
