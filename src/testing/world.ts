@@ -5,7 +5,7 @@ import type { Probe } from '../base/probes.js';
 import { lockObservers } from '../core/hold/lock-observer.js';
 import { Engine } from '../transport/memory/engine.js';
 import { MemoryTransport } from '../transport/memory/transport.js';
-import { loadCronParser } from '../queue/schedule/calendar.js';
+import { loadCronParser } from '../queue/schedule/cron.js';
 import { Store } from '../store/store.js';
 import type { Transport, WatchRequest } from '../store/transport.js';
 import { AccessControl } from './access-control.js';
