@@ -1,5 +1,6 @@
 import { toBytes, toText } from '../../base/bytes.js';
 import { chunks } from '../../base/chunks.js';
+import { mapInTurns } from '../../base/in-turns.js';
 import { compare, get, type GetOp, put, txn } from '../../store/model/operations.js';
 import type { KeyValue } from '../../store/model/results.js';
 import { readTogether } from '../../store/read/read-together.js';
@@ -16,6 +17,7 @@ import {
   type ScheduleRecord,
 } from '../schedule/schedule.js';
 import { ifReadable } from '../model/if-readable.js';
+import { DueTimes } from './due-times.js';
 import { skipBadJob } from './move-jobs.js';
 import { type TaskLoop, type MaintenanceContext, type TaskPass, reportRetry } from './reconcile.js';
 
@@ -26,6 +28,7 @@ const bytesPerTransaction = 500_000;
 const resyncMs = 3_600_000;
 
 interface StoredSchedule {
+  readonly key: string;
   readonly kv: KeyValue;
   readonly record: ScheduleRecord;
   readonly calendar: Calendar;
@@ -45,14 +48,20 @@ interface Firing extends StoredSchedule {
  */
 export async function fireSchedules(loop: TaskLoop): Promise<TaskPass> {
   const { context } = loop;
+  const { runtime } = context.client;
   const schedules = new Map<string, StoredSchedule>();
-  const changed = new Map<string, KeyValue | undefined>();
+  const dueTimes = new DueTimes<StoredSchedule>();
+  let changed = new Map<string, KeyValue | undefined>();
   const update = async (key: string, kv: KeyValue | undefined): Promise<void> => {
+    await runtime.untilLoopTurns?.();
+    context.signal.throwIfAborted();
     const known = schedules.get(key);
     if (kv && known && kv.modRevision <= known.kv.modRevision) return; // This process fired it.
     const schedule = kv && (await decode(context, kv, known).catch(skipBadJob(context, key)));
     if (schedule) schedules.set(key, schedule);
     else schedules.delete(key);
+    if (known) dueTimes.set(known, Infinity);
+    if (schedule) dueTimes.set(schedule, schedule.next);
   };
 
   await loop.mirror(context.layout.schedules, { everyMs: resyncMs, whileEmptyMs: resyncMs }, (changes) => {
@@ -63,10 +72,10 @@ export async function fireSchedules(loop: TaskLoop): Promise<TaskPass> {
   return async () => {
     // Read once, so that the time that this pass takes does not make an occurrence count as missed.
     const now = context.dueBy();
-    const changes = [...changed];
-    changed.clear();
+    const changes = changed;
+    changed = new Map();
     for (const [key, kv] of changes) await update(key, kv);
-    const due = [...schedules.values()].filter(({ next }) => next <= now);
+    const due = dueTimes.takeUntil(now);
     for (const batch of inBatches(due, now)) {
       const fired = await fireOrSplit(context, batch).catch((error: unknown) => {
         reportRetry(context, 'schedules', error);
@@ -74,10 +83,11 @@ export async function fireSchedules(loop: TaskLoop): Promise<TaskPass> {
       });
       for (const kv of fired ?? []) await update(toText(kv.key), kv);
     }
+    loop.wakeAt(dueTimes.next);
     // A schedule that was not replaced has failed. Its backoff does not delay the other schedules.
-    const attempted = new Set(due);
-    for (const schedule of schedules.values()) if (!attempted.has(schedule)) loop.wakeAt(schedule.next);
-    if (due.some((schedule) => schedules.get(toText(schedule.kv.key)) === schedule)) loop.retry();
+    const failed = due.filter((schedule) => schedules.get(schedule.key) === schedule);
+    await mapInTurns(runtime, failed, (schedule) => dueTimes.set(schedule, schedule.next));
+    if (failed.length > 0) loop.retry();
   };
 }
 
@@ -93,8 +103,8 @@ async function decode(
     known && isSameTiming(known.record, record)
       ? known.calendar
       : await calendarOf(record.timing, record.since, layout.title);
-  const next = calendar.next(record.upTo);
-  return next === undefined ? undefined : { kv, record, calendar, next };
+  const next = calendar.next(record.upTo) ?? Infinity;
+  return Number.isFinite(next) ? { key: toText(kv.key), kv, record, calendar, next } : undefined;
 }
 
 /** Plans one batch at a time, because computing the occurrences of all schedules would block the event loop. */
@@ -131,7 +141,7 @@ async function fireOrSplit(
   batch: readonly Firing[],
 ): Promise<readonly KeyValue[]> {
   const [first, second] = batch;
-  const subject = first && !second ? toText(first.kv.key) : 'a batch of schedules';
+  const subject = first && !second ? first.key : 'a batch of schedules';
   const fired = await fire(context, batch).catch(skipBadJob(context, subject));
   if (fired || !second) return fired ?? [];
   const updated: KeyValue[] = [];
