@@ -458,7 +458,7 @@ export class Queue<T = unknown, Result = unknown> {
    * (`maxSize`), because there is no caller to reject.
    *
    * @returns the schedule, including its next occurrence
-   * @throws TypeError, RangeError or InvalidValueError, before any I/O
+   * @throws TypeError, RangeError or InvalidValueError, before any write
    * @throws ConflictError if a newer version of Conclave wrote the schedule with this name
    * @throws the same errors as `enqueue`
    */

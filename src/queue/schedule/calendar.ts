@@ -1,7 +1,6 @@
-import type * as Croner from 'croner';
 import { checkIntegerRange, warnOfTimestamp } from '../../base/numbers.js';
-import { toDate } from '../../base/runtime.js';
 import { checkOptions } from '../../base/wait.js';
+import { parseCron, quoted } from './cron.js';
 import { TimeZone } from './time-zone.js';
 
 /** Specifies when a schedule fires: by a cron expression or at a fixed interval. */
@@ -50,7 +49,7 @@ export interface Calendar {
   next(after: number): number | undefined;
   /**
    * Returns the last `count` occurrences that are after `after` and not after `until`, in order. The cost
-   * depends on `count`, not on the number of occurrences in that range.
+   * depends on `count`, and only logarithmically on the number of occurrences in that range.
    */
   latest(count: number, after: number, until: number): readonly number[];
 }
@@ -59,16 +58,9 @@ const dayMs = 86_400_000;
 const minEveryMs = 1_000;
 /** 100 years, so that multiples of the interval stay within the range of a Date. */
 const maxEveryMs = 100 * 366 * dayMs;
-/** The initial window of the backward search for the latest occurrences of a cron expression. */
-const initialWindowMs = 60_000;
 
-/**
- * Validates a timing. Performs no I/O.
- *
- * @param now the wall-clock time
- * @throws TypeError, RangeError
- */
-export async function checkTiming(when: Timing | string, now: number, label: string): Promise<CheckedTiming> {
+/** Validates a timing, except for what `checkCron` needs the parser for. @throws TypeError, RangeError */
+export function checkTiming(when: Timing | string, label: string): CheckedTiming {
   const timing = typeof when === 'string' ? { cron: when } : when;
   checkOptions(timing, ['cron', 'timeZone', 'everyMs'], `${label}: when`);
   // JavaScript callers can pass values of any type.
@@ -82,10 +74,8 @@ export async function checkTiming(when: Timing | string, now: number, label: str
     const ms = checkIntegerRange(everyMs as number, what, { min: minEveryMs, max: maxEveryMs });
     return { everyMs: warnOfTimestamp(ms, what) };
   }
-  const checked = { cron: checkCron(cron, label), timeZone: checkTimeZone(timeZone, label) };
-  if ((await cronCalendar(checked, label)).next(now) === undefined)
-    throw new RangeError(`${label}: cron ${JSON.stringify(checked.cron)} never fires`);
-  return checked;
+  if (typeof cron !== 'string') throw new TypeError(`${label}: cron must be a string`);
+  return { cron: cron.trim().replace(/\s+/g, ' '), timeZone: checkTimeZone(timeZone, label) };
 }
 
 /**
@@ -95,72 +85,35 @@ export async function checkTiming(when: Timing | string, now: number, label: str
  * @throws RangeError for an expression that only another version of the parser accepts
  */
 export async function calendarOf(timing: CheckedTiming, since: number, label: string): Promise<Calendar> {
-  return 'cron' in timing ? cronCalendar(timing, label) : intervalCalendar(timing.everyMs, since);
-}
-
-function checkCron(cron: unknown, label: string): string {
-  if (typeof cron !== 'string') throw new TypeError(`${label}: cron must be a string`);
-  const fields = cron.trim().split(/\s+/);
-  // The parser would also accept dates and a year field.
-  if (fields.length !== 5 && fields.length !== 6 && !(fields.length === 1 && fields[0]?.startsWith('@')))
-    throw new RangeError(
-      `${label}: cron ${JSON.stringify(cron)} must have five fields, or six with seconds first, or be an alias such as "@daily"`,
-    );
-  return fields.join(' ');
+  if (!('cron' in timing)) return intervalCalendar(timing.everyMs, since);
+  const { isEveryHour, nextLocal } = await parseCron(timing.cron, label);
+  const zone = TimeZone.named(timing.timeZone);
+  return cronCalendar(isEveryHour ? nextEveryHour(zone, nextLocal) : nextOncePerDay(zone, nextLocal));
 }
 
 function checkTimeZone(timeZone: unknown = 'UTC', label: string): string {
   if (typeof timeZone !== 'string') throw new TypeError(`${label}: timeZone must be a string`);
   try {
-    new Intl.DateTimeFormat('en', { timeZone });
-  } catch (error) {
-    throw new RangeError(`${label}: unknown time zone ${JSON.stringify(timeZone)}`, { cause: error });
+    TimeZone.named(timeZone);
+  } catch {
+    // The cause would only repeat the name, at any length.
+    throw new RangeError(
+      `${label}: unknown time zone ${quoted(timeZone)}. Use a name such as "Europe/Berlin".`,
+    );
   }
   return timeZone;
 }
 
-let cronParser: typeof Croner | undefined;
-
-/** Imports the parser lazily, so that applications without cron schedules never load it. */
-export async function loadCronParser(): Promise<typeof Croner> {
-  return (cronParser ??= await import('croner'));
-}
-
-async function cronCalendar(
-  { cron, timeZone }: { readonly cron: string; readonly timeZone: string },
-  label: string,
-): Promise<Calendar> {
-  const { Cron, CronPattern } = await loadCronParser();
-  const mode = '5-or-6-parts';
-  const parse = (): InstanceType<typeof Cron> => {
-    try {
-      // The parser only finds matching local times. `TimeZone` handles daylight saving changes.
-      return new Cron(cron, { paused: true, utcOffset: 0, mode });
-    } catch (error) {
-      const reason = error instanceof Error ? error.message : String(error);
-      throw new RangeError(`${label}: cron ${JSON.stringify(cron)}: ${reason}`, { cause: error });
-    }
+function cronCalendar(next: Next): Calendar {
+  // Bisects, because occurrences can be dense long before `until`, as for every second in January.
+  const latest: Calendar['latest'] = (count, after, until) => {
+    const first = count > 0 ? next(after) : undefined;
+    if (first === undefined || first > until) return [];
+    const middle = Math.floor((first + until) / 2);
+    const later = latest(count, middle, until);
+    return [first, ...latest(count - later.length, first, middle), ...later].slice(-count);
   };
-  const parsed = parse();
-  const zone = new TimeZone(timeZone);
-  const nextLocal = (after: number): number | undefined => parsed.nextRun(toDate(after))?.getTime();
-  const isEveryHour = new CronPattern(cron, undefined, { mode }).hour.every(Boolean);
-  const next = isEveryHour ? nextEveryHour(zone, nextLocal) : nextOncePerDay(zone, nextLocal);
-  const between = (after: number, until: number): readonly number[] => {
-    const occurrences: number[] = [];
-    for (let at = next(after); at !== undefined && at <= until; at = next(at)) occurrences.push(at);
-    return occurrences;
-  };
-  return {
-    next,
-    latest: (count, after, until) => {
-      for (let windowMs = initialWindowMs; ; windowMs *= 4) {
-        const from = Math.max(after, until - windowMs);
-        const occurrences = between(from, until);
-        if (occurrences.length >= count || from === after) return occurrences.slice(-count);
-      }
-    },
-  };
+  return { next, latest };
 }
 
 /** Returns the first matching time after the given time. */
@@ -173,7 +126,8 @@ function nextOncePerDay(zone: TimeZone, nextLocal: Next): Next {
     while (local !== undefined) {
       const at = zone.toUtc(local);
       if (at > after) return at;
-      local = nextLocal(local);
+      // `after` is in a repeated hour, so skip the rest of that hour.
+      local = nextLocal(local + zone.changeBetween(at, after) - 1 - at);
     }
     return undefined;
   };

@@ -8,6 +8,7 @@ import { writeInOrder, writeValidatedInOrder } from '../../core/commit/write-in-
 import { compare, prefix, put } from '../../store/model/operations.js';
 import { scan } from '../../store/read/scan.js';
 import { calendarOf, checkTiming, type Timing } from './calendar.js';
+import { checkCron, quoted } from './cron.js';
 import { snapshotValue } from '../model/prepare-job.js';
 import { type Backoff, encode } from '../model/records.js';
 import { checkChoice, type CheckedQueueOptions, checkEnqueueOptions } from '../model/options.js';
@@ -77,6 +78,8 @@ const optionNames = [
  * Lower than the limit of `enqueue`, because the transaction that fires a schedule writes the value twice.
  */
 const maxValueBytes = 400_000;
+/** An expression that lists every value of every field has fewer than 600 characters. */
+const maxCronLength = 2_000;
 
 /** Creates, lists and removes the schedules of a queue. See `Queue.schedule`. */
 export class Schedules {
@@ -106,7 +109,7 @@ export class Schedules {
     );
   }
 
-  /** Replaces a set of schedules. Validates all definitions before any I/O. */
+  /** Replaces a set of schedules. Validates all definitions before the first write. */
   async putSet(
     set: string,
     schedules: readonly AnyEntry[],
@@ -122,7 +125,7 @@ export class Schedules {
         stored.push(await this.#put(name, definition, wait.signal));
         backlog.advance();
       }
-      for (const { name, set: owner } of await wait.race(this.list())) {
+      for await (const [name, { set: owner }] of this.#records(wait.signal)) {
         if (owner === set && !definitions.has(name) && (await this.remove(name, wait.signal)))
           hasRemoved = true;
         backlog.advance();
@@ -142,7 +145,8 @@ export class Schedules {
     if (!Array.isArray(schedules))
       throw new TypeError(`${what} requires an array of { name, when, value, ...options }`);
     const definitions = new Map<string, ScheduleDefinition>();
-    for (const { name, when, value, ...options } of schedules as readonly AnyEntry[]) {
+    // Copied, because the caller may reuse its array while this yields to the event loop.
+    for (const { name, when, value, ...options } of schedules.slice() as readonly AnyEntry[]) {
       if (definitions.has(name))
         throw new TypeError(`${what} received two schedules named ${JSON.stringify(name)}`);
       definitions.set(name, { ...(await this.#definition(name, when, value, options)), set });
@@ -182,18 +186,22 @@ export class Schedules {
   }
 
   async list(): Promise<readonly Schedule[]> {
-    const { client, layout } = this.#context;
-    client.closing.throwIfAborted();
+    this.#context.client.closing.throwIfAborted();
     const schedules: Schedule[] = [];
-    for await (const page of scan(client.store, prefix(layout.schedules), { pageSize: 10_000 }))
-      for (const kv of page) {
-        const record = scheduleIn(kv);
-        if (record) schedules.push(await this.#describe(nameIn(kv, layout.schedules), record));
-      }
+    for await (const [name, record] of this.#records()) schedules.push(await this.#describe(name, record));
     return schedules;
   }
 
-  /** Validates the arguments of `Queue.schedule`. Performs no I/O. */
+  async *#records(signal?: AbortSignal): AsyncGenerator<readonly [string, ScheduleRecord]> {
+    const { client, layout } = this.#context;
+    for await (const page of scan(client.store, prefix(layout.schedules), { pageSize: 500, signal }))
+      for (const kv of page) {
+        const record = scheduleIn(kv);
+        if (record) yield [nameIn(kv, layout.schedules), record];
+      }
+  }
+
+  /** Validates the arguments of `Queue.schedule`. */
   async #definition(
     name: string,
     when: Timing | string,
@@ -210,20 +218,34 @@ export class Schedules {
     checkChoice(overlap, overlaps, `${label}: overlap`);
     const now = client.runtime.wallNow();
     const { priority, attempts, backoff, group } = checkEnqueueOptions(jobOptions, this.#options, now, label);
-    const timing = await checkTiming(when, now, label);
-    client.closing.throwIfAborted();
+    const timing = checkTiming(when, label);
     const call = `${this.#context.layout.title}: schedule`;
     warnOfOptionsInValue(value, when, call);
     const snapshot = await snapshotValue(this.#options, value ?? null, maxValueBytes, {
       call,
       what: `value for ${label}`,
     });
+    await client.runtime.untilLoopTurns?.();
+    if ('cron' in timing) await this.#checkCron(name, timing.cron);
+    client.closing.throwIfAborted();
     const job = { value: snapshot.value, priority, attempts, backoff, ...(group !== undefined && { group }) };
     return { timing, catchUp, overlap: overlap === 'skip' ? overlap : undefined, set: undefined, job };
   }
 
+  async #checkCron(name: string, cron: string): Promise<void> {
+    const { client, layout } = this.#context;
+    if (cron.length <= maxCronLength) return checkCron(cron, this.#label(name));
+    // Earlier versions had no limit, and applications declare their stored schedules at every startup.
+    const [kv] = (await client.store.get(layout.schedule(name))).kvs;
+    const stored = kv && scheduleIn(kv)?.timing;
+    const problem = `${this.#label(name)}: cron ${quoted(cron)} has ${cron.length} characters, and the maximum for a new expression is ${maxCronLength}. Shorten it with ranges or steps.`;
+    if (!(stored && 'cron' in stored && stored.cron === cron)) throw new RangeError(problem);
+    warnOnce(problem, 'long cron expression');
+  }
+
   async #describe(name: string, record: ScheduleRecord): Promise<Schedule> {
     const { client, layout } = this.#context;
+    await client.runtime.untilLoopTurns?.();
     const after = Math.max(record.upTo, client.runtime.wallNow());
     const next = await calendarOf(record.timing, record.since, layout.title).then(
       (calendar) => calendar.next(after),

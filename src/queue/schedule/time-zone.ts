@@ -1,4 +1,7 @@
 const dayMs = 86_400_000;
+/** More than there are time zones, but names are case-insensitive. */
+const maxShared = 1_000;
+const shared = new Map<string, TimeZone>();
 
 /**
  * Converts between UTC and the local time of a time zone. A local time is represented as milliseconds since
@@ -7,8 +10,14 @@ const dayMs = 86_400_000;
 export class TimeZone {
   readonly #format: Intl.DateTimeFormat | undefined;
 
-  /** @param name a time zone that `Intl` supports */
-  constructor(name: string) {
+  /** Shares instances, because a formatter is large and slow to create. @throws RangeError if unknown */
+  static named(name: string): TimeZone {
+    const zone = shared.get(name) ?? new TimeZone(name);
+    if (shared.size < maxShared) shared.set(name, zone);
+    return zone;
+  }
+
+  private constructor(name: string) {
     if (name === 'UTC') return;
     this.#format = new Intl.DateTimeFormat('en-US', { timeZone: name, timeZoneName: 'longOffset' });
   }

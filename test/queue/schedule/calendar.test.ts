@@ -1,11 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import fc from 'fast-check';
-import {
-  calendarOf,
-  checkTiming,
-  type CheckedTiming,
-  type Timing,
-} from '../../../src/queue/schedule/calendar.js';
+import { calendarOf, type CheckedTiming, type Timing } from '../../../src/queue/schedule/calendar.js';
+import { World } from '../../../src/testing/index.js';
 import { errorMatching } from '../../support/error-matching.js';
 
 const at = (text: string): number => Date.parse(text);
@@ -177,5 +173,7 @@ it.each<[string, unknown, Error]>([
   ['a date that never occurs', { cron: '0 0 30 2 *' }, errorMatching(RangeError, '0 0 30 2 *')],
   ['an invalid time', { cron: '@reboot' }, errorMatching(RangeError, '@reboot')],
 ])('a schedule with %s is rejected', async (_, timing, error) => {
-  await expect(checkTiming(timing as Timing, 0, 'here')).rejects.toThrow(error);
+  await using world = await World.open();
+  const queue = (await world.client()).queue('q');
+  await expect(queue.schedule('s', timing as Timing)).rejects.toThrow(error);
 });

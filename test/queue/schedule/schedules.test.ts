@@ -282,6 +282,7 @@ describe('a schedule', () => {
       'with a timing that this version cannot read',
       '{"v":1,"timing":{"cron":"? # %","timeZone":"UTC"},"catchUp":"last","job":{"priority":0},"since":0,"upTo":0}',
     ],
+    ['without an interval', '{"v":1,"timing":{},"catchUp":"last","job":{"priority":0},"since":0,"upTo":0}'],
     [
       'that is corrupt',
       '{"v":1,"timing":{"everyMs":1000},"catchUp":"last","job":null,"since":1700000000000,"upTo":1700000000000}',
@@ -361,6 +362,16 @@ describe('a schedule with overlap "skip"', () => {
 });
 
 describe('a set of schedules', () => {
+  it('is stored completely even if the caller empties its array during the call', async () => {
+    await using world = await World.open();
+    const schedules = ['a', 'b'].map((name) => ({ name, when: '@daily' }));
+
+    const storing = (await world.client()).queue('q').scheduleAll('program', schedules);
+    schedules.length = 0;
+
+    expect(await storing).toHaveLength(2);
+  });
+
   it('removes only the schedules that its application has stopped declaring', async () => {
     await using world = await World.open();
     const [old, renamed] = [(await world.client()).queue('q'), (await world.client()).queue('q')];

@@ -1,0 +1,98 @@
+import type * as Croner from 'croner';
+import { toDate } from '../../base/runtime.js';
+import { emitWarning } from '../../base/warnings.js';
+
+export interface ParsedCron {
+  readonly isEveryHour: boolean;
+  /** Returns the first matching local time after this one. `TimeZone` handles daylight saving changes. */
+  readonly nextLocal: (after: number) => number | undefined;
+}
+
+const syntax =
+  'Use five fields: minute (0-59), hour (0-23), day (1-31), month (1-12) and weekday (SUN-SAT), or six with seconds first, or an alias such as "@daily".';
+const weekdays = ['SUN', 'MON', 'TUE', 'WED', 'THU', 'FRI', 'SAT'];
+/**
+ * The parser gives up after 400 years, which can take 0.4 s, or in the year 3000. The 30 years before that
+ * have every date on every weekday.
+ */
+const lastYearsStart = toDate(0).setUTCFullYear(2970);
+/** Expressions can come from an application's users, and would then exhaust the keys of `warnOnce`. */
+const maxWarnings = 20;
+const warned = new Set<string>();
+let cronParser: typeof Croner | undefined;
+
+/** Imports the parser lazily, so that applications without cron schedules never load it. */
+export async function loadCronParser(): Promise<typeof Croner> {
+  return (cronParser ??= await import('croner'));
+}
+
+/** @throws RangeError */
+export async function parseCron(cron: string, label: string): Promise<ParsedCron> {
+  const { CronDate, CronPattern } = await loadCronParser();
+  try {
+    const pattern = new CronPattern(cron, undefined, { mode: '5-or-6-parts' });
+    pattern.year = []; // 80 kB that the parser reads only for an expression with a year
+    return {
+      isEveryHour: pattern.hour.every(Boolean),
+      nextLocal: (after) => new CronDate(toDate(after), 0).increment(pattern, {}, false)?.getTime(),
+    };
+  } catch (error) {
+    // The parser counts fields, days and months from 0, and offers a seventh field.
+    const reason = String(error)
+      .replace(/^.*?CronPattern: |(?<=Invalid value for \w+):.*|\.$/g, '')
+      .replace(/^configuration entry \w+/, 'a field')
+      .replace(/^(mode|invalid configuration).*/, 'wrong number of fields, or unknown alias');
+    const advice = awsAdvice(cron) ?? syntax;
+    throw new RangeError(`${label}: cron ${quoted(cron)}: ${shortened(reason)}. ${advice}`, { cause: error });
+  }
+}
+
+/** Validates an expression, and warns if it means something else in its apparent dialect. @throws RangeError */
+export async function checkCron(cron: string, label: string): Promise<void> {
+  const { nextLocal } = await parseCron(cron, label);
+  const what = `${label}: cron ${quoted(cron)}`;
+  if (nextLocal(lastYearsStart) === undefined)
+    throw new RangeError(`${what} never fires. ${awsAdvice(cron) ?? 'Check its day, month and weekday.'}`);
+  const misreading = misreadingOf(cron);
+  if (misreading === undefined || warned.has(cron) || warned.size >= maxWarnings) return;
+  warned.add(cron);
+  emitWarning(`${what} is read ${misreading}`);
+}
+
+function misreadingOf(cron: string): string | undefined {
+  const [weekday = '', month, day = '', ...time] = cron.split(' ').reverse();
+  const [hour, minute, second] = time;
+  if ([month, ...time].includes('?'))
+    return `as ${shortened(`second ${second ?? 0}, minute ${minute}, hour ${hour}, day ${day}, month ${month}`)}, where "?" matches every value. ${awsAdvice(cron) ?? 'Write "*" for that, or else a number.'}`;
+  if (second !== undefined && day === '?' && withNames(weekday, 1) !== weekday && !/\b0\b/.test(weekday))
+    return `with the weekday ${quoted(withNames(weekday, 0))}, but in Quartz it means ${quoted(withNames(weekday, 1))}. Write the names that you mean.`;
+  if (
+    [day, weekday].some((field) => field.startsWith('*/')) &&
+    !/^[*?]$/.test(day) &&
+    !/^[*?]$|^\+/.test(weekday)
+  )
+    return `as matching its day or its weekday, but in crontab it must match both. For both, write the weekday as ${quoted(`+${weekday}`)}. For either, replace the "*" of the step with a range.`;
+  return undefined;
+}
+
+/** AWS has a year instead of seconds, and requires a "?" as the day or the weekday. */
+function awsAdvice(cron: string): string | undefined {
+  const [minute, hour, day, month, weekday = '', ...year] = cron.replace(/^cron\(/, '').split(' ');
+  if (year.length !== 1 || (day === '?') === (weekday === '?')) return undefined;
+  const fields = `${minute} ${hour} ${day} ${month} ${withNames(weekday, 1)}`.replaceAll('?', '*');
+  return `If it comes from AWS, whose sixth field is the year, write ${quoted(fields.replace(/(?<=^| )0\//g, '*/'))}.`;
+}
+
+/** Replaces the numbers of weekdays, but not those of steps or of `#`. */
+function withNames(field: string, sunday: 0 | 1): string {
+  return field.replace(/(?<![#/\d])[1-7](?!\d)/g, (number) => weekdays[(Number(number) - sunday) % 7] ?? '');
+}
+
+/** Quotes a caller's string of any length for a message. */
+export function quoted(text: string): string {
+  return JSON.stringify(shortened(text));
+}
+
+function shortened(text: string): string {
+  return text.length > 150 ? `${text.slice(0, 150).toWellFormed()}…` : text;
+}

@@ -1,0 +1,153 @@
+// Isolated, because a process warns of a limited number of expressions.
+import { CronDate } from 'croner';
+import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
+import { inspect } from 'node:util';
+import { serialize } from 'node:v8';
+import type { Queue } from '../../../src/index.js';
+import { calendarOf } from '../../../src/queue/schedule/calendar.js';
+import { World } from '../../../src/testing/index.js';
+import { errorMatching } from '../../support/error-matching.js';
+import { collectWarnings } from '../../support/warnings.js';
+
+let world: World;
+let queue: Queue;
+
+beforeEach(async () => {
+  world = await World.open({ trace: false });
+  queue = (await world.client()).queue('q');
+});
+
+afterEach(async () => {
+  vi.restoreAllMocks();
+  await world[Symbol.asyncDispose]();
+});
+
+describe('an expression in another dialect', () => {
+  it.each([
+    ['0 12 * * ? *', 'minute 12, hour *', '"0 12 * * *"'],
+    ['0 12 ? * 2-6 *', 'month 2-6', '"0 12 * * MON-FRI"'],
+    ['0 0 12 ? * 2', '"TUE"', '"MON"'],
+    ['0 0 12 ? * 6#3,7L', '"SAT#3,SUNL"', '"FRI#3,SATL"'],
+    ['0 0 */2 * MON', 'day or its weekday', '"+MON"'],
+    ['0 0 1-7 * */7', 'day or its weekday', '"+*/7"'],
+    ['? 3 * * *', 'minute ?', '"*"'],
+  ])('%s is stored unchanged, with one warning', async (cron, reading, advice) => {
+    const warnings = collectWarnings();
+
+    await queue.scheduleAll('set', [{ name: 'a', when: cron }]);
+    expect(await queue.schedule('b', cron)).toMatchObject({ cron });
+
+    expect(warnings).toHaveLength(1);
+    for (const part of [cron, reading, advice]) expect(warnings[0]).toContain(part);
+  });
+
+  it('is not suspected in an unambiguous expression', async () => {
+    const warnings = collectWarnings();
+    const withSeconds = ['0 0 12 * * ?', '0 0 12 ? * FRI#3,SATL', '0 0 12 ? * 0-4', '0 0 9 * * 1-5'];
+    const withSteps = ['0 0 */2 * *', '0 0 * * */2', '0 0 */2 * +MON', '0 0 1-31/2 * MON'];
+    for (const cron of ['@daily', '0 0 ? * 1', ...withSeconds, ...withSteps]) await queue.schedule('s', cron);
+    expect(warnings).toEqual([]);
+  });
+
+  it('does not flood the log if every tenant has one', async () => {
+    const warnings = collectWarnings();
+    for (let minute = 0; minute < 60; minute++) await queue.schedule('s', `${minute} 1 * * ? *`);
+    expect(warnings.length).toBeLessThanOrEqual(20);
+  });
+});
+
+it.each([
+  ['0 9:30 * * *', '(9:30)'],
+  ['Jan 5 2030 9:30 AM', 'five fields'],
+  ['CRON_TZ=Asia/Tokyo 0 3 * * *', '(CRON_TZ=Asia/Tokyo)'],
+  ['0 0 32 * *', 'for day. '],
+  ['0 0 0 1 1 * 2030', 'number of fields'],
+  ['@fortnightly', 'unknown alias'],
+  ['0 18 ? * MON-FRI *', '"0 18 * * MON-FRI"'],
+  ['cron(0/15 * * * ? *)', '"*/15 * * * *"'],
+])('%s is rejected with a reason in the terms of the caller', async (cron, reason) => {
+  const error = await queue.schedule('s', cron).catch((thrown: unknown) => thrown);
+
+  expect(error).toBeInstanceOf(RangeError);
+  for (const part of ['schedule "s"', cron, reason]) expect(String(error)).toContain(part);
+  expect(String(error)).not.toMatch(/CronPattern|configuration|seven/);
+});
+
+it.each([
+  ['a long expression', { cron: `${'1,'.repeat(50_000)}1 * * * *` }],
+  ['many fields', { cron: '* '.repeat(900) }],
+  ['much whitespace', { cron: `*${' '.repeat(100_000)}*` }],
+  ['a long invalid field', { cron: `${'x'.repeat(1_900)} * * * *` }],
+  ['a long expression that never fires', { cron: `${'1,'.repeat(900)}1 0 30 2 *` }],
+  ['a long time zone', { cron: '@daily', timeZone: 'x'.repeat(100_000) }],
+])('the error for %s is short', async (_, when) => {
+  const error = await queue.schedule('s', when).catch((thrown: unknown) => thrown);
+
+  expect(error).toBeInstanceOf(RangeError);
+  expect(String(error).length).toBeLessThan(600);
+  expect(inspect(error).length).toBeLessThan(10_000);
+});
+
+it('a stored expression above the limit fires and can be declared again, but not changed or copied', async () => {
+  const warnings = collectWarnings();
+  const cron = `${'14,'.repeat(1_000)}14 * * * *`;
+  await queue.schedule('s', '@yearly');
+  const [kv] = (await world.store.get('conclave/queue/q/schedule/s')).kvs;
+  await world.store.put(kv!.key, Buffer.from(kv!.value).toString().replace('@yearly', cron));
+
+  await queue.schedule('s', cron);
+  await queue.scheduleAll('set', [{ name: 's', when: cron, value: 'new' }]);
+  await world.advance(60_000);
+
+  expect(await queue.get('s@2023-11-14T22:14:00.000Z')).toMatchObject({ value: 'new' });
+  expect(warnings).toEqual([expect.stringContaining('2000')]);
+  await expect(queue.schedule('s', `1,${cron}`)).rejects.toThrow(errorMatching(RangeError, '2000'));
+  const others = [
+    { name: 'valid', when: '@daily' },
+    { name: 'copy', when: cron },
+  ];
+  await expect(queue.scheduleAll('set', others)).rejects.toThrow(errorMatching(RangeError, '"copy"'));
+  expect(await queue.schedules()).toMatchObject([{ name: 's', cron }]);
+});
+
+it('an expression above the limit times out in an outage, because it may be stored', async () => {
+  const client = await world.client();
+  world.partition(client);
+  const scheduling = client.queue('q').schedule('s', '0 0 1 1 *'.padStart(3_000, '0'));
+  await expect(world.run(scheduling)).rejects.toMatchObject({ code: 'UNAVAILABLE' });
+});
+
+describe('the cost of an expression', () => {
+  it('includes no table of years, and no formatter of its own', async () => {
+    const when = { cron: '1 2 3 * *', timeZone: 'Asia/Tokyo' };
+    await queue.schedule('first', when);
+    const search = vi.spyOn(CronDate.prototype, 'increment');
+    const formatter = vi.spyOn(Intl, 'DateTimeFormat');
+
+    await queue.schedule('second', when);
+
+    expect(serialize(search.mock.lastCall![0]).length).toBeLessThan(3_000);
+    expect(formatter).not.toHaveBeenCalled();
+  });
+
+  it.each([
+    ['* * * 1 * *', '2026-10-20T00:00:00Z', '2026-10-01T21:59:59Z'],
+    ['* * 2 * * *', '2026-10-25T01:30:00Z', '2026-10-25T00:59:59Z'],
+  ])('%s does not include every occurrence that it missed', async (cron, now, last) => {
+    const calendar = await calendarOf({ cron, timeZone: 'Europe/Berlin' }, 0, 'test');
+    const search = vi.spyOn(CronDate.prototype, 'increment');
+
+    expect(calendar.latest(1, 0, Date.parse(now))).toEqual([Date.parse(last)]);
+    expect(search.mock.calls.length).toBeLessThan(100);
+  });
+
+  it('that never fires is a search of 30 years, which finds the rarest dates', async () => {
+    for (let weekday = 0; weekday < 7; weekday++) await queue.schedule('s', `0 0 29 2 +${weekday}`);
+    await world.settle();
+    const steps = vi.spyOn(CronDate.prototype as unknown as { findNext(): number }, 'findNext');
+
+    await expect(queue.schedule('s', '0 0 30 2 *')).rejects.toThrow(RangeError);
+
+    expect(steps.mock.calls.length).toBeLessThan(200);
+  });
+});
