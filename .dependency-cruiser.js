@@ -32,8 +32,10 @@ const layers = {
   cli: [
     'index.ts',
     'base/etcd-versions.ts',
+    'base/deep-json.ts',
     'base/did-you-mean.ts',
     'base/format.ts',
+    'base/json.ts',
     'base/keys.ts',
     'base/quota.ts',
     'queue/model/keys.ts',

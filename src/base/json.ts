@@ -44,7 +44,7 @@ type Same<T> = unknown extends T
 type SameItem<T> = unknown extends T ? T : [Extract<T, undefined>] extends [never] ? Same<T> : never;
 
 /** The maximum size of a value as JSON. etcd rejects requests larger than 1.5 MB. */
-const maxJsonBytes = 900_000;
+export const maxJsonBytes = 900_000;
 
 /**
  * Checks that a value can be stored as JSON, and returns it.

@@ -1,3 +1,4 @@
+import { stringifyDeep } from '../../base/deep-json.js';
 import { chunks } from '../../base/chunks.js';
 import { isConclaveError } from '../../base/errors.js';
 import { get, type GetOp, txn } from '../../store/model/operations.js';
@@ -126,7 +127,7 @@ export function discard(layout: QueueLayout, from: WaitingLocation | RunningLoca
 
 /** Estimates what a move adds to a request, given the data that it writes or compares. */
 export function bytesOf(...data: readonly unknown[]): number {
-  return 2_000 + Buffer.byteLength(JSON.stringify(data));
+  return 2_000 + Buffer.byteLength(stringifyDeep(data));
 }
 
 /** Returns a handler that reports an error that a job's data caused, and rethrows one that affects any job. */

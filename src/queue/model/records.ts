@@ -1,3 +1,4 @@
+import { stringifyDeep } from '../../base/deep-json.js';
 import { toText } from '../../base/bytes.js';
 import { checkFormat } from '../../base/json.js';
 import { encodeName } from '../../base/keys.js';
@@ -225,7 +226,7 @@ const encodedFreshRecord = JSON.stringify({ v: format, ...freshRecord });
 
 export function encode(content: object): string {
   if (content === freshRecord) return encodedFreshRecord;
-  const fields = JSON.stringify(content).slice(1); // copying the object to add a field would take as long
+  const fields = stringifyDeep(content).slice(1); // copying the object to add a field would take as long
   return `{"v":${format}${fields === '}' ? '' : ','}${fields}`;
 }
 

@@ -1,3 +1,4 @@
+import { stringifyDeep } from '../../base/deep-json.js';
 import { chunks } from '../../base/chunks.js';
 import { isConclaveError } from '../../base/errors.js';
 import { sleep } from '../../base/runtime.js';
@@ -140,7 +141,7 @@ export function checkJob(
   if (group !== undefined && job.group !== group) return { verdict: 'other-group' };
   if (type !== undefined && typeIn(job.value) !== type) return { verdict: 'mismatch' };
   if (search === undefined) return { verdict: 'match', job };
-  const json = job.value === undefined ? '' : JSON.stringify(job.value);
+  const json = job.value === undefined ? '' : stringifyDeep(job.value);
   const visible = json.slice(0, maxLength?.(job));
   if (hasText(visible, search)) return { verdict: 'match', job };
   return { verdict: visible.length < json.length ? 'undecided' : 'mismatch' };

@@ -1,3 +1,4 @@
+import { stringifyDeep } from '../../base/deep-json.js';
 import { toText } from '../../base/bytes.js';
 import { decodeName } from '../../base/keys.js';
 import { isoTime, toDate } from '../../base/runtime.js';
@@ -157,5 +158,5 @@ export function isSameTiming(a: ScheduleRecord, b: ScheduleRecord): boolean {
 
 /** Compares by JSON text. The key order is stable, because the stored value was parsed from such a string. */
 function isSameJson(a: unknown, b: unknown): boolean {
-  return JSON.stringify(a) === JSON.stringify(b);
+  return stringifyDeep(a) === stringifyDeep(b);
 }

@@ -1,3 +1,4 @@
+import { stringifyDeep } from '../../base/deep-json.js';
 import { checkJson } from '../../base/json.js';
 import { weakMemo } from '../../base/weak-memo.js';
 import type { ClientContext } from '../../core/context/client-context.js';
@@ -56,7 +57,8 @@ export class Steps {
       this.#started.set(name, result);
       result.catch(() => this.#started.delete(name)); // the handler may retry it
     }
-    return structuredClone(await result);
+    const value = await result;
+    return value === undefined ? undefined : JSON.parse(stringifyDeep(value));
   }
 
   async #run(name: string, work: () => unknown): Promise<unknown> {

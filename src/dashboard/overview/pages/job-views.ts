@@ -1,3 +1,4 @@
+import { stringifyDeep } from '../../../base/deep-json.js';
 import { isConclaveError } from '../../../base/errors.js';
 import { errorDetailLines } from '../../../base/format.js';
 import { toDate } from '../../../base/runtime.js';
@@ -82,7 +83,7 @@ export function timeField<Name extends string>(
 }
 
 export function truncatedJson(value: unknown, maxLength: number = maxListedLength): string {
-  const text = JSON.stringify(value) as string | undefined;
+  const text = stringifyDeep(value) as string | undefined;
   if (text === undefined || text.length <= maxLength) return text ?? '';
   return `${text.slice(0, maxLength)}…`;
 }
