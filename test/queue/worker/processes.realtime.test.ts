@@ -22,6 +22,7 @@ import { VirtualClock } from '../../../src/testing/index.js';
 import { RecordingLogger } from '../../client/logging/recording-logger.js';
 import { programFolder } from '../../project/program.js';
 import { errorMatching } from '../../support/error-matching.js';
+import { nestedJson } from '../../support/nested-json.js';
 import { collectEventsUntil } from '../pair.js';
 import { isRunning, pollOptions, progressOf, untilGone } from './processes.js';
 
@@ -285,6 +286,39 @@ describe('a handler in a child process', () => {
     const { run } = await start({}, moduleOf('export default ({ value }) => value.getTime()'), { schema });
     expect(JSON.stringify(await run('function'))).toMatch(/TypeError: .*could not be cloned/);
     expect(await run('date')).toBe(5);
+  });
+
+  it('runs a job whose schema adds a native object to the value', async () => {
+    const schema = z.string().transform((text) => ({ text, blob: new Blob([text]) }));
+    const { run } = await start({}, moduleOf('export default ({ value }) => value.text'), { schema });
+    expect(await run('a')).toBe('a');
+  });
+
+  describe('with data that V8 can write but not read', () => {
+    const json = nestedJson(2_500);
+    const deep = `JSON.parse('${json}')`;
+    const error = `Object.assign(new Error('invalid'), { document: ${deep} })`;
+
+    it.each([
+      ['a thrown error', `throw ${error}`, 'Error: invalid'],
+      ['fail', `await delivery.fail(${error})`, 'Error: invalid'],
+      ['a crash', `${closeStderr} await new Promise(() => setTimeout(() => { throw ${error} }))`, 'invalid'],
+      ['options', `await delivery.postpone(${deep})`, 'nested too deeply'],
+      ['a step', `await delivery.step('s', () => ${deep})`, 'nested too deeply'],
+    ])('fails only the job: %s', async (_, code, text) => {
+      const { run } = await start();
+      expect(await run(code)).toMatchObject({
+        state: 'dead',
+        error: expect.stringContaining(text) as unknown,
+      });
+    });
+
+    it('reports it as progress and returns it, but cannot receive it', async () => {
+      const { queue, run } = await start();
+      expect(JSON.stringify(await run(`await delivery.progress(${deep}); return ${deep}`))).toBe(json);
+      await queue.enqueue(JSON.parse(json), { id: 'deep' });
+      expect(JSON.stringify(await queue.waitFor('deep'))).toContain('nested too deeply');
+    });
   });
 
   it.each(['module.exports = () => 7', 'exports.__esModule = true; exports.default = () => 7'])(

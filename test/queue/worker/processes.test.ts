@@ -63,3 +63,22 @@ it('an error crosses the process boundary with its properties, even if they incl
   expect(copy).toMatchObject({ stack: error.stack, cause: '[Circular]' });
   expect(copy.errors).toStrictEqual([lost]);
 });
+
+it.each([600, 800, 1_500, 5_000])(
+  'an error crosses the process boundary with a chain of %i causes',
+  (length) => {
+    let error = new Error('root');
+    for (let link = 1; link <= length; link++) error = new TypeError(String(link), { cause: error });
+    const copy = unpackError(structuredClone(packError(error))) as Error;
+    expect([copy, copy.cause].map(String)).toEqual([`TypeError: ${length}`, `TypeError: ${length - 1}`]);
+  },
+);
+
+it('an error that many paths lead to is packed and unpacked once', () => {
+  const get = vi.fn(() => 'E_ROOT');
+  let error = Object.defineProperty(new Error('root'), 'code', { get });
+  for (let link = 0; link < 10; link++) error = new AggregateError([error], 'retry', { cause: error });
+  const copy = unpackError(structuredClone(packError(error))) as AggregateError;
+  expect(get).toHaveBeenCalledOnce();
+  expect(copy.cause === copy.errors[0]).toBe(true);
+});

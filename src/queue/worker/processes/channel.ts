@@ -1,3 +1,4 @@
+import { deserialize, serialize } from 'node:v8';
 import { type PackedError, packError, unpackError } from './packed-error.js';
 
 type Calls<T> = Record<keyof T, (...args: never) => unknown>;
@@ -9,10 +10,16 @@ export type Handlers<T extends Calls<T>> = {
   ) => ReturnType<T[Name]> | Promise<ReturnType<T[Name]>>;
 };
 
+/**
+ * The data of a message, which the channel deserializes itself. Node does that where nothing can catch an
+ * error, and V8 writes deeper nesting than it can read.
+ */
+type Payload = { readonly bytes: Uint8Array } | { readonly value: unknown };
+
 type Message = { readonly id: number } & (
-  | { readonly conclave: 'call'; readonly name: PropertyKey; readonly args: unknown }
-  | { readonly conclave: 'result'; readonly result: unknown }
-  | { readonly conclave: 'error'; readonly error: PackedError }
+  | { readonly conclave: 'call'; readonly name: PropertyKey; readonly args: Payload }
+  | { readonly conclave: 'result'; readonly result: Payload }
+  | { readonly conclave: 'error'; readonly error: Payload }
 );
 
 interface Pending {
@@ -43,7 +50,7 @@ export class IpcChannel<Remote extends Calls<Remote>, Local extends Calls<Local>
       if (this.#closedBy) throw this.#closedBy;
       const id = this.#nextId++;
       try {
-        this.#send({ conclave: 'call', id, name, args });
+        this.#send({ conclave: 'call', id, name, args: toPayload(args) });
       } catch (cause) {
         throw new TypeError(
           `only serializable data can be sent to or from a handler process: ${String(cause)}`,
@@ -68,8 +75,12 @@ export class IpcChannel<Remote extends Calls<Remote>, Local extends Calls<Local>
     if (message.conclave === 'call') return void this.#serve(message);
     const pending = this.#pending.get(message.id);
     this.#pending.delete(message.id);
-    if (message.conclave === 'result') pending?.resolve(message.result);
-    else pending?.reject(unpackError(message.error));
+    try {
+      if (message.conclave === 'result') pending?.resolve(fromPayload(message.result));
+      else pending?.reject(unpackError(fromPayload(message.error) as PackedError));
+    } catch (error) {
+      pending?.reject(error);
+    }
   }
 
   /** Rejects all pending and future calls. Future calls reject with the first reason. */
@@ -82,11 +93,34 @@ export class IpcChannel<Remote extends Calls<Remote>, Local extends Calls<Local>
   async #serve({ id, name, args }: Extract<Message, { conclave: 'call' }>): Promise<void> {
     try {
       const result: unknown = await this.#handlers[name as keyof Local](
-        ...(args as Parameters<Local[keyof Local]>),
+        ...(fromPayload(args) as Parameters<Local[keyof Local]>),
       );
-      this.#send({ conclave: 'result', id, result });
+      this.#send({ conclave: 'result', id, result: toPayload(result) });
     } catch (error) {
-      this.#send({ conclave: 'error', id, error: packError(error) });
+      this.#send({ conclave: 'error', id, error: toPayload(packError(error)) });
     }
   }
+}
+
+function toPayload(value: unknown): Payload {
+  try {
+    return { bytes: serialize(value) };
+  } catch (error) {
+    if (error instanceof RangeError) throw tooDeep(error);
+    return { value }; // Node's IPC also accepts native objects, such as a Blob in the output of a schema
+  }
+}
+
+function fromPayload(payload: Payload): unknown {
+  try {
+    return 'bytes' in payload ? deserialize(payload.bytes) : payload.value;
+  } catch (error) {
+    throw error instanceof RangeError ? tooDeep(error) : error;
+  }
+}
+
+function tooDeep(cause: RangeError): RangeError {
+  return new RangeError('a value is nested too deeply for a handler process. Pass it as a JSON string.', {
+    cause,
+  });
 }

@@ -1,6 +1,7 @@
 import { isNativeError } from 'node:util/types';
-import { serialize } from 'node:v8';
+import { deserialize, serialize } from 'node:v8';
 import * as errors from '../../../base/errors.js';
+import { weakMemo } from '../../../base/weak-memo.js';
 import { failureText, serializedObjects } from '../../model/attempts.js';
 import { FailJob, isFailJob } from '../fail-job.js';
 
@@ -23,24 +24,46 @@ interface Field {
 
 const builtIn = [TypeError, RangeError, SyntaxError, ReferenceError, URIError, EvalError, AggregateError];
 
-/**
- * Never throws: a value that cannot be cloned is sent as text.
- *
- * @param parents the values that contain this one, because causes can form a cycle
- */
-export function packError(error: unknown, parents: readonly unknown[] = []): PackedError {
+/** Deeper errors and arrays are cloned whole. A packed error has three levels, and V8 reads about 1,900. */
+const maxDepth = 500;
+
+/** Never throws: a value that cannot be cloned is sent as text. */
+export function packError(error: unknown): PackedError {
+  // Causes can form a cycle. They are also shared, as by `cause` and `errors`, which doubles the paths per level.
+  const seen = new Map<unknown, PackedError>();
+  const pack = (value: unknown, depth: number): PackedError => {
+    if (typeof value !== 'object' || depth > maxDepth) return packWhole(value, depth);
+    let packed = seen.get(value);
+    if (packed) return packed;
+    seen.set(value, { kind: 'value', value: '[Circular]' });
+    packed = packParts(value, (part) => pack(part, depth + 1)) ?? packWhole(value, depth);
+    seen.set(value, packed);
+    return packed;
+  };
+  return pack(error, 0);
+}
+
+/** Tests that the receiver can read the value at its depth in the message, so that the rest of the error arrives. */
+function packWhole(value: unknown, depth: number): PackedError {
   try {
-    if (parents.includes(error)) return { kind: 'value', value: '[Circular]' };
-    const packPart = (part: unknown): PackedError => packError(part, [...parents, error]);
+    let nested = value;
+    if (typeof value === 'object') for (let level = 0; level < 3 * depth + 20; level++) nested = { nested };
+    deserialize(serialize(nested));
+    return { kind: 'value', value };
+  } catch {
+    return { kind: 'serialized', value: failureText(value) };
+  }
+}
+
+/** Packs an array or an error, and returns undefined for any other value. */
+function packParts(error: unknown, packPart: (part: unknown) => PackedError): PackedError | undefined {
+  try {
     if (Array.isArray(error)) return { kind: 'list', items: error.map(packPart) };
-    if (!(error instanceof Error || isNativeError(error))) {
-      serialize(error);
-      return { kind: 'value', value: error };
-    }
+    if (!(error instanceof Error || isNativeError(error))) return undefined;
     const inherited = ['name', 'message', 'stack', 'code', 'cause', 'errors'].filter((name) => name in error);
     const fields = [...new Set([...inherited, ...Object.getOwnPropertyNames(error)])].flatMap((name) => {
       try {
-        const enumerable = Object.keys(error).includes(name);
+        const enumerable = Object.prototype.propertyIsEnumerable.call(error, name);
         return { name, value: packPart(Reflect.get(error, name)), enumerable };
       } catch {
         return []; // its getter throws
@@ -54,7 +77,7 @@ export function packError(error: unknown, parents: readonly unknown[] = []): Pac
 }
 
 /** Restores the class of built-in and Conclave errors. Any other error becomes an `Error` with its name. */
-export function unpackError(packed: PackedError): unknown {
+export const unpackError: (packed: PackedError) => unknown = weakMemo((packed: PackedError) => {
   if (packed.kind === 'serialized') markSerialized(packed.value);
   if ('value' in packed) return packed.value;
   if (packed.kind === 'list') return packed.items.map(unpackError);
@@ -67,7 +90,7 @@ export function unpackError(packed: PackedError): unknown {
       configurable: true,
     });
   return error;
-}
+});
 
 /** `onError` gets the string itself, which can neither carry a tag nor be held weakly. */
 function markSerialized(text: string): void {
