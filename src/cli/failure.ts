@@ -97,5 +97,5 @@ export function withAdvice(text: string, advice?: string): string {
 /** Returns the message of any thrown value as a single line. */
 export function oneLine(error: unknown): string {
   const text = error instanceof Error ? error.message : String(error);
-  return text.replace(/\s*\n\s*/g, ' ').trim();
+  return text.replace(/\s+/g, (space) => (space.includes('\n') ? ' ' : space)).trim();
 }

@@ -36,6 +36,7 @@ describe('JSON input', () => {
   it.each([
     ['{"account": 9007199254740993}', ['9007199254740993', '9007199254740992']],
     ['[1152921504606846976]', ['1152921504606846976', '1152921504606847000']],
+    ['9'.repeat(101), [`${'9'.repeat(100)}...`]],
     ['-1e400', ['-1e400', '-Infinity']],
   ])('rejects %s because JavaScript would read a different number', async (typed, numbers) => {
     const rejection = await usageMessageOf(() => parseJson(typed, 'VALUE'));

@@ -4,6 +4,22 @@ import { queuePush } from '../../src/cli/commands/queue/push.js';
 import { Conclave, connect } from '../../src/index.js';
 import { devServer } from '../../src/testing/index.js';
 
+it('queue push limits the length of a line of text, but not of JSON', async () => {
+  const server = await devServer();
+  onTestFinished(() => server.close());
+  onTestFinished(() => void vi.restoreAllMocks());
+  for (const stream of [process.stdout, process.stderr]) vi.spyOn(stream, 'write').mockReturnValue(true);
+  const push = (line: string, format: string): Promise<unknown> => {
+    vi.spyOn(process, 'stdin', 'get').mockReturnValue(Readable.from([Buffer.from(line)]) as never);
+    return queuePush.run(['q', '-', '--as', format, '--endpoints', server.address]);
+  };
+  const escaped = `"${'\\u0061'.repeat(200_000)}"`;
+
+  await push('a'.repeat(899_998), 'text');
+  await push(escaped, 'json');
+  await expect(push(escaped, 'text')).rejects.toThrow(/line 1 .* 900000/);
+});
+
 it('queue push reports the jobs that it stored before a failure', async () => {
   const server = await devServer();
   onTestFinished(() => server.close());

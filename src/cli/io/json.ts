@@ -21,9 +21,10 @@ export function parseJson(text: string, what: string, status: number = exitStatu
   const changed = text.match(parts)?.find((part) => /^[-\d]/.test(part) && !isRepresentable(part));
   if (changed === undefined) return value;
   const advice = 'Put it in double quotes to pass it as a string';
+  const shown = changed.length > 100 ? `${changed.slice(0, 100)}...` : changed;
   throw new Failure(
     status,
-    `${what} contains the number ${changed}, which JavaScript would read as ${Number(changed)}. ${advice}`,
+    `${what} contains the number ${shown}, which JavaScript would read as ${Number(changed)}. ${advice}`,
   );
 }
 

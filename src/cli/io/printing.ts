@@ -1,3 +1,4 @@
+import { stringifyDeep } from '../../base/deep-json.js';
 import { durationText } from '../../base/format.js';
 import type { Candidate, Holder, Place, TicketInfo } from '../../index.js';
 import { oneLine } from '../failure.js';
@@ -9,7 +10,7 @@ export function printJson(value: unknown): void {
 
 /** Serializes a value to JSON. Bigints become strings, because JSON numbers cannot carry them exactly. */
 export function jsonOf(value: unknown): string {
-  return JSON.stringify(value, (_key, part: unknown) => (typeof part === 'bigint' ? String(part) : part));
+  return stringifyDeep(value, (_key, part: unknown) => (typeof part === 'bigint' ? String(part) : part));
 }
 
 export function printLine(text: string): void {

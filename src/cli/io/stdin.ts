@@ -1,5 +1,12 @@
+import { constants } from 'node:buffer';
 import { fstatSync } from 'node:fs';
+import { type Failure, usageError } from '../failure.js';
 import { TextReader } from './text-reader.js';
+
+/** The most that gRPC accepts in a request. etcd's own limit is a setting that a client cannot read. */
+const maxBytes = 2 ** 31 - 1;
+/** JSON of any length can describe a small value, because of whitespace, escapes and repeated keys. */
+const maxTextLength = constants.MAX_STRING_LENGTH;
 
 /** Returns whether stdin is a pipe or a non-empty file. It reads nothing, because a read could block. */
 export function isStdinRedirected(): boolean {
@@ -16,20 +23,64 @@ export function isStdinRedirected(): boolean {
  */
 export async function readStdin(): Promise<Buffer> {
   const chunks: Buffer[] = [];
-  for await (const chunk of process.stdin) chunks.push(chunk as Buffer);
+  let bytes = 0;
+  for await (const chunk of process.stdin as AsyncIterable<Buffer>) {
+    bytes += chunk.length;
+    if (bytes > maxBytes) throw tooLong('stdin', maxBytes);
+    chunks.push(chunk);
+  }
   return Buffer.concat(chunks);
 }
 
 /** Reads all of stdin as text. @throws Failure if `TextReader` cannot decode it */
 export async function readStdinText(): Promise<string> {
   let text = '';
-  for await (const piece of stdinText()) text += piece;
+  for await (const piece of stdinText()) {
+    if (text.length + piece.length > maxTextLength) throw tooLong('stdin', maxTextLength);
+    text += piece;
+  }
   return text;
 }
 
+/**
+ * Yields the lines that each chunk of stdin completes. A blank line of any length becomes an empty string.
+ *
+ * @throws Failure as soon as another line exceeds `maxLength`, or if `TextReader` cannot decode it
+ */
+export async function* stdinLines(
+  maxLength: number = maxTextLength,
+): AsyncGenerator<string[], void, undefined> {
+  let [line, length, isBlank] = ['', 0, true];
+  let lineNumber = 1;
+  let isAfterReturn = false;
+  for await (const text of stdinText()) {
+    const lines: string[] = [];
+    const pieces = (isAfterReturn ? text.replace(/^\n/, '') : text).split(/\r\n|\n|\r/);
+    if (text !== '') isAfterReturn = text.endsWith('\r');
+    for (const [index, piece] of pieces.entries()) {
+      if (index > 0) {
+        lines.push(isBlank ? '' : line);
+        [line, length, isBlank] = ['', 0, true];
+        lineNumber++;
+      }
+      length += piece.length;
+      isBlank &&= piece.trim() === '';
+      if (length <= maxLength) line += piece;
+      else if (!isBlank) throw tooLong(`line ${lineNumber}`, maxLength);
+    }
+    yield lines;
+  }
+  if (!isBlank) yield [line];
+}
+
 /** Yields the text of stdin as it arrives. @throws Failure if `TextReader` cannot decode it */
-export async function* stdinText(): AsyncGenerator<string, void, undefined> {
+async function* stdinText(): AsyncGenerator<string, void, undefined> {
   const reader = new TextReader('stdin');
   for await (const chunk of process.stdin) yield reader.read(chunk as Buffer);
   yield reader.end();
+}
+
+function tooLong(what: string, limit: number): Failure {
+  const advice = 'Split it, or store large data elsewhere and pass a reference to it';
+  return usageError(`${what} exceeds the limit of ${limit} bytes. ${advice}`);
 }

@@ -1,3 +1,4 @@
+import { stringifyDeep } from '../../../base/deep-json.js';
 import { counted, errorDetailLines, numberText } from '../../../base/format.js';
 import type { Conclave, JobInfo, JobsByState } from '../../../index.js';
 import { QueueLayout } from '../../../queue/model/keys.js';
@@ -221,5 +222,5 @@ function shortened(text: string): string {
 function textOf(value: unknown): string {
   if (value instanceof Date) return value.toISOString();
   if (value === undefined) return '';
-  return typeof value === 'string' ? value : JSON.stringify(value);
+  return typeof value === 'string' ? value : stringifyDeep(value);
 }

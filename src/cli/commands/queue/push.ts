@@ -1,3 +1,4 @@
+import { maxJsonBytes } from '../../../base/json.js';
 import { type Enqueued, type EnqueueOptions, isConclaveError, type Queue } from '../../../index.js';
 import { type Command, command, type Context } from '../../command.js';
 import { usageError } from '../../failure.js';
@@ -6,7 +7,7 @@ import { parseJson } from '../../io/json.js';
 import { oneOf, parseCount, parseDuration, unexpected } from '../../args/option-values.js';
 import { warn, wording } from '../../io/printing.js';
 import { progressBar, StatusLine } from '../../io/status-line.js';
-import { isStdinRedirected, stdinText } from '../../io/stdin.js';
+import { isStdinRedirected, stdinLines } from '../../io/stdin.js';
 
 const parseFormat = oneOf(['text', 'json']);
 
@@ -75,11 +76,12 @@ the ID of each job. On failure, reports on stderr how many jobs were enqueued.`,
       }
       return line;
     };
+    const maxLength = as === 'json' ? undefined : maxJsonBytes;
     return {
       name,
       /** The job value, or `undefined` to read one job from each line of stdin. */
       value: text === '-' ? undefined : read(text, 'VALUE'),
-      jobFor: { read, options: defined({ ...others, reuseId, delayMs: delay }) },
+      jobFor: { read, maxLength, options: defined({ ...others, reuseId, delayMs: delay }) },
     };
   },
   statuses: { 65: 'stdin is not valid UTF-8' },
@@ -111,6 +113,7 @@ function parsePriority(text: string, option: string): number {
 
 interface JobReader {
   readonly read: (line: string, what: string) => unknown;
+  readonly maxLength: number | undefined;
   readonly options: EnqueueOptions;
 }
 
@@ -120,7 +123,7 @@ const jobsPerReport = 40;
 /** Enqueues the lines of stdin as they arrive, without waiting for more input. */
 async function pushLines(
   queue: Queue,
-  { read, options }: JobReader,
+  { read, maxLength, options }: JobReader,
   { isJson, print, signals }: Context,
 ): Promise<void> {
   using status = new StatusLine();
@@ -134,7 +137,7 @@ async function pushLines(
   const push = async (lines: readonly string[]): Promise<void> => {
     const jobs = lines.flatMap((line) => {
       lineNumber++;
-      return line.trim() === '' ? [] : [{ value: read(line, `line ${lineNumber}`), ...options }];
+      return line === '' ? [] : [{ value: read(line, `line ${lineNumber}`), ...options }];
     });
     for (let from = 0; from < jobs.length; from += jobsPerReport)
       report(await queue.enqueueAll(jobs.slice(from, from + jobsPerReport)));
@@ -143,14 +146,10 @@ async function pushLines(
   const onAbort = (): void => void process.stdin.destroy(interruption.reason as Error);
   interruption.addEventListener('abort', onAbort, { once: true });
   try {
-    let rest = '';
-    for await (const text of stdinText()) {
-      const lines = (rest + text).split(/\r\n|\n|\r(?!$)/); // a trailing \r may be followed by \n in the next chunk
-      rest = lines.pop() ?? '';
+    for await (const lines of stdinLines(maxLength)) {
       await push(lines);
       interruption.throwIfAborted();
     }
-    await push([rest.replace(/\r$/, '')]);
   } catch (error) {
     if (isConclaveError(error) && error.enqueued) report(error.enqueued.flatMap((each) => each ?? []));
     status.clear();

@@ -1,3 +1,4 @@
+import { stringifyDeep } from '../../../base/deep-json.js';
 import { plural } from '../../../base/format.js';
 import type { QueueState, RunningJob } from '../../../index.js';
 import { Queue } from '../../../queue/queue.js';
@@ -51,7 +52,7 @@ async function watch(
     for await (const view of observeQueue(Queue.contextOf(queue), { signal, group, onRetry: warnRetrying })) {
       const text = summary(name, view.state, group);
       // A revision that advanced because of unrelated writes is not a change.
-      const seen = isJson ? JSON.stringify({ ...view.state, revision: 0 }) : text;
+      const seen = isJson ? stringifyDeep({ ...view.state, revision: 0 }) : text;
       if (seen !== last) {
         status.clear();
         print({ name, group, ...view.state }, text);
@@ -91,6 +92,6 @@ export function summary(name: string, state: QueueState, group?: string): string
 function cellsOf({ id, attempt, holder, since = '', progress, isOrphan }: RunningJob): readonly string[] {
   const who = formatHolder(holder);
   const progressText =
-    typeof progress === 'string' || progress === undefined ? progress : JSON.stringify(progress);
+    typeof progress === 'string' || progress === undefined ? progress : stringifyDeep(progress);
   return [id, String(attempt), isOrphan ? `${who}, lost` : who, since, progressText ?? ''];
 }

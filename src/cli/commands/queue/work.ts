@@ -1,3 +1,4 @@
+import { stringifyDeep } from '../../../base/deep-json.js';
 import { type Delivery, isConclaveError } from '../../../index.js';
 import { Queue } from '../../../queue/queue.js';
 import { runChild } from '../../exec/child.js';
@@ -187,7 +188,7 @@ class Work {
       command,
       noun: `job ${JSON.stringify(id)}`,
       ttlMs,
-      input: typeof value === 'string' ? value : JSON.stringify(value),
+      input: typeof value === 'string' ? value : stringifyDeep(value),
       env: {
         CONCLAVE_JOB_ID: id,
         CONCLAVE_JOB_GROUP: group,

@@ -1,0 +1,19 @@
+import fc from 'fast-check';
+import { expect, it } from 'vitest';
+import { stringifyDeep } from '../../src/base/deep-json.js';
+import { jsonOf } from '../../src/cli/io/printing.js';
+import { truncatedJson } from '../../src/dashboard/overview/pages/job-views.js';
+import { nestedJson } from '../support/nested-json.js';
+
+const json = nestedJson(20_000);
+const deep: unknown = JSON.parse(json);
+
+it('serializes like JSON.stringify beyond the depth of the stack', () => {
+  const others = [{ toJSON: 1 }, ...fc.sample(fc.anything({ withDate: true }), { numRuns: 500, seed: 1 })];
+  expect(stringifyDeep([deep, others])).toBe(`[${json},${JSON.stringify(others)}]`);
+});
+
+it('lets the CLI and the dashboard show a value of any depth', () => {
+  expect(jsonOf({ revision: 1n, deep })).toBe(`{"revision":"1","deep":${json}}`);
+  expect(truncatedJson(deep, 10)).toBe('{"a":{"a":…');
+});
