@@ -1,4 +1,5 @@
 import type { Server } from 'node:http';
+import * as nest from '@nestjs/common';
 import type {
   OnApplicationBootstrap,
   OnApplicationShutdown,
@@ -10,6 +11,7 @@ import { isConclaveError } from '../../base/errors.js';
 import { flushTelemetry } from '../../base/flush.js';
 import { systemRuntime } from '../../base/runtime.js';
 import { settledWithin } from '../../base/wait.js';
+import { warnOnce } from '../../base/warnings.js';
 import { surviveClosedErrors } from '../../client/shutdown/exit.js';
 import { drainConnections } from '../../client/shutdown/servers.js';
 import { bindIfDecorated } from './binding.js';
@@ -31,6 +33,12 @@ export function connectionHooks(
   supervisor: HandlerSupervisor,
   modules: ModulesContainer,
 ): OnModuleInit & OnApplicationShutdown {
+  // Nest does not export its version. This class is new in 11.0.
+  if (!('IntrinsicException' in nest))
+    warnOnce(
+      'ConclaveModule: NestJS before 11 runs shutdown hooks in a different order, so handlers may still be ' +
+        'running when your providers are destroyed. Upgrade NestJS to 11 or later.',
+    );
   setDistance(modules, connectionHooks, Infinity);
   return {
     onModuleInit: () => {

@@ -1,3 +1,4 @@
+import { warnOnce } from '../../base/warnings.js';
 import { Conclave } from '../../client/conclave.js';
 import { ActiveRuns } from './active-runs.js';
 import { type CronRun, RunLog } from './run-log.js';
@@ -35,7 +36,8 @@ export interface CronCoordinator {
 
 /**
  * Creates a coordinator to pass to `cron.setRunCoordinator`, or as a task's `runCoordinator` option.
- * node-cron consults it for tasks with `distributed: true`. Performs no I/O.
+ * node-cron consults it for tasks with `distributed: true`. Makes no network call. Emits a warning if the
+ * installed node-cron is older than 4.4, which ignores coordinators.
  *
  * Guarantees: each occurrence of a task runs at most once in a namespace, regardless of clock skew.
  *
@@ -47,6 +49,7 @@ export interface CronCoordinator {
 export function runCoordinator(conclave: Conclave): CronCoordinator {
   if (!(conclave instanceof Conclave))
     throw new TypeError('runCoordinator requires a Conclave. Pass the result of `await connect(...)`.');
+  void warnOfOldNodeCron();
   const client = Conclave.contextOf(conclave);
   const active = new ActiveRuns(client);
   const logs = new Map<string, RunLog>();
@@ -66,6 +69,30 @@ export function runCoordinator(conclave: Conclave): CronCoordinator {
       return new RunLog(client, task).list();
     },
   };
+}
+
+async function warnOfOldNodeCron(): Promise<void> {
+  let cron: { readonly setRunCoordinator?: unknown } | undefined;
+  try {
+    cron = (await import('node-cron')).default; // in a bundle, this is the copy that the bundle contains
+  } catch {
+    // An application can call the coordinator without node-cron.
+  }
+  try {
+    // In a workspace or with `npm link`, the application may resolve another copy on disk than Conclave does.
+    const load = process.getBuiltinModule('node:module').createRequire(process.argv[1] ?? '');
+    const isLoadedFromDisk = Object.keys(load.cache).some((path) =>
+      /node_modules[\\/]node-cron[\\/]/.test(path),
+    );
+    if (isLoadedFromDisk) cron = load('node-cron') as object;
+  } catch {
+    // The entry point has no copy of its own.
+  }
+  if (cron && !cron.setRunCoordinator)
+    warnOnce(
+      'runCoordinator: the installed node-cron is older than 4.4 and ignores run coordinators, so its tasks ' +
+        'run in every replica. Upgrade node-cron to 4.6 or later.',
+    );
 }
 
 function parseKey(key: string): { readonly task: string; readonly instant: string } {
