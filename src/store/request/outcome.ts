@@ -46,10 +46,10 @@ interface KnownError {
  * etcd error messages that the gRPC status alone does not classify precisely enough. The first match wins.
  */
 const knownErrors: readonly KnownError[] = [
-  { pattern: /too many requests/, outcome: 'not-done', isClusterWide: true }, // has the status "unknown"
+  { pattern: /etcdserver: too many requests/, outcome: 'not-done', isClusterWide: true }, // has the status "unknown"
   { pattern: /rpc not supported for learner/, outcome: 'not-done' },
   // Rejects a membership change that could lose quorum. A retry may succeed once the other members are up.
-  { pattern: /unhealthy cluster/, outcome: 'not-done' },
+  { pattern: /etcdserver: unhealthy cluster/, outcome: 'not-done' },
   // Reported before the request is processed.
   { pattern: /etcdserver: no leader/, outcome: 'not-done' },
   // The token was rejected, not the request.
@@ -76,7 +76,7 @@ const knownErrors: readonly KnownError[] = [
   },
 
   {
-    pattern: /permission denied/,
+    pattern: /(etcdserver|auth): permission denied/,
     error: denied,
     meaning: "permission denied; the user's roles do not allow this request",
   },
@@ -106,8 +106,11 @@ const rejections: { readonly [S in TransportStatus]?: MakeError } = {
   unauthenticated: denied,
 };
 
+/** Starts the detail of an error that quotes a proxy, whose text proves nothing about etcd or this client. */
+export const fromProxy = 'a proxy responded instead of etcd, with';
+
 function findKnownError({ detail }: TransportError): KnownError | undefined {
-  return knownErrors.find(({ pattern }) => pattern.test(detail));
+  return detail.startsWith(fromProxy) ? undefined : knownErrors.find(({ pattern }) => pattern.test(detail));
 }
 
 export function outcomeOf(error: TransportError): RequestOutcome {
@@ -157,7 +160,8 @@ export function toConclaveError(error: TransportError, what: string, isMutation:
 
 /** Returns whether either side rejected the other's certificate. */
 export function isUntrusted({ neverSent, detail }: Pick<TransportError, 'neverSent' | 'detail'>): boolean {
-  return neverSent && /certificate|altname|self.signed|unable to verify|UNABLE_TO_/i.test(detail);
+  if (!neverSent || detail.startsWith(fromProxy)) return false;
+  return /certificate|altname|self.signed|unable to verify|UNABLE_TO_/i.test(detail);
 }
 
 function unknownError(error: TransportError, what: string, reason: string): ConclaveError {

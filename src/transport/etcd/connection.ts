@@ -1,6 +1,7 @@
 import type { Socket } from 'node:net';
 
 import { isUntrusted } from '../../store/request/outcome.js';
+import { memberProbe } from '../../store/request/proof.js';
 import { TransportError } from '../../store/transport.js';
 import { Authenticator, type Token, type Tokens } from './authenticator.js';
 import type { ActiveCall, ActiveCalls, RequestHeaders } from './calls.js';
@@ -9,11 +10,12 @@ import type { Dialer } from './dialer.js';
 import type { Http2Connection } from './http2.js';
 import { GrpcCall, type GrpcCallListener } from './grpc-call.js';
 import type { LoginPacer } from './login-pacer.js';
+import type { ProxyErrors } from './proxy-errors.js';
 import { checkedPassword, secret } from './secret.js';
 import type { Login, TransportSettings } from './settings.js';
 import { type TlsOptions, toBuffer } from './tls.js';
 import { asTransportError, connectionErrorText } from './transport-error.js';
-import { loginRpc, type RpcDefinition, toFrame } from './wire/rpcs.js';
+import { loginRpc, type RpcDefinition, toFrame, unaryRpcs } from './wire/rpcs.js';
 
 /** What the connections of one transport share. */
 export interface ConnectionContext {
@@ -23,6 +25,7 @@ export interface ConnectionContext {
   readonly logins: CredentialGate;
   readonly loginPacer: LoginPacer;
   readonly handshakes: CredentialGate;
+  readonly proxyErrors: ProxyErrors;
 }
 
 /**
@@ -100,6 +103,7 @@ export class EtcdConnection implements Tokens {
       });
       rpc.end(frame);
     });
+    this.#context.proxyErrors.hasReachedEtcd = true;
     return definition.read(responseBytes);
   }
 
@@ -121,6 +125,7 @@ export class EtcdConnection implements Tokens {
           call.fail(error); // throwing from this listener would crash the process
           return;
         }
+        this.#context.proxyErrors.hasReachedEtcd = true;
         received(message);
       },
       ended: (error) => call.fail(error ?? new TransportError('unavailable', 'the server closed the stream')),
@@ -158,7 +163,8 @@ export class EtcdConnection implements Tokens {
     listener: GrpcCallListener,
   ): GrpcCall {
     const { userAgent, maxResponseBytes } = this.#context.settings.connection;
-    const options = { path, token, requireLeader, userAgent, maxResponseBytes };
+    const { proxyErrors } = this.#context;
+    const options = { path, token, requireLeader, userAgent, maxResponseBytes, proxyErrors };
     return call.start(() => new GrpcCall(http2, options, listener));
   }
 
@@ -203,11 +209,15 @@ export class EtcdConnection implements Tokens {
       const given = await secret('password', async () => checkedPassword(await password()));
       const { logins, loginPacer } = this.#context;
       // Without a leader, the login would get no response, which looks like overload.
+      const headers = { token: undefined, requireLeader: true };
       const send = (text: string): Promise<Token> =>
-        this.unary(call, loginRpc, { username, password: text }, { token: undefined, requireLeader: true });
-      const connect = (): Promise<unknown> => this.#connect();
+        this.unary(call, loginRpc, { username, password: text }, headers);
       return logins.attempt(this.endpoint, given, () =>
-        loginPacer.send(this.endpoint, connect, () => logIn(given, send)),
+        loginPacer.send(this.endpoint, {
+          connect: () => this.#connect(),
+          probe: () => this.unary(call, unaryRpcs.txn, memberProbe, headers),
+          logIn: () => logIn(given, send),
+        }),
       );
     });
   }

@@ -1,6 +1,7 @@
 import { TransportError, type TransportStatus } from '../../store/transport.js';
 import type { RequestHeaders } from './calls.js';
 import type { Http2Connection, Http2Stream, ReceivedFields, StreamEnd, StreamReceiver } from './http2.js';
+import type { ProxyErrors } from './proxy-errors.js';
 import { asTransportError, statuses, tooLargeForProxy } from './transport-error.js';
 import { Splitter } from './wire/splitter.js';
 
@@ -9,6 +10,7 @@ export interface GrpcCallOptions extends RequestHeaders {
   readonly path: string;
   readonly userAgent: string;
   readonly maxResponseBytes: number;
+  readonly proxyErrors: ProxyErrors;
 }
 
 export interface GrpcCallListener {
@@ -25,6 +27,7 @@ const contentType = 'application/grpc';
 /** A gRPC call on an HTTP/2 connection. */
 export class GrpcCall implements StreamReceiver {
   readonly #listener: GrpcCallListener;
+  readonly #proxyErrors: ProxyErrors;
   readonly #messages: Splitter;
   readonly #stream: Http2Stream;
   #isUnary = false;
@@ -33,6 +36,7 @@ export class GrpcCall implements StreamReceiver {
   constructor(connection: Http2Connection, options: GrpcCallOptions, listener: GrpcCallListener) {
     const { path, token, requireLeader, userAgent, maxResponseBytes } = options;
     this.#listener = listener;
+    this.#proxyErrors = options.proxyErrors;
     this.#messages = new Splitter(maxResponseBytes);
     this.#stream = connection.open(
       {
@@ -70,12 +74,12 @@ export class GrpcCall implements StreamReceiver {
     const code = Number(fields[':status']);
     if (status !== undefined) this.#ended(Number(status), decoded(fields['grpc-message']));
     // On a stream, the limit applies to the sum of all messages, so a new stream may succeed.
-    else if (code === 413 && this.#isUnary) this.#fail('invalid-argument', tooLargeForProxy);
-    else if (!String(fields['content-type']).startsWith(contentType)) {
-      this.#fail(
-        statusOfHttp(code),
-        `the server is not etcd: it responded with HTTP status ${code}, ${String(fields['content-type'])}`,
-      );
+    else if (code === 413 && this.#isUnary)
+      this.#fail(new TransportError('invalid-argument', tooLargeForProxy));
+    else if (code !== 200 || !String(fields['content-type']).startsWith(contentType)) {
+      const response = `HTTP status ${code}, ${String(fields['content-type'] ?? 'no content type')}`;
+      const notEtcd = `the server is not etcd: it responded with ${response}`;
+      this.#fail(this.#proxyErrors.outage(response) ?? new TransportError(statusOfHttp(code), notEtcd));
     }
   }
 
@@ -84,7 +88,9 @@ export class GrpcCall implements StreamReceiver {
   }
 
   closed({ wasRefused, why }: StreamEnd): void {
-    this.#fail('unavailable', why ?? 'the connection was lost', { neverSent: wasRefused });
+    this.#fail(
+      new TransportError('unavailable', why ?? 'the connection was lost', { neverSent: wasRefused }),
+    );
   }
 
   #complete(bytes: Uint8Array): readonly Uint8Array[] {
@@ -93,7 +99,7 @@ export class GrpcCall implements StreamReceiver {
       return this.#messages.push(bytes);
     } catch (cause) {
       const { status, detail } = asTransportError(cause);
-      this.#fail(status, detail, { cause });
+      this.#fail(new TransportError(status, detail, { cause }));
       return [];
     }
   }
@@ -101,20 +107,17 @@ export class GrpcCall implements StreamReceiver {
   #ended(code: number, text: string): void {
     this.#isDone = true;
     this.#stream.leave();
-    if (code !== 0) this.#listener.ended(new TransportError(statuses[code] ?? 'unknown', text));
+    if (code !== 0)
+      this.#listener.ended(this.#proxyErrors.classify(new TransportError(statuses[code] ?? 'unknown', text)));
     else if (this.#messages.isWithinMessage)
       this.#listener.ended(new TransportError('internal', 'the response ended in the middle of a message'));
     else this.#listener.ended(undefined);
   }
 
-  #fail(
-    status: TransportStatus,
-    detail: string,
-    options: { neverSent?: boolean; cause?: unknown } = {},
-  ): void {
+  #fail(error: TransportError): void {
     if (this.#isDone) return;
     this.cancel();
-    this.#listener.ended(new TransportError(status, detail, options));
+    this.#listener.ended(error);
   }
 }
 

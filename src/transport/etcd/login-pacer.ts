@@ -1,11 +1,21 @@
 import type { Runtime } from '../../base/runtime.js';
+import { isAuthRejection } from '../../store/request/outcome.js';
 import { backoffMs, type BackoffPolicy } from '../../store/request/retry.js';
 import { TransportError } from '../../store/transport.js';
 import type { Token } from './authenticator.js';
+import { asTransportError, isConnectionFailure } from './transport-error.js';
 
 const backoff: BackoffPolicy = { minMs: 10_000, maxMs: 60_000, jitter: 'half' };
 /** How long a member counts as overloaded after a login had to be repeated. */
 const overloadMs = 2 * backoff.maxMs;
+
+export interface LoginSteps {
+  readonly connect: () => Promise<unknown>;
+  /** Sends a request that needs no token and costs etcd no hash. */
+  readonly probe: () => Promise<unknown>;
+  /** Never settles if the client cancels it. */
+  readonly logIn: () => Promise<Token>;
+}
 
 interface Member {
   unanswered: number;
@@ -18,9 +28,9 @@ interface Member {
  * Spares a member that does not respond to logins. etcd finishes the hash of a login that was canceled, and each
  * timeout causes a reconnect with more logins, so a fleet would otherwise keep etcd overloaded forever.
  *
- * Retries back off, except the first, so that one lost login does not cost the session. New connections and
- * streams also share the next token. They do not always share it, because a restored etcd may never respond to a
- * simple token from before the restore.
+ * Retries back off, except the first. New connections and streams share the latest token during a backoff, which
+ * can outlast a session, and for a while after it. They do not always share it, because a restored etcd may never
+ * respond to a simple token from before the restore.
  */
 export class LoginPacer {
   readonly #runtime: Runtime;
@@ -30,28 +40,31 @@ export class LoginPacer {
     this.#runtime = runtime;
   }
 
-  /**
-   * @param connect is not counted if it fails, because an unreachable member is not loaded
-   * @param logIn never settles if the client cancels it
-   */
-  async send(endpoint: string, connect: () => Promise<unknown>, logIn: () => Promise<Token>): Promise<Token> {
+  async send(endpoint: string, { connect, probe, logIn }: LoginSteps): Promise<Token> {
     const member = this.#members.get(endpoint) ?? { unanswered: 0, retryAt: 0, overloadedUntil: 0 };
-    if (member.token !== undefined && this.#runtime.now() < member.overloadedUntil) return member.token;
+    const sharedUntil = Math.max(member.retryAt, member.overloadedUntil);
+    if (member.token !== undefined && this.#runtime.now() < sharedUntil) return member.token;
     if (this.#runtime.now() < member.retryAt) {
       const text = `${endpoint} has not responded to ${member.unanswered} logins and may be overloaded`;
       throw new TransportError('aborted', text, { neverSent: true }); // `unavailable` would drop the connection
     }
     this.#members.set(endpoint, member);
-    member.token = undefined;
     await connect();
-    if (++member.unanswered > 1) {
+    // An unreachable member is not overloaded, and the handshake may have been a proxy's.
+    if (member.unanswered > 0)
+      await probe().catch((error: unknown) => {
+        if (isConnectionFailure(asTransportError(error))) throw error;
+      });
+    if (++member.unanswered > 1)
       member.retryAt = this.#runtime.now() + backoffMs(this.#runtime, member.unanswered - 2, backoff);
-      member.overloadedUntil = this.#runtime.now() + overloadMs;
-    }
     try {
       member.token = await logIn();
+      if (member.unanswered > 1) member.overloadedUntil = this.#runtime.now() + overloadMs;
       member.unanswered = 0;
       return member.token;
+    } catch (error) {
+      if (isAuthRejection(asTransportError(error))) this.discardTokens();
+      throw error;
     } finally {
       member.unanswered = Math.max(0, member.unanswered - 1);
       member.retryAt = 0;

@@ -16,14 +16,17 @@ import {
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 
 import { systemRuntime } from '../../../src/base/runtime.js';
+import { connect } from '../../../src/index.js';
 import { openHttp2 } from '../../../src/transport/etcd/http2.js';
 import type { EtcdTransportOptions } from '../../../src/transport/etcd/options.js';
 import { MalformedMessage } from '../../../src/transport/etcd/wire/reader.js';
 import { get, put } from '../../../src/store/model/operations.js';
-import { outcomeOf } from '../../../src/store/request/outcome.js';
+import { outcomeOf, toConclaveError } from '../../../src/store/request/outcome.js';
+import { isDenied } from '../../../src/store/request/rejections.js';
+import { eventually } from '../../support/eventually.js';
 import { Proxy } from '../../support/rig/proxy.js';
 import { pollOptions } from '../../support/rig/timeouts.js';
-import { Client, manualTimers } from './fixture.js';
+import { Client, errorOf, manualTimers } from './fixture.js';
 
 /** A stub server for behavior that a real etcd cannot be made to produce. */
 let server: Http2Server;
@@ -197,6 +200,111 @@ describe('HTTP status 413 from a proxy', () => {
     await using etcd = client();
     const { endErrors } = etcd.keepAlive();
     await vi.waitFor(() => expect(endErrors.map(outcomeOf)).toEqual(['unknown']), pollOptions);
+  });
+});
+
+describe('behind a proxy,', () => {
+  const login = { username: 'app', password: 'secret' };
+  const httpError =
+    (status: number, type = 'text/plain'): typeof serve =>
+    (stream) => {
+      stream.respond({ ':status': status, 'content-type': type });
+      stream.end('no route');
+    };
+  const grpcError =
+    (status: number, text = ''): typeof serve =>
+    (stream) =>
+      stream.respond({ ...grpc, 'grpc-status': status, 'grpc-message': text }, { endStream: true });
+
+  async function afterFirstResponse(etcd: Client): Promise<Client> {
+    serve = (stream) => reply(stream);
+    await etcd.call('get', get('k'));
+    return etcd;
+  }
+
+  it.each([
+    ...[200, 302, 400, 401, 403, 404, 421, 429, 500, 503].map(
+      (code) => [`HTTP status ${code}`, httpError(code)] as const,
+    ),
+    ...Array.from({ length: 16 }, (_, i) => [`gRPC status ${i + 1}`, grpcError(i + 1)] as const),
+    ['a 404 with the content type of gRPC', httpError(404, 'application/grpc')],
+    ['"permission denied"', grpcError(7, 'permission denied')],
+    ['"too many requests"', grpcError(2, 'too many requests')],
+    ["an error about the proxy's own handshake", grpcError(14, 'upstream: CERTIFICATE_VERIFY_FAILED')],
+  ])('%s is an outage for every kind of call', async (_, failing) => {
+    await using etcd = await afterFirstResponse(client());
+    await using user = await afterFirstResponse(client({}, login));
+    serve = failing;
+
+    const [write, admin] = [await etcd.failure('put', put('k', 'v')), await etcd.adminFailure()];
+    expect([write, admin].map(outcomeOf)).toEqual(['unknown', 'unknown']);
+
+    const streams = [etcd.watch(), etcd.keepAlive(), user.watch()]; // the last one fails at its login
+    const endErrors = () => streams.flatMap((stream) => stream.endErrors);
+    await eventually(() => expect(endErrors()).toHaveLength(3));
+    for (const error of [await etcd.failure('get', get('k')), ...endErrors()]) {
+      expect(toConclaveError(error, 'read', false).code).toBe('UNAVAILABLE');
+      expect(isDenied(error)).toBe(false);
+    }
+  });
+
+  it('an error that resembles a rejection by etcd leaves the outcome of a write unknown #proxy-1', async () => {
+    await using etcd = await afterFirstResponse(client());
+    serve = grpcError(16, 'API key not found');
+    const error = await etcd.failure('put', put('k', 'v'));
+    expect(outcomeOf(error)).toBe('unknown');
+    expect(error.detail).toMatch(/proxy.*API key not found/);
+  });
+
+  it('a missing route is also an outage on an endpoint that was not used before', async () => {
+    const endpoint = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+    await using other = await Proxy.start(endpoint);
+    await using etcd = await afterFirstResponse(
+      new Client(endpoint, { endpoints: [endpoint, other.endpoint] }),
+    );
+    serve = httpError(404);
+    const options = { signal: new AbortController().signal, requireLeader: true };
+    expect((await errorOf(etcd.transport.unary(other.endpoint, 'get', get('k'), options))).status).toBe(
+      'unavailable',
+    );
+  });
+
+  it.each([
+    [7, 'etcdserver: permission denied'],
+    [8, 'grpc: received message larger than max (3 vs. 2)'],
+    [12, 'unknown method AuthStatus for service etcdserverpb.Auth'],
+    [12, 'conclave dev does not support snapshots'],
+    [12, 'sortOrder is not implemented by kine'],
+  ])('status %i with "%s" is still a rejection', async (status, text) => {
+    await using etcd = await afterFirstResponse(client());
+    serve = grpcError(status, text);
+    for (const error of [await etcd.failure('get', get('k')), await etcd.adminFailure()])
+      expect(outcomeOf(error)).toBe('refused');
+  });
+
+  it.each([
+    ['404', httpError(404)],
+    ['404, application/grpc', httpError(404, 'application/grpc')],
+    ['403', httpError(403)],
+    ['unimplemented', grpcError(12)],
+  ])('connect fails after one request if the first response is %s', async (cause, failing) => {
+    serve = vi.fn(failing);
+    await expect(connect(`127.0.0.1:${(server.address() as AddressInfo).port}`)).rejects.toThrow(cause);
+    expect(serve).toHaveBeenCalledOnce();
+  });
+
+  it('a frozen etcd gets one login, and the next one as soon as it responds', async () => {
+    await using etcd = client({}, login);
+    let logins = 0;
+    server.on('stream', (_, headers) => (logins += Number(headers[':path']?.endsWith('/Authenticate'))));
+    serve = () => {};
+    for (let i = 0; i < 4; i++) {
+      await Promise.race([etcd.failure('get', get('k')), once(server, 'stream')]);
+      etcd.transport.reset(etcd.endpoint);
+    }
+    expect(logins).toBe(1);
+    await afterFirstResponse(etcd);
+    expect(logins).toBe(2);
   });
 });
 

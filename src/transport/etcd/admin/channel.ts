@@ -2,13 +2,16 @@ import type { ConnectionPool } from 'etcd3/lib/connection-pool.js';
 
 import { TransportError } from '../../../store/transport.js';
 import type { ActiveCall, Cancellable, RequestHeaders } from '../calls.js';
+import type { ConnectionContext } from '../connection.js';
+import type { ProxyErrors } from '../proxy-errors.js';
 import { secret } from '../secret.js';
-import type { TransportSettings } from '../settings.js';
 import type { Client, Metadata, ReadMethod, ServerStream, Service, UnaryRpc } from './grpc.js';
 import { isRpcError, type RpcError, toTransportError } from './grpc-error.js';
 import type { Etcd3 } from './etcd3.js';
 import { openPool } from './pool.js';
 import { Sockets } from './sockets.js';
+
+export type ChannelContext = Pick<ConnectionContext, 'settings' | 'proxyErrors'>;
 
 /**
  * A single grpc-js connection to one endpoint. A failed channel is discarded instead of reconnected. Its
@@ -17,12 +20,14 @@ import { Sockets } from './sockets.js';
  */
 export class AdminChannel {
   readonly #pool: Promise<ConnectionPool>;
+  readonly #proxyErrors: ProxyErrors;
   readonly #clients = new Set<Client>();
   readonly #sockets = new Sockets();
   #inFlight = 0;
   #closed = false;
 
-  constructor(etcd3: Etcd3, endpoint: string, settings: TransportSettings) {
+  constructor(etcd3: Etcd3, endpoint: string, { settings, proxyErrors }: ChannelContext) {
+    this.#proxyErrors = proxyErrors;
     this.#pool = secret('tls', settings.tls).then((certificates) => {
       const pool = openPool(etcd3, endpoint, certificates, settings);
       this.#sockets.watch(pool);
@@ -40,7 +45,7 @@ export class AdminChannel {
     const { client, metadata } = await this.#prepare(service, headers);
     return new Promise((resolve, reject) => {
       const settle = (error: RpcError | null, response: unknown): void => {
-        if (error) reject(toTransportError(error));
+        if (error) reject(toTransportError(error, this.#proxyErrors));
         else resolve(response);
       };
       this.#start(call, () =>
@@ -62,7 +67,9 @@ export class AdminChannel {
     return this.#start(call, () => {
       const stream = client[method](request, metadata);
       // Attach the listener synchronously: an unhandled 'error' event would crash the process.
-      return stream.on('error', (error) => call.fail(isRpcError(error) ? toTransportError(error) : error));
+      return stream.on('error', (error) =>
+        call.fail(isRpcError(error) ? toTransportError(error, this.#proxyErrors) : error),
+      );
     });
   }
 

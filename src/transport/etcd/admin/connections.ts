@@ -3,14 +3,12 @@ import type { UnaryOptions } from '../../../store/transport.js';
 import { authenticated, type Tokens } from '../authenticator.js';
 import { ActiveCalls } from '../calls.js';
 import { asTransportError, isConnectionFailure } from '../transport-error.js';
-import type { TransportSettings } from '../settings.js';
-import { AdminChannel } from './channel.js';
+import { AdminChannel, type ChannelContext } from './channel.js';
 import type { Etcd3 } from './etcd3.js';
 import { adminMethods, type RpcCodec } from './methods.js';
 import { snapshotPieces } from './snapshot-stream.js';
 
-export interface AdminOptions {
-  readonly settings: TransportSettings;
+export interface AdminOptions extends ChannelContext {
   /**
    * Returns the source of auth tokens for an endpoint.
    *
@@ -70,8 +68,7 @@ export class AdminConnections {
   /** Runs `work` on the channel of an endpoint, and discards the channel if the connection failed. */
   async #withChannel<T>(endpoint: string, work: (channel: AdminChannel) => Promise<T>): Promise<T> {
     this.#options.loginAt(endpoint); // throws for an unknown endpoint
-    const channel =
-      this.#channels.get(endpoint) ?? new AdminChannel(this.#etcd3, endpoint, this.#options.settings);
+    const channel = this.#channels.get(endpoint) ?? new AdminChannel(this.#etcd3, endpoint, this.#options);
     this.#channels.set(endpoint, channel);
     try {
       return await work(channel);

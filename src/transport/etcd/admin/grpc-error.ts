@@ -1,4 +1,6 @@
+import { outcomeOf } from '../../../store/request/outcome.js';
 import { TransportError } from '../../../store/transport.js';
+import type { ProxyErrors } from '../proxy-errors.js';
 import { statuses, tooLargeForProxy } from '../transport-error.js';
 
 /** The error that grpc-js reports for a failed RPC. */
@@ -31,15 +33,18 @@ export function isRpcError(error: Error): error is RpcError {
   return 'code' in error && 'details' in error;
 }
 
-export function toTransportError(error: RpcError): TransportError {
+export function toTransportError(error: RpcError, proxyErrors: ProxyErrors): TransportError {
   const details = error.details.replace(emptyNote, '');
   if (details.startsWith(notStarted))
     return new TransportError('unavailable', details, { neverSent: true, cause: error });
   if (details === 'Received HTTP status code 413')
     return new TransportError('invalid-argument', tooLargeForProxy, { cause: error });
   const status = statuses[error.code] ?? 'unknown';
-  return new TransportError(status, details, {
+  const failure = new TransportError(status, details, {
     neverSent: status === 'unavailable' && neverSent.some((text) => details.startsWith(text)),
     cause: error,
   });
+  // Other failures may come from grpc-js itself. A server that imitates etcd may lack a whole service.
+  const mayBeProxy = outcomeOf(failure) === 'refused' && !details.startsWith('unknown service');
+  return mayBeProxy ? proxyErrors.classify(failure) : failure;
 }
