@@ -1,6 +1,6 @@
 import { isConclaveError } from '../../base/errors.js';
 import { TransportError } from '../transport.js';
-import { isUntrusted } from './outcome.js';
+import { fromProxy, isUntrusted } from './outcome.js';
 
 /** Returns whether etcd rejected a request because the user's roles do not allow it. */
 export function isDenied(error: unknown): boolean {
@@ -43,7 +43,8 @@ export function hasConflictingClusters(error: unknown): boolean {
 
 /** Returns etcd's message from the error or from one of its causes. */
 function detailOf(error: unknown): string {
-  return transportErrorIn(error)?.detail ?? '';
+  const detail = transportErrorIn(error)?.detail ?? '';
+  return detail.startsWith(fromProxy) ? '' : detail;
 }
 
 function transportErrorIn(error: unknown): TransportError | undefined {
