@@ -34,6 +34,7 @@ const verify = {
   runtimes: clusterTests('project/runtimes/*', 'project/{bundlers,tsx,hot-reload,git-install,publishing}'),
   interop: clusterTests('**/go', 'dev-server/{clients,languages}'),
   migration: clusterTests('migration/*'),
+  proxies: clusterTests('operations/proxies'),
   dashboard: clusterTests('dashboard/ui/page/*'),
   deploy: [...clusterTests('deploy/*'), 'test/deploy/certificates.realtime.test.ts'],
   drill: clusterTests('drill/*', 'cli/long-running'),
@@ -160,6 +161,7 @@ const config: ViteUserConfig = {
       clusterProject('interop', 5, { include: verify.interop }),
       // The libraries' default time zones differ only outside UTC.
       clusterProject('migration', 5, { include: verify.migration, env: { TZ: 'Asia/Tokyo' } }),
+      clusterProject('proxies', 5, { include: verify.proxies }),
       clusterProject('dashboard', 5, { include: verify.dashboard }),
       clusterProject('deploy', 5, { include: verify.deploy }),
       clusterProject('drill', 5, { include: verify.drill, testTimeout: 300 * seconds }),

@@ -28,6 +28,7 @@ const parts = new Map([
   ['etcd-versions', { setup: [etcd, newerEtcd] }],
   ['interop', { setup: [etcd, newerEtcd] }],
   ['migration', { setup: [etcd, 'node scripts/ensure-redis.js'] }],
+  ['proxies', { setup: [etcd, newerEtcd, 'node scripts/ensure-proxies.js'] }],
   ['runtimes', { setup: [etcd] }],
   ['deploy', { setup: [etcd, newerEtcd, chaosTools, promtool] }],
   ['drill', { setup: [etcd, newerEtcd, promtool] }],

@@ -33,6 +33,7 @@ jobs:
           - etcd-versions
           - interop
           - migration
+          - proxies
           - runtimes
           - deploy
           - drill
