@@ -45,7 +45,9 @@ describe.concurrent.each([
     const options = { endpoints: proxy.endpoint, sessionTtlMs, ...login };
     const clients: Conclave[] = [];
     await using _closing = {
-      [Symbol.asyncDispose]: async () => void (await Promise.all(clients.map((client) => client.close()))),
+      [Symbol.asyncDispose]: async () => {
+        await Promise.all(clients.map((client) => client.close()));
+      },
     };
     const holds = [];
     for (let i = 0; i < holders; i++) {

@@ -76,7 +76,7 @@ export class GrpcCall implements StreamReceiver {
     // On a stream, the limit applies to the sum of all messages, so a new stream may succeed.
     else if (code === 413 && this.#isUnary)
       this.#fail(new TransportError('invalid-argument', tooLargeForProxy));
-    else if (code !== 200 || !String(fields['content-type']).startsWith(contentType)) {
+    else if (code > 200 || !String(fields['content-type']).startsWith(contentType)) {
       const response = `HTTP status ${code}, ${String(fields['content-type'] ?? 'no content type')}`;
       const notEtcd = `the server is not etcd: it responded with ${response}`;
       this.#fail(this.#proxyErrors.outage(response) ?? new TransportError(statusOfHttp(code), notEtcd));

@@ -222,7 +222,7 @@ describe('behind a proxy,', () => {
     return etcd;
   }
 
-  it.each([
+  it.each<readonly [string, typeof serve]>([
     ...[200, 302, 400, 401, 403, 404, 421, 429, 500, 503].map(
       (code) => [`HTTP status ${code}`, httpError(code)] as const,
     ),
