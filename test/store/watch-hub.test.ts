@@ -9,6 +9,7 @@ import type { StoreEvent } from '../../src/store/model/results.js';
 import type { Watch } from '../../src/store/watch/watch.js';
 import { WatchHub } from '../../src/store/watch/watch-hub.js';
 import { TransportError, type WatchRequest } from '../../src/store/transport.js';
+import { collectWarnings } from '../support/warnings.js';
 import { ManualRuntime } from './manual-runtime.js';
 import { header, neverSent, put, ScriptedTransport, type WatchStream } from './scripted-transport.js';
 
@@ -759,12 +760,26 @@ it('drops events outside the watched range, without skipping their revision', ()
 });
 
 describe('with a server that assigns its own watch ids', () => {
+  let warnings: readonly string[];
+  beforeEach(() => void (warnings = collectWarnings()));
+
   /** Lets the server respond to the second creation first, and waits for the next stream. */
   async function revealed(): Promise<void> {
     stream().emit({ watchId: 1n, created: true });
     stream().emit({ watchId: 0n, created: true });
     await runtime.advance(100);
   }
+
+  it.each([
+    [1, 2n],
+    [0, 0n],
+  ])('the gRPC proxy is named in %i warnings if the Raft term is %s', async (count, raftTerm) => {
+    highWater.observe(header(1n, raftTerm));
+    watch('a');
+    await revealed();
+    stream().emit({ watchId: 0n, created: true });
+    expect(warnings).toHaveLength(count);
+  });
 
   it('each watch receives its own events', async () => {
     const [a, b] = [watch('a'), watch('b')];

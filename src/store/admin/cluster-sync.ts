@@ -43,12 +43,13 @@ export async function syncEndpoints(
   options: CallOptions,
 ): Promise<SyncedEndpoints> {
   const schemes = new Set(endpoints.all.map(schemeOf));
+  const clusterId = header.clusterId || (caller.identity.id ?? 0n); // `etcd grpc-proxy` sends no header
   const probe = async (endpoint: string): Promise<ProbeResult> => {
     if (!canAdmit(admin, endpoint)) return 'unusable';
     if (!schemes.has(schemeOf(endpoint))) return 'other-scheme';
     const timeoutMs = Math.min(probeMs, options.timeoutMs ?? Infinity);
     return caller.send('maintenance.status', {}, { ...options, endpoint, timeoutMs }).then(
-      (status) => (status.header.clusterId === header.clusterId ? 'responsive' : 'other-cluster'),
+      (status) => (status.header.clusterId === clusterId ? 'responsive' : 'other-cluster'),
       () => 'silent',
     );
   };

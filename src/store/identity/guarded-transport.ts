@@ -1,4 +1,5 @@
 import type { Signal } from '../../base/cancellation.js';
+import { describeLookalike, shimRejection } from '../../base/lookalikes.js';
 import { raceSignal } from '../../base/wait.js';
 import type { SnapshotPiece } from '../admin/admin-calls.js';
 import type { Header } from '../model/results.js';
@@ -177,6 +178,8 @@ export class GuardedTransport implements Transport {
     const connection = this.#connectionTo(endpoint);
     const { generation } = this.#identity;
     const result = await unlessAborted(this.#identity.probe(endpoint), signal);
+    if (result instanceof TransportError && shimRejection.test(result.detail))
+      throw unsent(new TransportError('unavailable', describeLookalike('shim', endpoint)));
     if (result instanceof TransportError) throw unsent(result);
     const stray = this.#identity.check(endpoint, result, generation);
     if (stray) throw unsent(stray);

@@ -1,3 +1,4 @@
+import { describeLookalike, shimRejection } from '../../base/lookalikes.js';
 import type { Header } from '../model/results.js';
 import { blamesEndpoint, isAuthRejection } from '../request/outcome.js';
 import { ClusterConflict } from '../request/rejections.js';
@@ -54,9 +55,9 @@ export class Survey {
   /** Returns an error that causes a failover if the endpoint refused the probe, as a misconfigured proxy does. */
   rejectionBy(endpoint: string): TransportError | undefined {
     const cause = this.#errors.get(endpoint);
-    return cause && !blamesEndpoint(cause)
-      ? new TransportError('unavailable', cause.detail, { cause })
-      : undefined;
+    if (!cause || blamesEndpoint(cause)) return undefined;
+    const detail = shimRejection.test(cause.detail) ? describeLookalike('shim', endpoint) : cause.detail;
+    return new TransportError('unavailable', detail, { cause });
   }
 
   /** An error that lists the cluster ids, if they differ. */

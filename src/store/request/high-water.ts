@@ -74,7 +74,8 @@ export class HighWater {
     // reported it.
     const isAlreadyReported =
       this.latest.revision < markAtSend.revision || this.latest.raftTerm < markAtSend.raftTerm;
-    if (proof === 'logged' && !isAhead && !isAlreadyReported)
+    // etcd's revisions start at 1, so 0 means that the server reported none, as kine does for a lease.
+    if (proof === 'logged' && header.revision !== 0n && !isAhead && !isAlreadyReported)
       this.clusterReplaced(
         header,
         `etcd was re-created or restored from a snapshot: it is at revision ${header.revision}, after ${markAtSend.revision}.`,

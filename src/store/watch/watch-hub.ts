@@ -1,6 +1,7 @@
 import { toText } from '../../base/bytes.js';
 import type { CallMonitor } from '../../base/call-failures.js';
 import { AuthError, ClosedError, CompactedError, type ConclaveError } from '../../base/errors.js';
+import { describeLookalike } from '../../base/lookalikes.js';
 import type { Runtime, Timer } from '../../base/runtime.js';
 import type { StoreContext } from '../request/context.js';
 import type { Endpoints } from '../request/endpoints.js';
@@ -212,14 +213,17 @@ export class WatchHub {
   }
 
   /** Replaces the stream, because it is unknown which watch each of its ids belongs to. */
-  #startTranslatingIds(): void {
+  #startTranslatingIds({ endpoint }: WatchLink): void {
+    const { highWater, reporter } = this.#context;
     this.#translatesIds = true;
     this.#unlink();
     this.#scheduleReconnect(0);
+    // Some shims assign ids too, but have no Raft term.
+    if (highWater.latest.raftTerm > 0n) reporter.warn(describeLookalike('grpcProxy', endpoint));
   }
 
   #message(link: WatchLink, message: WatchMessage): void {
-    if (!this.#translatesIds && hasServerAssignedId(message)) return this.#startTranslatingIds();
+    if (!this.#translatesIds && hasServerAssignedId(message)) return this.#startTranslatingIds(link);
     const { revision } = message.header;
     // A creation response does not count as activity, because etcd sends it before it looks up the missed
     // events.

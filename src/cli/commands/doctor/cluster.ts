@@ -150,6 +150,7 @@ export function evaluateSpace(reachable: readonly ReachableMember[]): readonly C
 }
 
 export async function checkMembers({ conclave, reachable }: CheckContext): Promise<readonly CheckResult[]> {
-  const { members } = await conclave.store.cluster.list();
+  const { header, members } = await conclave.store.cluster.list();
+  if (header.clusterId === 0n) return [note('members', 'skipped: `etcd grpc-proxy` lists only proxies')];
   return evaluateMembers(members, reachable);
 }

@@ -8,6 +8,7 @@ import { checkMembers, type EndpointResult, evaluateEndpoints, evaluateSpace } f
 import { type CheckContext, type CheckResult, note, problem, type CheckStatus } from './finding.js';
 import { aboutClocks, checkDelays, checkHistory, checkPermissions, checkSessionTtl } from './store.js';
 import { checkNames } from './names.js';
+import { checkServer } from './server.js';
 import { checkTransactions } from './transactions.js';
 import { evaluateVersions } from './versions.js';
 
@@ -67,11 +68,16 @@ The checks write a temporary key, NAMESPACE/doctor/probe-PID, and then delete it
     const results = await Promise.all(
       conclave.store.endpoints.map((endpoint) => requestStatus(conclave, endpoint)),
     );
+    report((await Promise.all(results.map((each) => checkServer(conclave, each)))).flat());
+    if (verdicts.has('problem')) return exitStatus.problemFound; // the other checks need etcd
     const responded = results.flatMap((each) => ('status' in each ? [each] : []));
     if (results.every((each) => 'error' in each)) throw reasonOf(results);
     const { identity } = conclave.store;
-    if (!identity.isChosen) {
+    const failure = !identity.isChosen && (await identity.choose(conclave.store.endpoint));
+    if (failure) {
       report(evaluateEndpoints(results)); // the other checks need a cluster
+      if (!verdicts.has('problem'))
+        report([problem('endpoints', failure.detail, 'use the endpoints of a single cluster')]);
       return exitStatus.problemFound;
     }
     const reachable = responded.filter(({ status }) => !identity.isOther(status.header.clusterId));

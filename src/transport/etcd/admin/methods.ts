@@ -224,12 +224,13 @@ function decodeAlarm({ memberID, alarm }: IAlarmMember): Alarm {
   return { memberId: BigInt(memberID), type: alarmTypes[alarm] ?? 'unknown' };
 }
 
-function decodeHeader(header: IResponseHeader): Header {
+/** Decodes a missing header as an empty one. `etcd grpc-proxy` omits it from the member list. */
+function decodeHeader(header: IResponseHeader | null): Header {
   return {
-    clusterId: BigInt(header.cluster_id),
-    memberId: BigInt(header.member_id),
-    revision: BigInt(header.revision),
-    raftTerm: BigInt(header.raft_term),
+    clusterId: BigInt(header?.cluster_id ?? 0),
+    memberId: BigInt(header?.member_id ?? 0),
+    revision: BigInt(header?.revision ?? 0),
+    raftTerm: BigInt(header?.raft_term ?? 0),
   };
 }
 
