@@ -332,3 +332,10 @@ describe('a malformed response', () => {
     expect(() => unaryRpcs.txn.read(message)).toThrow(MalformedMessage);
   });
 });
+
+it('only key-value responses need a header #header-1', () => {
+  const empty = new Uint8Array();
+  for (const [method, { read }] of Object.entries(unaryRpcs))
+    if (['get', 'put', 'remove', 'txn'].includes(method)) expect(() => read(empty)).toThrow('no header');
+    else expect(read(empty).header.revision).toBe(0n);
+});

@@ -26,13 +26,25 @@ export function readResponse<T extends object>(message: Uint8Array, read: (from:
   return Object.assign(read(new Reader(message)), { header: readHeaderOf(message) });
 }
 
+/** Decodes the response to a key-value request, which proves nothing without the revision in its header. */
+export function readKvResponse<T extends object>(message: Uint8Array, read: (from: Reader) => T): Answer<T> {
+  const header = findHeader(message);
+  if (!header) throw new MalformedMessage('the response has no header');
+  return Object.assign(read(new Reader(message)), { header });
+}
+
+/** Decodes a missing header as an empty one. `etcd grpc-proxy` omits it when it rejects a watch. */
 export function readHeaderOf(message: Uint8Array): Header {
+  return findHeader(message) ?? readHeader(new Reader(noBytes));
+}
+
+function findHeader(message: Uint8Array): Header | undefined {
   const from = new Reader(message);
   for (let field = from.field(); field !== 0; field = from.field()) {
     if (field === 1) return from.message(readHeader);
     from.skip();
   }
-  throw new MalformedMessage('the response has no header');
+  return undefined;
 }
 
 export function readGet(from: Reader): GetResult {

@@ -10,6 +10,7 @@ import {
   readResponse,
   readGet,
   readHeaderOf,
+  readKvResponse,
   readLease,
   readLeaseIds,
   readPut,
@@ -36,15 +37,23 @@ export const unaryRpcs: { readonly [M in Method]: RpcDefinition<Calls[M]['reques
     get: {
       path: '/etcdserverpb.KV/Range',
       write: writeGet,
-      read: (message) => readResponse(message, readGet),
+      read: (message) => readKvResponse(message, readGet),
     },
-    put: { path: '/etcdserverpb.KV/Put', write: writePut, read: (message) => readResponse(message, readPut) },
+    put: {
+      path: '/etcdserverpb.KV/Put',
+      write: writePut,
+      read: (message) => readKvResponse(message, readPut),
+    },
     remove: {
       path: '/etcdserverpb.KV/DeleteRange',
       write: writeRemove,
-      read: (message) => readResponse(message, readRemove),
+      read: (message) => readKvResponse(message, readRemove),
     },
-    txn: { path: '/etcdserverpb.KV/Txn', write: writeTxn, read: (message) => readResponse(message, readTxn) },
+    txn: {
+      path: '/etcdserverpb.KV/Txn',
+      write: writeTxn,
+      read: (message) => readKvResponse(message, readTxn),
+    },
     compact: {
       path: '/etcdserverpb.KV/Compact',
       write: (to, { revision, physical }) => {
