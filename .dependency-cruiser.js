@@ -37,6 +37,7 @@ const layers = {
     'base/format.ts',
     'base/json.ts',
     'base/keys.ts',
+    'base/lookalikes.ts',
     'base/quota.ts',
     'queue/model/keys.ts',
     'queue/read/job-search.ts',

@@ -54,6 +54,7 @@ const multiVersion = clusterTests(
   'operations/restore',
   'store/failover',
   'store/group-commit-user',
+  'store/grpc-proxy',
   'store/long-watch',
   'store/other-store',
   'store/surface/surface',

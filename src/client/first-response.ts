@@ -1,5 +1,6 @@
 import { AuthError, UnavailableError } from '../base/errors.js';
 import { sessionKey } from '../base/keys.js';
+import { describeLookalike } from '../base/lookalikes.js';
 import type { Runtime } from '../base/runtime.js';
 import { checkTimeout } from '../base/wait.js';
 import type { Conclave } from './conclave.js';
@@ -66,7 +67,8 @@ export async function waitForFirstResponse(
     const leftMs = Math.max(0, deadline - runtime.now());
     try {
       const timeoutMs = Math.min(attemptMs, leftMs);
-      await store.get(sessionKey(namespace, 0n), { countOnly: true, timeoutMs, signal });
+      const { header } = await store.get(sessionKey(namespace, 0n), { countOnly: true, timeoutMs, signal });
+      if (header.clusterId === 0n) store.reporter.warn(describeLookalike('shim', store.endpoint));
       return;
     } catch (error) {
       signal?.throwIfAborted();

@@ -1,13 +1,7 @@
-import { spawn } from 'node:child_process';
-import { once } from 'node:events';
-import { mkdtemp, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, expect, it, onTestFinished } from 'vitest';
 import { connect, get, prefix, put } from '../../src/index.js';
 import { Cluster } from '../support/rig/cluster.js';
-import { lacks, programOf, skipWithout } from '../support/rig/etcd-version.js';
-import { reservePorts } from '../support/rig/ports.js';
+import { lacks, skipWithout } from '../support/rig/etcd-version.js';
 
 const version = '3.7';
 const quotaBytes = 64 * 2 ** 20;
@@ -62,35 +56,4 @@ it("a long transaction is limited to the user's role, even where etcd does not c
   expect(before.kvs).toEqual([]);
   expect(header.revision).toBe(before.header.revision + 1n);
   expect((await root.store.get(prefix('long/'))).kvs).toHaveLength(100);
-});
-
-it("behind etcd's gRPC proxy, each watch receives its own events", async () => {
-  const address = `127.0.0.1:${(await reservePorts(1))[0]}`;
-  const directory = await mkdtemp(join(tmpdir(), 'conclave-proxy-'));
-  const flags = [`--endpoints=${endpoints.join()}`, `--listen-addr=${address}`, `--data-dir=${directory}`];
-  const proxy = spawn(
-    programOf(version),
-    ['grpc-proxy', 'start', `--advertise-client-url=${address}`, ...flags],
-    {
-      stdio: 'ignore',
-    },
-  );
-  const exited = once(proxy, 'exit');
-  onTestFinished(async () => {
-    proxy.kill('SIGKILL');
-    await exited;
-    await rm(directory, { recursive: true });
-  });
-  await using direct = await connect({ endpoints });
-  await using proxied = await connect({ endpoints: address, connectTimeoutMs: 30_000 });
-
-  const keys = ['first', 'second', 'third'];
-  const watches = keys.map((key) => proxied.store.watch(key));
-  await Promise.all(watches.map((watch) => watch.next()));
-  for (const key of keys) await direct.store.put(key, '');
-  for (const [i, watch] of watches.entries()) {
-    const { kvs } = await direct.store.get(keys[i]!);
-    expect((await watch.next()).value).toMatchObject({ kind: 'events', revision: kvs[0]?.modRevision });
-    await watch.return();
-  }
 });

@@ -80,7 +80,7 @@ async function readStatus(store: Store, address: string): Promise<MemberStatus |
       version,
       databaseBytes: Number(dbSizeBytes),
       ...(dbSizeQuotaBytes !== undefined && { quotaBytes: Number(dbSizeQuotaBytes) }),
-      ...(leader === 0n && { error: 'no leader' }),
+      ...(leader === 0n && { error: header.clusterId === 0n ? 'not etcd' : 'no leader' }),
     };
   } catch (error) {
     if (!isDenied(error))

@@ -1,4 +1,5 @@
 import { AlreadyExistsError, ClosedError, type ConclaveError } from '../../base/errors.js';
+import { shimRejection } from '../../base/lookalikes.js';
 import type { Reporter } from '../../base/reporter.js';
 import type { Runtime, Timer, TimerOptions } from '../../base/runtime.js';
 import type { StoreContext } from '../request/context.js';
@@ -304,7 +305,8 @@ export class KeepAlive {
       },
       ended: (error) => {
         if (!isCurrent()) return;
-        const lease = isRejection(error) ? this.#oldestPending() : undefined;
+        const hasOnlyShims = shimRejection.test(error.detail) && this.#highWater.latest.raftTerm === 0n;
+        const lease = isRejection(error) || hasOnlyShims ? this.#oldestPending() : undefined;
         if (lease) this.#refused(lease, error);
         else this.#broken(error);
       },

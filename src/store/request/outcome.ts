@@ -11,6 +11,7 @@ import {
   UnavailableError,
   UnsupportedError,
 } from '../../base/errors.js';
+import { describeLookalike, shimRejection } from '../../base/lookalikes.js';
 import type { TransportError, TransportStatus } from '../transport.js';
 
 /**
@@ -46,6 +47,7 @@ interface KnownError {
  * etcd error messages that the gRPC status alone does not classify precisely enough. The first match wins.
  */
 const knownErrors: readonly KnownError[] = [
+  { pattern: shimRejection, error: unsupported, meaning: describeLookalike('shim', 'the server') },
   { pattern: /etcdserver: too many requests/, outcome: 'not-done', isClusterWide: true }, // has the status "unknown"
   { pattern: /rpc not supported for learner/, outcome: 'not-done' },
   // Rejects a membership change that could lose quorum. A retry may succeed once the other members are up.
