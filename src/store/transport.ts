@@ -23,6 +23,11 @@ export interface Transport {
   /** Whether requests are made as a user whose permissions the server checks. @default false */
   readonly hasUser?: boolean;
   /**
+   * Whether a proxy may send a request several times and return only the last response. A failed comparison
+   * then does not prove that nothing was written. @default false
+   */
+  readonly mayDuplicate?: boolean;
+  /**
    * Returns whether a request to the endpoint would be sent immediately. Omitted by transports that have no
    * connections.
    */

@@ -48,6 +48,10 @@ export class GuardedTransport implements Transport {
     return this.#inner.hasUser ?? false;
   }
 
+  get mayDuplicate(): boolean {
+    return this.#inner.mayDuplicate ?? false;
+  }
+
   isConnected(endpoint: string): boolean {
     return this.#inner.isConnected?.(endpoint) !== false && this.#isVerified(endpoint);
   }
@@ -59,8 +63,11 @@ export class GuardedTransport implements Transport {
     options: UnaryOptions,
   ): Promise<Calls[M]['response']> {
     const { signal } = options;
-    const send = (): Promise<Calls[M]['response']> =>
-      this.#checked(endpoint, signal, this.#inner.unary(endpoint, method, request, options));
+    const send = (): Promise<Calls[M]['response']> => {
+      const sent = this.#inner.unary(endpoint, method, request, options);
+      const mayBeResent = this.mayDuplicate && isMutation(method, request);
+      return this.#checked(endpoint, signal, mayBeResent ? sent.catch(rethrowAsUnknown) : sent);
+    };
     if (this.#isVerified(endpoint)) return send();
     if (isMutation(method, request)) return this.#verify(endpoint, signal).then(send);
     return this.#untilChosen(endpoint, signal).then(send);
@@ -211,6 +218,14 @@ export class GuardedTransport implements Transport {
   #connectionTo(endpoint: string): object | undefined {
     return this.#identity.needsProbes ? this.#inner.connectionTo?.(endpoint) : undefined;
   }
+}
+
+/** An error such as "no leader" proves only that the last duplicate of a write was not applied. */
+function rethrowAsUnknown(cause: unknown): never {
+  if (!(cause instanceof TransportError) || cause.neverSent || outcomeOf(cause) !== 'not-done') throw cause;
+  throw new TransportError('unavailable', 'it was not accepted, but a proxy may have sent it before', {
+    cause,
+  });
 }
 
 /** Converts the failure of a probe to the failure of the request that waited for it. */

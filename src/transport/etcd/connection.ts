@@ -26,6 +26,7 @@ export interface ConnectionContext {
   readonly loginPacer: LoginPacer;
   readonly handshakes: CredentialGate;
   readonly proxyErrors: ProxyErrors;
+  readonly onEnvoy: () => void;
 }
 
 /**
@@ -163,8 +164,8 @@ export class EtcdConnection implements Tokens {
     listener: GrpcCallListener,
   ): GrpcCall {
     const { userAgent, maxResponseBytes } = this.#context.settings.connection;
-    const { proxyErrors } = this.#context;
-    const options = { path, token, requireLeader, userAgent, maxResponseBytes, proxyErrors };
+    const { proxyErrors, onEnvoy } = this.#context;
+    const options = { path, token, requireLeader, userAgent, maxResponseBytes, proxyErrors, onEnvoy };
     return call.start(() => new GrpcCall(http2, options, listener));
   }
 

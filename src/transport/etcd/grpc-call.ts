@@ -11,6 +11,8 @@ export interface GrpcCallOptions extends RequestHeaders {
   readonly userAgent: string;
   readonly maxResponseBytes: number;
   readonly proxyErrors: ProxyErrors;
+  /** Called if the response came through Envoy. */
+  readonly onEnvoy: () => void;
 }
 
 export interface GrpcCallListener {
@@ -28,6 +30,7 @@ const contentType = 'application/grpc';
 export class GrpcCall implements StreamReceiver {
   readonly #listener: GrpcCallListener;
   readonly #proxyErrors: ProxyErrors;
+  readonly #onEnvoy: () => void;
   readonly #messages: Splitter;
   readonly #stream: Http2Stream;
   #isUnary = false;
@@ -37,6 +40,7 @@ export class GrpcCall implements StreamReceiver {
     const { path, token, requireLeader, userAgent, maxResponseBytes } = options;
     this.#listener = listener;
     this.#proxyErrors = options.proxyErrors;
+    this.#onEnvoy = options.onEnvoy;
     this.#messages = new Splitter(maxResponseBytes);
     this.#stream = connection.open(
       {
@@ -46,6 +50,7 @@ export class GrpcCall implements StreamReceiver {
         'user-agent': userAgent,
         token,
         hasleader: requireLeader ? 'true' : undefined,
+        'x-envoy-max-retries': '0', // Envoy honors it only from addresses that it treats as internal
       },
       this,
     );
@@ -70,6 +75,8 @@ export class GrpcCall implements StreamReceiver {
 
   headers(fields: ReceivedFields): void {
     if (this.#isDone) return;
+    if ('x-envoy-upstream-service-time' in fields || String(fields['server']).endsWith('envoy'))
+      this.#onEnvoy();
     const status = fields['grpc-status'];
     const code = Number(fields[':status']);
     if (status !== undefined) this.#ended(Number(status), decoded(fields['grpc-message']));

@@ -105,6 +105,23 @@ describe('a request', () => {
     expect(received).toBeGreaterThan(9_000_000);
   });
 
+  it.each([
+    [{}, false],
+    [{ server: 'nginx' }, false],
+    [{ server: 'istio-envoy' }, true],
+    [{ 'x-envoy-upstream-service-time': '1' }, true],
+  ])(
+    'forbids retries, and after the response headers %j expects duplicates: %s',
+    async (fields, expected) => {
+      serve = (stream) => stream.respond({ ...grpc, ...fields, 'grpc-status': 14 }, { endStream: true });
+      const received = once(server, 'stream');
+      await using etcd = client();
+      await etcd.failure('put', put('k', ''));
+      expect((await received)[1]).toMatchObject({ 'x-envoy-max-retries': '0' });
+      expect(etcd.transport.mayDuplicate).toBe(expected);
+    },
+  );
+
   it('carries the configured authority and user agent', async () => {
     const received: unknown[] = [];
     serve = (stream) => reply(stream);
