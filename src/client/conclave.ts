@@ -5,6 +5,7 @@ import { keepProcessAlive, type Runtime } from '../base/runtime.js';
 import { checkNumber } from '../base/numbers.js';
 import { checkOptions, checkTimeout } from '../base/wait.js';
 import { type CloseOptions, ClientContext, defaultDrainTimeoutMs } from '../core/context/client-context.js';
+import { Deduplicator } from '../core/commit/deduplicator.js';
 import {
   forceRelease,
   type ForceReleaseOptions,
@@ -132,6 +133,8 @@ export class Conclave extends Primitives implements AsyncDisposable {
     // Any other process that cannot do its work also loses its session.
     const hasRoleLease = thread !== undefined || (options.mayBeRejected ?? transport.hasUser ?? false);
     const client = new ClientContext(store, { ...sessionOptions, hasRoleLease });
+    const deduplicator = new Deduplicator(store, namespace);
+    store.deduplicatedTxn = (parts) => deduplicator.txn(parts);
     store.storage.start(sessionKey(namespace, 0n));
     const processKeepAlive = options.keepsAlive ? keepProcessAlive(runtime) : undefined;
     return new Conclave(client, async () => {

@@ -95,7 +95,8 @@ const allowedOptions = {
  *
  * Every write has one of three outcomes. It is applied; it is not applied (`UnavailableError`, or an error
  * that explains the rejection); or its outcome is unknown (`OutcomeUnknownError`), in which case it may be
- * applied at any later time. Reads are retried on other endpoints until one responds.
+ * applied at any later time. Reads are retried on other endpoints until one responds. A proxy that retries
+ * requests can apply a write twice, and the result then describes only the last request.
  *
  * @throws (every method) TypeError or RangeError for invalid arguments, before any I/O; ClosedError after
  *   `close`
@@ -126,6 +127,13 @@ export class Store {
   readonly failures: CallFailures;
   /** Shared by all watches, because they share a stream. @internal */
   readonly watchMonitor: CallMonitor;
+  /**
+   * Like `txn`, but resolves with undefined if a proxy resent the request after it was applied. The client
+   * provides that, through a `Deduplicator`. @internal
+   */
+  deduplicatedTxn: <const Then extends readonly Op[], const Else extends readonly Op[] = []>(
+    parts: TxnParts<Then, Else>,
+  ) => Promise<Answer<TxnResult<Then, Else>> | undefined> = (parts) => this.txn(parts);
   readonly #caller: Caller;
   readonly #groups: GroupCommit;
   readonly #hub: WatchHub;
@@ -175,6 +183,11 @@ export class Store {
   /** The clock to use when `timeoutMs` is a single timeout for several requests. @internal */
   get limitClock(): Clock {
     return this.#caller.skipsStalls ? clockWithoutStalls(this.runtime) : this.runtime;
+  }
+
+  /** See `Transport.mayDuplicate`. @internal */
+  get mayDuplicate(): boolean {
+    return this.#transport.mayDuplicate ?? false;
   }
 
   get endpoints(): readonly string[] {

@@ -1,4 +1,3 @@
-import { toText } from '../../base/bytes.js';
 import type { Signal } from '../../base/cancellation.js';
 import { isConclaveError, OutcomeUnknownError } from '../../base/errors.js';
 import { raceSignal, withGrace } from '../../base/wait.js';
@@ -10,7 +9,7 @@ import type { ClientContext } from '../context/client-context.js';
 import { commitAndSettle, type SettledCommit } from '../session/commit-and-settle.js';
 import { withLeaseCapacity } from '../session/lease-pool.js';
 import { readFinalValue } from '../session/read-final-value.js';
-import { type Receipt, staleSlot, type Witness } from '../session/receipts.js';
+import { isUnchanged, provesApplied, type Receipt, staleSlot, type Witness } from '../session/receipts.js';
 import type { Session } from '../session/session.js';
 
 export interface ExactlyOnceParts extends Pick<SettledCommit<unknown>, 'waitsForBatch' | 'unordered'> {
@@ -178,6 +177,10 @@ export async function removeAllExactlyOnce(
       if (!signal.aborted || why !== signal.reason) throw why;
       throw new OutcomeUnknownError('the call ended while its delete was in flight', { cause: why });
     });
+    if (!succeeded && client.store.mayDuplicate)
+      throw new OutcomeUnknownError('etcd is over quota, and a proxy may have resent the delete', {
+        cause: error,
+      });
     return succeeded;
   }
 }
@@ -193,13 +196,9 @@ export function removeExactlyOnce(
 }
 
 /** Returns a successful result if the stored receipt proves that the transaction was applied. */
-function resultFromReceipt({ value }: Receipt, kv: KeyValue | undefined): ExactlyOnceResult | undefined {
-  if (kv === undefined || toText(kv.value) !== value) return undefined;
+function resultFromReceipt(receipt: Receipt, kv: KeyValue | undefined): ExactlyOnceResult | undefined {
+  if (kv === undefined || !provesApplied(receipt, kv)) return undefined;
   return { isDone: true, revision: kv.modRevision, responses: undefined };
-}
-
-function isUnchanged({ modRevision }: Receipt, kv: KeyValue | undefined): boolean {
-  return (kv?.modRevision ?? 0n) === modRevision;
 }
 
 /**

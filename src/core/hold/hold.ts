@@ -1,7 +1,7 @@
 import { TracedActivity, type Scope, within } from '../../base/activity.js';
 import { boundMethod } from '../../base/bound-method.js';
 import { Cancellation, type Signal } from '../../base/cancellation.js';
-import { HoldLostError, isConclaveError } from '../../base/errors.js';
+import { HoldLostError, isConclaveError, OutcomeUnknownError } from '../../base/errors.js';
 import { warnOfIgnoredOptions } from '../../base/ignored-options.js';
 import { inspectedAsJson } from '../../base/serializable.js';
 import { type Compare, type Op } from '../../store/model/operations.js';
@@ -442,12 +442,14 @@ export class Hold implements AsyncDisposable {
       const epoch = session.epoch.guard();
       this.#commitsInFlight++;
       const response = await session.store
-        .txn({ if: [epoch, ...this.guard()], then: ops, else: [session.epoch.read] })
+        .deduplicatedTxn({ if: [epoch, ...this.guard()], then: ops, else: [session.epoch.read] })
         .catch((error: unknown) => {
           if (!isConclaveError(error, 'OUTCOME_UNKNOWN') || isSpaceExceeded(error)) this.#commitsInFlight--;
           throw unknownCommitError(error, this.#title());
         });
       this.#commitsInFlight--;
+      if (!response)
+        throw new OutcomeUnknownError(`commit under the ${this.#title()}: applied, but its results are lost`);
       if (response.succeeded) return response;
       const [self] = response.responses[0].kvs;
       if (!session.epoch.observe(self, epoch) || self?.modRevision === epoch.operand) return undefined;

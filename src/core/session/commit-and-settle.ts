@@ -1,4 +1,4 @@
-import { isConclaveError, type OutcomeUnknownError } from '../../base/errors.js';
+import { isConclaveError, OutcomeUnknownError } from '../../base/errors.js';
 import type { Probe } from '../../base/probes.js';
 import type { Compare, Op } from '../../store/model/operations.js';
 import { kvsOf, type OpResult } from '../../store/model/results.js';
@@ -91,7 +91,11 @@ export async function commitAndSettle<Result>(
     const before = commit.doneBefore?.(refusal);
     if (before !== undefined) return before;
     const [sessionKv] = self ? kvsOf([self]) : [];
-    if (!session.epoch.observe(sessionKv, epoch)) throw session.signal.reason;
+    const exists = session.epoch.observe(sessionKv, epoch);
+    // The end of the session also deleted the key that would reveal an earlier duplicate.
+    if (!sessionKv && session.store.mayDuplicate)
+      throw new OutcomeUnknownError('the session ended, and a proxy may have resent its transaction');
+    if (!exists) throw session.signal.reason;
     session.assertAlive(); // if the cluster was replaced, the comparisons failed for unrelated reasons
     const result = sessionKv?.modRevision === epoch.operand ? await commit.refused(refusal) : undefined;
     if (result !== undefined) return result;

@@ -1,4 +1,6 @@
+import { toText } from '../../base/bytes.js';
 import { isConclaveError } from '../../base/errors.js';
+import type { KeyValue } from '../../store/model/results.js';
 
 /** Reports that a transaction was not applied because another client deleted or changed its receipt's key. */
 export const staleSlot: unique symbol = Symbol('stale slot');
@@ -45,6 +47,14 @@ export class Receipts {
     }
     return this.with(use);
   }
+}
+
+export function provesApplied({ value }: Receipt, kv: KeyValue): boolean {
+  return toText(kv.value) === value;
+}
+
+export function isUnchanged({ modRevision }: Receipt, kv: KeyValue | undefined): boolean {
+  return (kv?.modRevision ?? 0n) === modRevision;
 }
 
 interface Slot {

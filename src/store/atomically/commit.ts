@@ -34,8 +34,12 @@ export type Committed = readonly string[] | undefined;
 export async function commit(store: Store, change: ChangeSet): Promise<Committed> {
   const then = change.writes.map(({ op }) => op);
   try {
-    const response = await store.txn({ if: unchangedCompares(change), then, else: conflictReads(change) });
-    return response.succeeded ? undefined : changedKeys(change, response.responses);
+    const response = await store.deduplicatedTxn({
+      if: unchangedCompares(change),
+      then,
+      else: conflictReads(change),
+    });
+    return !response || response.succeeded ? undefined : changedKeys(change, response.responses);
   } catch (error) {
     // If etcd is over quota, it would reject the resent request too.
     if (!isConclaveError(error, 'OUTCOME_UNKNOWN') || isSpaceExceeded(error)) throw error;
