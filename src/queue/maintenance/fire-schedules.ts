@@ -192,8 +192,8 @@ async function fire(
     { signal },
   );
   runtime.probe('queue.fired');
+  if (succeeded || store.mayDuplicate) for (const { body } of jobs) groups.promote(body.group);
   if (!succeeded) return undefined;
-  for (const { body } of jobs) groups.promote(body.group);
   return updated.map((kv) => ({ ...kv, modRevision: header.revision }));
 }
 

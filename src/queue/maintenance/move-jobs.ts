@@ -51,9 +51,9 @@ export async function moveJobs(
       for (const half of chunks(batch, Math.ceil(batch.length / 2))) await commitOrSplit(half);
     } else if (outcomes) {
       for (const [i, { id, routing, onApplied }] of batch.entries()) {
-        if (outcomes[i]) context.groups.promote(routing?.group);
-        else conflicts.add(id);
+        if (outcomes[i] || context.client.store.mayDuplicate) context.groups.promote(routing?.group);
         if (outcomes[i]) onApplied?.();
+        else conflicts.add(id);
       }
     }
   };

@@ -183,7 +183,7 @@ class Clearing {
     this.hasSent = true;
     const then = removals.map(({ move }) => txn(move));
     const request = { isRepeated: false };
-    const { responses } = await retry(runtime, () => store.txn({ then }), {
+    const result = await retry(runtime, () => store.deduplicatedTxn({ then }), {
       backoff: fastBackoff,
       shouldRetry: (error) => {
         request.isRepeated ||= isConclaveError(error, 'OUTCOME_UNKNOWN');
@@ -194,7 +194,8 @@ class Clearing {
     });
     for (const group of new Set(removals.flatMap(({ group }) => group ?? []))) this.#onGroup(group);
     // After a lost response, a failed comparison may mean that the first request removed the job.
-    const moved = request.isRepeated ? [] : removals.filter((_, i) => !responses[i]?.succeeded);
+    const moved =
+      request.isRepeated || !result ? [] : removals.filter((_, i) => !result.responses[i]?.succeeded);
     this.count += removals.length - moved.length;
     return moved;
   }

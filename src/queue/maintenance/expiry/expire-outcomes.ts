@@ -1,7 +1,7 @@
 import { isConclaveError } from '../../../base/errors.js';
 import { sleep } from '../../../base/runtime.js';
 import { compare, get, prefix, put, txn } from '../../../store/model/operations.js';
-import type { KeyValue } from '../../../store/model/results.js';
+import { type KeyValue, kvsOf } from '../../../store/model/results.js';
 import { readTogether } from '../../../store/read/read-together.js';
 import { decode, encode } from '../../model/records.js';
 import { type MaintenanceContext, reportRetry } from '../reconcile.js';
@@ -165,13 +165,14 @@ class Expiry {
     if (store.context.highWater.generation !== this.#generation) return this.#discard(lease);
     const write = put(layout.ages, encode({ ...record, ages: thinned(record.ages, ttlMs) }), { lease });
     const isUnchanged = compare.modRevision(layout.ages, '=', kv?.modRevision ?? 0n);
-    const { succeeded } = await store
-      .commit(txn({ if: [isUnchanged], then: [write] }))
+    const { succeeded, responses } = await store
+      .commit(txn({ if: [isUnchanged], then: [write], else: [get(layout.ages)] }))
       .catch(async (error: unknown) => {
         if (!isConclaveError(error, 'OUTCOME_UNKNOWN')) await this.#discard(lease);
         throw error;
       });
-    if (!succeeded) return this.#discard(lease);
+    // An earlier duplicate of this request may have attached the record to the lease.
+    if (!succeeded && kvsOf(responses)[0]?.lease !== lease) return this.#discard(lease);
     this.#known = { lease, at };
     if (kv) await this.#discard(kv.lease);
   }
