@@ -53,6 +53,9 @@ export class Tap implements Transport {
   onStep: (() => void) | undefined;
   /** Applies to every request that puts or deletes a key. */
   onWrite: WriteFault | undefined;
+  /** Applies to every request that grants or revokes a lease. */
+  onLeaseWrite: WriteFault | undefined;
+  mayDuplicate = false;
   readonly #inner: Transport;
   readonly #options: TapOptions;
   /** The open streams, each with the function that ends it. */
@@ -93,15 +96,20 @@ export class Tap implements Transport {
     { signal, requireLeader }: UnaryOptions,
   ): Promise<Calls[M]['response']> {
     // A canceled request still completes, so that it cannot reach etcd after a test has looked.
-    const send = (): Promise<Calls[M]['response']> =>
-      this.during(this.#inner.unary(endpoint, method, request, { signal: neverAborted, requireLeader }));
+    const send = async (): Promise<Calls[M]['response']> => {
+      const options = { signal: neverAborted, requireLeader };
+      const result = await this.during(this.#inner.unary(endpoint, method, request, options));
+      if (method === 'leaseGrant') this.#granted(result as Calls['leaseGrant']['response']);
+      return result;
+    };
     await this.#step(signal);
     if (++this.requests > maxRequests)
       throw new Error(`more than ${maxRequests} requests: a loop without backoff`);
-    const response = await (this.onWrite && 'kind' in request && isWrite(request as Op)
-      ? this.onWrite(send)
-      : send());
-    if (method === 'leaseGrant') this.#granted(response as Calls['leaseGrant']['response']);
+    const isLeaseWrite = method === 'leaseGrant' || method === 'leaseRevoke';
+    const fault = isLeaseWrite
+      ? this.onLeaseWrite
+      : 'kind' in request && isWrite(request as Op) && this.onWrite;
+    const response = await (fault ? fault(send) : send());
     this.bytes += bytesIn(request) + bytesIn(response);
     await this.#step(signal);
     return response;

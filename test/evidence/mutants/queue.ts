@@ -9,6 +9,13 @@ export const queueMutants: readonly Mutant[] = [
     test: 'log-thrown-values',
   },
   {
+    name: 'proxy retries: the lease of the stored ages is revoked',
+    file: 'src/queue/maintenance/expiry/expire-outcomes.ts',
+    find: ' && kvsOf(responses)[0]?.lease !== lease',
+    replace: '',
+    test: 'duplicate-6',
+  },
+  {
     name: 'the log shows an undeclared job type',
     file: 'src/queue/model/job-failures.ts',
     find: "Object.keys(types).find((name) => name === Reflect.get(Object(value), 'type'))",
