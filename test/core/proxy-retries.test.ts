@@ -95,6 +95,24 @@ describe('behind a proxy that may resend writes', () => {
     expect(await stored(world)).toEqual(['140']);
   });
 
+  it('an aborted acquire leaves no ticket if the epoch advances between the duplicates #duplicate-8', async () => {
+    await using world = await World.open();
+    const { client, resend } = await proxied(world);
+    await client.mutex('opens the session').run(() => {});
+    const [session] = (await world.store.get(prefix('conclave/session/'))).kvs;
+    const abort = new AbortController();
+    resend(async () => {
+      if (abort.signal.aborted) return;
+      abort.abort(new Error('enough'));
+      await world.store.put(session!.key, '', { ignoreValue: true, ignoreLease: true });
+    });
+
+    await expect(client.mutex('m').acquire({ signal: abort.signal })).rejects.toThrow('enough');
+
+    await world.advance(1_000);
+    expect((await world.store.get(prefix('conclave/lock/'))).count).toBe(0);
+  });
+
   it('a commit after a revocation is fenced out', async () => {
     await using world = await World.open();
     const { client } = await proxied(world);

@@ -24,6 +24,13 @@ export const coreMutants: readonly Mutant[] = [
     test: 'duplicate-7',
   },
   {
+    name: 'proxy retries: an advanced epoch means that no ticket was created',
+    file: 'src/core/wait-queue/create-ticket.ts',
+    find: 'isTry || session.store.mayDuplicate',
+    replace: 'isTry',
+    test: 'duplicate-8',
+  },
+  {
     name: 'proxy retries: a lost session means that nothing was applied',
     file: 'src/core/session/commit-and-settle.ts',
     find: '!sessionKv && session.store.mayDuplicate',
