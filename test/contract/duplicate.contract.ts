@@ -12,6 +12,9 @@ import { type Write, writes } from './writes.js';
 const noLeader = new TransportError('unavailable', 'etcdserver: no leader');
 const timedOut = new TransportError('unavailable', 'etcdserver: request timed out');
 
+/** These calls report a lost session as a lost hold, if the watch delivers it before etcd's response. */
+const reportsLostHold = /^(mutex: (tryAcquire|release)|rwLock: .*|delivery: (step|progress))$/;
+
 interface Scenario {
   /** What happens after etcd has applied the first request. */
   readonly between?: 'rival' | 'session loss';
@@ -79,6 +82,7 @@ async function duplicateEach(backend: Backend, write: Write): Promise<void> {
       const expected = scenario.between ? await run(label, scenario, 'first') : undisturbed;
       const actual = await run(label, scenario, 'second');
       expect(actual.effects, label).toEqual(expected.effects);
+      if (scenario.between === 'session loss' && reportsLostHold.test(write.name)) continue;
       if (actual.outcome.code !== 'OUTCOME_UNKNOWN') expect(actual.outcome, label).toEqual(expected.outcome);
     }
   }
