@@ -124,5 +124,8 @@ async function observe(
 
   await fixture.settle();
   behind(client, (send) => send());
-  return { writeCount, outcome, effects: [rivalResult, await write.effect(other.conclave)] };
+  const effects = [rivalResult, await write.effect(other.conclave)];
+  await fixture.until('close', Promise.all([client, other].map(({ conclave }) => conclave.close())));
+  await fixture.settle(); // the tap completes a background read that `close` canceled, and its timer with it
+  return { writeCount, outcome, effects };
 }
