@@ -20,3 +20,7 @@ export const lookalikes: Record<'shim' | 'grpcProxy', { readonly text: string; r
 export function describeLookalike(kind: keyof typeof lookalikes, subject: string): string {
   return `${subject} ${lookalikes[kind].text}; ${lookalikes[kind].advice}`;
 }
+
+export function isCausedByShim(error: unknown): boolean {
+  return error instanceof Error && error.message.includes(lookalikes.shim.text);
+}

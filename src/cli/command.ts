@@ -42,7 +42,7 @@ interface Definition<Operands extends readonly string[], Own extends Options, Re
   readonly sessionTtlMs?: (request: Request) => number;
   /** Runs the command even if etcd is unreachable. @default false */
   readonly startsWithoutEtcd?: boolean;
-  /** Runs the command even if its endpoints disagree about the cluster. @default false */
+  /** Runs the command even if its endpoints are not a single etcd cluster. @default false */
   readonly allowsConflictingClusters?: boolean;
   /** Runs the command. Resolves to the exit status, or to nothing for status 0. */
   readonly run: (conclave: Conclave, request: Request, context: Context) => Promise<number> | Promise<void>;

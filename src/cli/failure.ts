@@ -1,3 +1,4 @@
+import { isCausedByShim } from '../base/lookalikes.js';
 import { type ErrorCode, isConclaveError, SessionLostError } from '../index.js';
 
 /**
@@ -81,7 +82,7 @@ export function failureOf(error: unknown, statuses: StatusByCode = {}): Failure 
   if (error instanceof TypeError || error instanceof RangeError) return usageError(text, cause);
   if (!isConclaveError(error)) return new Failure(exitStatus.internal, `unexpected error: ${text}`, cause);
   const isExpired = error instanceof SessionLostError && error.reason === 'expired';
-  const usual = isExpired ? exitStatus.unavailable : statusByCode[error.code];
+  const usual = isExpired || isCausedByShim(error) ? exitStatus.unavailable : statusByCode[error.code];
   const advice = text.endsWith('Is etcd running there?')
     ? 'Set the address with --endpoints or CONCLAVE_ENDPOINTS, or start a development server with conclave dev'
     : adviceByCode[error.code];

@@ -117,6 +117,24 @@ describe.each(Object.entries({ kine, kubeBrain }))('on %s', (_, shim) => {
     expect(JSON.parse(stdout)).toMatchObject({ check: 'server', verdict: 'problem', text: namingKine });
     expect(status).toBe(1);
   });
+
+  it.each([
+    ['another shim', shim, 2],
+    ['etcd', etcd(1), 1],
+  ])('doctor also reports it beside %s', async (_name, other, count) => {
+    const { status, stdout } = await cli([
+      'doctor',
+      '--endpoints',
+      `${await serve(shim)},${await serve(other)}`,
+    ]);
+    expect(stdout.match(/^problem +server .*kine/gm)).toHaveLength(count);
+    expect(status).toBe(1);
+  });
+
+  it('other commands exit as if etcd were unreachable', async () => {
+    const result = await cli(['queue', 'push', 'jobs', 'a', '--endpoints', await serve(shim)]);
+    expect(result).toMatchObject({ status: 69, stderr: namingKine });
+  });
 });
 
 it('a watch on kine fails with an error that names the server', async () => {

@@ -1,3 +1,4 @@
+import { isCausedByShim } from '../../base/lookalikes.js';
 import { type Conclave, connect, type ConnectOptions, isConclaveError } from '../../index.js';
 import { hasConflictingClusters, isCertificateRejected } from '../../store/request/rejections.js';
 import { clientCertificateProblem } from '../certificates.js';
@@ -66,7 +67,7 @@ export interface ConnectionSettings extends Pick<ConnectOptions, 'sessionTtlMs'>
   readonly failures?: StatusByCode | undefined;
   /** If set, an unreachable etcd is reported to this callback, and the command runs anyway. */
   readonly onUnreachable?: ((outage: Outage) => void) | undefined;
-  /** If set, endpoints that disagree about the cluster yield a client that can only request their status. */
+  /** If set, endpoints that are not a single etcd cluster yield a client that can only request their status. */
   readonly allowsConflictingClusters?: boolean | undefined;
 }
 
@@ -136,7 +137,7 @@ async function connectDespiteConflict(options: ConnectOptions): Promise<Conclave
   try {
     return await connect(options);
   } catch (error) {
-    if (!hasConflictingClusters(error)) throw error;
+    if (!hasConflictingClusters(error) && !isCausedByShim(error)) throw error;
     return connect({ ...options, skipFirstResponse: true });
   }
 }
