@@ -241,7 +241,7 @@ function writeError(path: string, cause: unknown): TransportError {
   const reason = cause instanceof Error ? cause.message : String(cause);
   return new TransportError(
     'unavailable',
-    `cannot write ${path} (${reason}). Changes since the last successful write may be lost. The next request retries the write`,
+    `conclave dev cannot write ${path} (${reason}). Changes since the last successful write may be lost. The next request retries the write`,
     { cause },
   );
 }

@@ -17,10 +17,15 @@ import { type TlsOptions, toBuffer } from './tls.js';
 import { asTransportError, connectionErrorText } from './transport-error.js';
 import { loginRpc, type RpcDefinition, toFrame, unaryRpcs } from './wire/rpcs.js';
 
+/** How long a login stays in flight after its callers have timed out. */
+const lateLoginMs = 30_000;
+
 /** What the connections of one transport share. */
 export interface ConnectionContext {
   readonly settings: TransportSettings;
   readonly calls: ActiveCalls;
+  /** Tracked separately, because a reset does not cancel them. */
+  readonly loginCalls: ActiveCalls;
   readonly dialer: Dialer;
   readonly logins: CredentialGate;
   readonly loginPacer: LoginPacer;
@@ -42,6 +47,7 @@ export class EtcdConnection implements Tokens {
   /** The socket of each address that was dialed. Once the connection is open, it uses one of them. */
   readonly #sockets: Socket[] = [];
   #isOpen = false;
+  #latestLogin: ActiveCall | undefined;
   /** Aborts the connection attempt. */
   readonly #dial = new AbortController();
 
@@ -60,6 +66,10 @@ export class EtcdConnection implements Tokens {
   /** Whether the connection is established, so that a request would be sent immediately. */
   get isOpen(): boolean {
     return this.#isOpen;
+  }
+
+  get hasLoginInFlight(): boolean {
+    return this.#latestLogin?.isDone === false;
   }
 
   async token(): Promise<Token> {
@@ -212,7 +222,7 @@ export class EtcdConnection implements Tokens {
       // Without a leader, the login would get no response, which looks like overload.
       const headers = { token: undefined, requireLeader: true };
       const send = (text: string): Promise<Token> =>
-        this.unary(call, loginRpc, { username, password: text }, headers);
+        this.#outlive(call, (login) => this.unary(login, loginRpc, { username, password: text }, headers));
       return logins.attempt(this.endpoint, given, () =>
         loginPacer.send(this.endpoint, {
           connect: () => this.#connect(),
@@ -221,6 +231,24 @@ export class EtcdConnection implements Tokens {
         }),
       );
     });
+  }
+
+  /**
+   * Sends a login that continues after `caller` has ended, because etcd computes the hash anyway, and a late
+   * token can still save the session. A late error is dropped, so that a proxy's timeout ends no backoff.
+   */
+  #outlive(caller: ActiveCall, send: (login: ActiveCall) => Promise<Token>): Promise<Token> {
+    if (caller.isDone) return send(caller); // rejects without sending
+    const { loginCalls, settings } = this.#context;
+    const token = loginCalls.run(this.endpoint, (login) => {
+      this.#latestLogin = login;
+      caller.onDone(() => {
+        const timer = settings.runtime.setTimer(lateLoginMs, () => login.cancel(), { background: true });
+        login.onDone(() => timer.cancel());
+      });
+      return send(login);
+    });
+    return token.catch(() => (caller.isDone ? new Promise<never>(() => {}) : token));
   }
 
   /**

@@ -13,7 +13,7 @@ export interface LoginSteps {
   readonly connect: () => Promise<unknown>;
   /** Sends a request that needs no token and costs etcd no hash. */
   readonly probe: () => Promise<unknown>;
-  /** Never settles if the client cancels it. */
+  /** After a timeout, it resolves late or never settles. */
   readonly logIn: () => Promise<Token>;
 }
 
@@ -28,8 +28,8 @@ interface Member {
  * Spares a member that does not respond to logins. etcd finishes the hash of a login that was canceled, and each
  * timeout causes a reconnect with more logins, so a fleet would otherwise keep etcd overloaded forever.
  *
- * Retries back off, except the first. New connections and streams share the latest token during a backoff, which
- * can outlast a session, and for a while after it. They do not always share it, because a restored etcd may never
+ * Retries back off, except the first, until a token arrives. New connections and streams share the latest token
+ * during a backoff and for a while after it. They do not always share it, because a restored etcd may never
  * respond to a simple token from before the restore.
  */
 export class LoginPacer {
@@ -71,8 +71,9 @@ export class LoginPacer {
     }
   }
 
-  /** Makes the next logins real ones, because etcd may have rejected a shared token. */
-  discardTokens(): void {
-    for (const member of this.#members.values()) member.token = undefined;
+  /** Stops sharing all tokens, or `only` one, because etcd may have rejected them. */
+  discardTokens(only?: Token): void {
+    for (const member of this.#members.values())
+      if (only === undefined || member.token === only) member.token = undefined;
   }
 }

@@ -2,7 +2,8 @@ import { fromProxy } from '../../store/request/outcome.js';
 import { TransportError } from '../../store/transport.js';
 
 /** Matches the errors of etcd and its gRPC server, and of a server that implements only part of etcd's API. */
-const fromServer = /etcdserver: |^grpc: |^context |^unknown method |unsupported|not support|\bkine\b/;
+const fromServer =
+  /etcdserver: |^grpc: |^context |^conclave dev |^unknown method |unsupported|not support|\bkine\b/;
 
 /**
  * Turns the error responses of a reverse proxy into an outage. A proxy without a backend may respond with any

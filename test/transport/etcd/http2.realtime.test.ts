@@ -3,6 +3,7 @@ import {
   constants,
   createServer,
   type Http2Server,
+  type IncomingHttpHeaders,
   type ServerHttp2Session,
   type ServerHttp2Stream,
 } from 'node:http2';
@@ -13,7 +14,7 @@ import {
   type Socket,
 } from 'node:net';
 
-import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
+import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 
 import { systemRuntime } from '../../../src/base/runtime.js';
 import { connect } from '../../../src/index.js';
@@ -299,6 +300,12 @@ describe('behind a proxy,', () => {
       expect(outcomeOf(error)).toBe('refused');
   });
 
+  it('an outage of conclave dev is not attributed to the proxy', async () => {
+    await using etcd = await afterFirstResponse(client());
+    serve = grpcError(14, 'conclave dev cannot write data.json');
+    expect((await etcd.failure('put', put('k', 'v'))).detail).not.toContain('proxy');
+  });
+
   it.each([
     ['404', httpError(404)],
     ['404, application/grpc', httpError(404, 'application/grpc')],
@@ -322,6 +329,52 @@ describe('behind a proxy,', () => {
     expect(logins).toBe(1);
     await afterFirstResponse(etcd);
     expect(logins).toBe(2);
+  });
+});
+
+describe('a login that outlasts a reset', () => {
+  const isLogin = (headers: IncomingHttpHeaders) => headers[':path']?.endsWith('/Authenticate');
+
+  /** Starts a backoff with two logins that get no response. */
+  async function overload() {
+    const { runtime, clock } = manualTimers();
+    const etcd = client(
+      { 'grpc.keepalive_time_ms': 60_000 },
+      { username: 'app', password: 'secret', runtime },
+    );
+    onTestFinished(() => etcd.transport.close());
+    const logins: ServerHttp2Stream[] = [];
+    serve = () => {};
+    server.on('stream', (stream: ServerHttp2Stream, headers) =>
+      isLogin(headers) ? void logins.push(stream.resume()) : reply(stream),
+    );
+    for (const count of [1, 2]) {
+      const failure = etcd.failure('get', get('k'));
+      await eventually(() => expect(logins).toHaveLength(count));
+      etcd.transport.reset(etcd.endpoint);
+      await failure;
+    }
+    return { etcd, logins, clock };
+  }
+
+  it('ends the backoff with its token, but not with an error', async () => {
+    const { etcd, logins } = await overload();
+    logins[0]!.respond({ ':status': 504 }, { endStream: true });
+    await once(sessions[0]!, 'close');
+    expect((await etcd.failure('get', get('k'))).detail).toContain('overloaded');
+
+    reply(logins[1]!, Buffer.from([0, 0, 0, 0, 6, 0x12, 4, ...Buffer.from('late')]));
+    await once(sessions[1]!, 'close');
+    const received = once(server, 'stream');
+    await etcd.call('get', get('k'));
+    expect((await received)[1]).toMatchObject({ token: 'late' });
+  });
+
+  it.each(['close', 'timeout'])('releases its connection on %s', async (end) => {
+    const { etcd, clock } = await overload();
+    if (end === 'close') await etcd.transport.close();
+    else await clock.advance(30_000);
+    await eventually(() => expect(sessions.map(({ destroyed }) => destroyed)).toEqual([true, true]));
   });
 });
 

@@ -60,7 +60,9 @@ it('a token is shared only for a while after a lost login, and only until it is 
   void pacer.send('a', { ...healthy, logIn: hang });
   await world.advance(5_000);
   expect(await twice()).toEqual(['3', '3']);
-  pacer.discardTokens();
+  pacer.discardTokens('2');
+  expect(await logIn()).toBe('3');
+  pacer.discardTokens('3');
   expect(await twice()).toEqual(['4', '4']);
   await world.advance(120_000);
   expect(await twice()).toEqual(['5', '6']);
