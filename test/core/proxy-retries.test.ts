@@ -1,7 +1,17 @@
 import { describe, expect, it } from 'vitest';
 import { toText } from '../../src/base/bytes.js';
-import { atomically, type Conclave, prefix, put, type Transaction } from '../../src/index.js';
-import { TransportError } from '../../src/store/transport.js';
+import {
+  atomically,
+  type Conclave,
+  compare,
+  get,
+  prefix,
+  put,
+  remove,
+  type Transaction,
+} from '../../src/index.js';
+import { describeRequest, isMutation } from '../../src/store/request/caller.js';
+import { type Transport, TransportError } from '../../src/store/transport.js';
 import { World } from '../../src/testing/index.js';
 import { resendWrites } from '../support/resending-proxy.js';
 
@@ -20,6 +30,19 @@ async function proxied(
   return { client, warnings, resend: (between) => resendWrites(transport, between) };
 }
 
+/** Replaces the response to the next write of the latest client. */
+function onNextWrite(world: World, fault: (send: () => Promise<unknown>) => Promise<never>): void {
+  const transport: Transport = world['peers'].at(-1)!.transport;
+  const send = transport.unary.bind(transport);
+  transport.unary = (...args) => {
+    if (!isMutation(args[1], args[2])) return send(...args);
+    transport.unary = send;
+    return fault(() => send(...args));
+  };
+}
+
+const noLeader = (): Promise<never> =>
+  Promise.reject(new TransportError('unavailable', 'etcdserver: no leader'));
 const addTen = async (txn: Transaction): Promise<void> =>
   txn.put('n', String(Number(await txn.getText('n')) + 10));
 const stored = async ({ store }: World): Promise<string[]> =>
@@ -148,9 +171,122 @@ describe('behind a proxy that may resend writes', () => {
   it('a put whose duplicate finds no leader has an unknown outcome #duplicate-4', async () => {
     await using world = await World.open();
     const { client, resend } = await proxied(world);
-    resend(() => Promise.reject(new TransportError('unavailable', 'etcdserver: no leader')));
+    resend(noLeader);
 
     await expect(world.run(client.store.put('n', '1'))).rejects.toMatchObject({ code: 'OUTCOME_UNKNOWN' });
+  });
+
+  it("the application's writes are retried through an election", async () => {
+    await using world = await World.open();
+    const { client } = await proxied(world);
+    await using hold = await client.mutex('m').acquire();
+    await atomically(client.store, addTen);
+
+    for (const write of [
+      () => client.store.put('n1', '1'),
+      () => hold.commit([put('n2', '2')]),
+      () => atomically(client.store, (txn) => txn.put('n3', '3')),
+    ]) {
+      onNextWrite(world, noLeader);
+      await world.run<unknown>(write());
+    }
+
+    expect(await stored(world)).toEqual(['110', '1', '2', '3']);
+  });
+
+  it.each<[string, (client: Conclave) => Promise<unknown>]>([
+    ['txn', ({ store }) => store.txn({ if: [compare.value('n', '=', '100')], then: [put('n', '')] })],
+    ['remove', ({ store }) => store.remove('n')],
+    ['grant', ({ store }) => store.lease.grant({ id: 7n, ttlSeconds: 5 })],
+  ])(
+    'a %s that reveals the proxy and fails its retry has an unknown outcome #duplicate-9',
+    async (_, write) => {
+      await using world = await World.open();
+      const { client } = await proxied(world);
+      const transport = Object.assign<object, object>(world['peers'].at(-1)!.transport, {
+        mayDuplicate: false,
+      });
+      onNextWrite(world, async (send) => {
+        await send();
+        Object.assign(transport, { mayDuplicate: true });
+        return noLeader();
+      });
+
+      await expect(world.run(write(client))).rejects.toMatchObject({
+        code: 'OUTCOME_UNKNOWN',
+        message: expect.stringContaining('no leader') as unknown,
+      });
+    },
+  );
+
+  it('a commit that only reads writes no receipt', async () => {
+    await using world = await World.open();
+    const { client } = await proxied(world);
+    await using hold = await client.mutex('m').acquire();
+    const before = world.revision;
+
+    await hold.commit([get('n')]);
+
+    expect(world.revision).toBe(before);
+  });
+
+  it('a release reports a ticket that was deleted by hand before the latest response', async () => {
+    await using world = await World.open();
+    const { client } = await proxied(world);
+    const hold = await client.mutex('m').acquire();
+    await world.store.remove(hold.key);
+    await client.store.get('n');
+
+    await expect(hold.release()).rejects.toMatchObject({ code: 'HOLD_LOST' });
+  });
+
+  it('a job is delivered if the epoch advances between the duplicates of its claim, and an outage follows', async () => {
+    await using world = await World.open();
+    const { client } = await proxied(world);
+    await client.queue('q').enqueue('job');
+    const [session] = (await world.store.get(prefix('conclave/session/'))).kvs;
+    const transport: Transport = world['peers'].at(-1)!.transport;
+    const send = transport.unary.bind(transport);
+    transport.unary = async (...args) => {
+      const first = await send(...args);
+      if (!isMutation(args[1], args[2]) || !describeRequest(args[1], args[2], 99).includes('/active/'))
+        return first;
+      transport.unary = send;
+      await world.store.put(session!.key, '', { ignoreValue: true, ignoreLease: true });
+      const second = await send(...args);
+      transport.unary = () =>
+        Promise.reject(new TransportError('unavailable', 'refused', { neverSent: true }));
+      return second;
+    };
+    const receiving = client.queue('q').receive();
+    await world.advance(250_000);
+    transport.unary = send;
+
+    expect(await world.run(receiving, { limitMs: 5_000 })).toMatchObject({ value: 'job' });
+  });
+
+  it('a delete whose receipt crosses the quota is not reported as a miss #duplicate-10', async () => {
+    await using world = await World.open();
+    const { client } = await proxied(world);
+    await using hold = await client.mutex('m').acquire();
+    await atomically(client.store, addTen);
+    onNextWrite(world, async (send) => {
+      await send();
+      throw new TransportError('resource-exhausted', 'etcdserver: mvcc: database space exceeded');
+    });
+
+    await expect(hold.commit([remove('n')])).rejects.toMatchObject({ code: 'OUTCOME_UNKNOWN' });
+  });
+
+  it('deletes that conflict over quota are retried', async () => {
+    await using world = await World.open();
+    const { client } = await proxied(world);
+    await atomically(client.store, addTen);
+    world.engine.noSpace = true;
+
+    await world.run(Promise.all([1, 2].map(() => atomically(client.store, (txn) => txn.remove('n')))));
+
+    expect(await stored(world)).toEqual([]);
   });
 
   it('deletes work over quota, and a resent one is not reported as a miss #duplicate-5', async () => {

@@ -2,7 +2,7 @@ import { isConclaveError, OutcomeUnknownError, UnavailableError } from '../../ba
 import { receiptPrefix } from '../../base/keys.js';
 import { compare, get, type Op, put, txn, type TxnOp, type TxnParts } from '../../store/model/operations.js';
 import { type Answer, kvsOf, type TxnResult } from '../../store/model/results.js';
-import { firstPut } from '../../store/request/nesting.js';
+import { firstPut, hasWrites } from '../../store/request/nesting.js';
 import { isSpaceExceeded } from '../../store/request/outcome.js';
 import { isDenied } from '../../store/request/rejections.js';
 import type { Store } from '../../store/store.js';
@@ -34,14 +34,13 @@ export class Deduplicator {
     const store = this.#store;
     if (!store.mayDuplicate || this.#isDenied) return store.txn(parts);
     const op = txn(parts);
+    if (!hasWrites(op)) return store.txn(parts);
     try {
       return (await this.#withReceipt(op)) as Answer<TxnResult<Then, Else>> | undefined;
     } catch (error) {
-      const needsNoSpace = isSpaceExceeded(error) && !firstPut([op]);
-      if (!needsNoSpace && !isDenied(error) && !isConclaveError(error, 'INVALID_REQUEST')) throw error;
+      if (!onlyReceiptNeedsSpace(op, error) && !isDenied(error) && !isConclaveError(error, 'INVALID_REQUEST'))
+        throw error;
       const response = await store.txn(parts);
-      // etcd applies the request that crosses the quota, although it reports an error.
-      if (!response.succeeded && isConclaveError(error, 'OUTCOME_UNKNOWN')) throw error;
       if (isDenied(error)) this.#disable();
       return response;
     }
@@ -79,7 +78,11 @@ export class Deduplicator {
       })
       .catch(async (error: unknown) => {
         if (isConclaveError(error, 'NOT_FOUND')) await this.#confirm(lease);
-        throw error;
+        if (!onlyReceiptNeedsSpace(op, error)) throw error;
+        // etcd applies the request that crosses the quota, although it reports an error.
+        const read = await this.#store.get(key).catch(() => undefined);
+        if (read && isUnchanged(receipt, read.kvs[0])) throw error;
+        throw new OutcomeUnknownError('etcd is over quota, and the transaction may have been applied');
       });
     const { succeeded: isDone, header, responses } = response;
     if (!isDone) {
@@ -112,4 +115,8 @@ export class Deduplicator {
       `etcd is behind Envoy, whose retries can apply a transaction twice, and this user may not write the receipts that prevent it. Grant it ${this.#namespace}/did/, or disable the retries.`,
     );
   }
+}
+
+function onlyReceiptNeedsSpace(op: TxnOp, error: unknown): boolean {
+  return isSpaceExceeded(error) && !firstPut([op]);
 }

@@ -63,11 +63,8 @@ export class GuardedTransport implements Transport {
     options: UnaryOptions,
   ): Promise<Calls[M]['response']> {
     const { signal } = options;
-    const send = (): Promise<Calls[M]['response']> => {
-      const sent = this.#inner.unary(endpoint, method, request, options);
-      const mayBeResent = this.mayDuplicate && isMutation(method, request);
-      return this.#checked(endpoint, signal, mayBeResent ? sent.catch(rethrowAsUnknown) : sent);
-    };
+    const send = (): Promise<Calls[M]['response']> =>
+      this.#checked(endpoint, signal, this.#inner.unary(endpoint, method, request, options));
     if (this.#isVerified(endpoint)) return send();
     if (isMutation(method, request)) return this.#verify(endpoint, signal).then(send);
     return this.#untilChosen(endpoint, signal).then(send);
@@ -173,7 +170,10 @@ export class GuardedTransport implements Transport {
   /** Probes even a verified connection, because a connection to a proxy can outlive the member behind it. */
   async #rethrowIfVerified(endpoint: string, signal: Signal, error: TransportError): Promise<never> {
     await this.#verify(endpoint, signal).catch((cause: unknown) => {
-      if (!(cause instanceof TransportError) || outcomeOf(error) !== 'unknown') throw cause;
+      const mayBeApplied = this.mayDuplicate
+        ? outcomeOf(error) !== 'refused'
+        : outcomeOf(error) === 'unknown';
+      if (!(cause instanceof TransportError) || !mayBeApplied) throw cause;
       throw new TransportError('unavailable', `could not verify the cluster of ${endpoint}`, { cause });
     });
     throw error;
@@ -218,14 +218,6 @@ export class GuardedTransport implements Transport {
   #connectionTo(endpoint: string): object | undefined {
     return this.#identity.needsProbes ? this.#inner.connectionTo?.(endpoint) : undefined;
   }
-}
-
-/** An error such as "no leader" proves only that the last duplicate of a write was not applied. */
-function rethrowAsUnknown(cause: unknown): never {
-  if (!(cause instanceof TransportError) || cause.neverSent || outcomeOf(cause) !== 'not-done') throw cause;
-  throw new TransportError('unavailable', 'it was not accepted, but a proxy may have sent it before', {
-    cause,
-  });
 }
 
 /** Converts the failure of a probe to the failure of the request that waited for it. */

@@ -1,7 +1,7 @@
 import { toText } from '../../base/bytes.js';
 import { Cancellation } from '../../base/cancellation.js';
 import type { Reporter } from '../../base/reporter.js';
-import { ClosedError, UnavailableError } from '../../base/errors.js';
+import { ClosedError, OutcomeUnknownError, UnavailableError } from '../../base/errors.js';
 import { LinkedList } from '../../base/linked-list.js';
 import type { Runtime, Timer } from '../../base/runtime.js';
 import { checkTimeout } from '../../base/wait.js';
@@ -95,6 +95,11 @@ interface Call<T> extends RetryLoopOptions {
    * attempts definitely fail.
    */
   unknownOutcomeError: TransportError | undefined;
+  /**
+   * An error such as "no leader" for a write that a proxy may have sent before. A retry is only one more
+   * duplicate, but its failure no longer proves that nothing was applied.
+   */
+  proxiedError: TransportError | undefined;
   /** Undefined until an attempt fails, and for a request that is pinned to one member. */
   tried: TriedEndpoints | undefined;
 }
@@ -190,12 +195,15 @@ export class Caller {
       timeouts: 0,
       lastError: undefined,
       unknownOutcomeError: undefined,
+      proxiedError: undefined,
       tried: undefined,
     };
     const forget = signal && whenAborted(signal, () => call.signal.abort(signal.reason));
     const link = this.#inFlight.add(call);
     try {
-      return await retry(this.#runtime, () => this.#attempt(call), call);
+      const response = await retry(this.#runtime, () => this.#attempt(call), call);
+      if (call.proxiedError && reportsNoEffect(response)) throw call.proxiedError;
+      return response;
     } catch (error) {
       signal?.throwIfAborted();
       throw this.#explain(error, call, limitMs);
@@ -306,7 +314,10 @@ export class Caller {
     const { request, isUnsafeToRepeat, lastError } = call;
     const outcome = outcomeOf(error);
     const isTimeout = error.status === 'deadline-exceeded';
-    if (outcome === 'unknown') call.unknownOutcomeError ??= error;
+    if (outcome === 'not-done' && !error.neverSent && request.isMutation && this.#transport.mayDuplicate)
+      call.proxiedError = error;
+    if (outcome === 'unknown' || call.proxiedError) call.unknownOutcomeError ??= error;
+    if (call.proxiedError && request.isRecoverable) return false; // its sender also blocks late duplicates
     if (
       !isSafeToResend(error, isUnsafeToRepeat) ||
       this.#runtime.now() >= call.until ||
@@ -331,6 +342,12 @@ export class Caller {
     const { request } = call;
     const { isMutation: isUnsafeToRepeat, endpoint } = request;
     const what = request.what();
+    const cause = call.proxiedError;
+    const isRefused = error instanceof TransportError && outcomeOf(error) === 'refused';
+    if (cause && (call.isUnsafeToRepeat || !isRefused)) {
+      const text = `${what}: the outcome is unknown, because a proxy may have sent the request before etcd rejected it (${cause.detail})`;
+      return new OutcomeUnknownError(text, { cause });
+    }
     const isSettled = error instanceof TransportError && !isSafeToResend(error, isUnsafeToRepeat);
     if (this.#closed && !isSettled)
       return new ClosedError(`${what}: the connection was closed`, { cause: error });
@@ -373,6 +390,10 @@ function isSafeToResend(error: TransportError, isUnsafeToRepeat: boolean): boole
 function isPermanent(error: TransportError, call: Call<unknown>): boolean {
   if (call.tried?.mayFailOver(error)) return false;
   return isSpaceExceeded(error) || toConclaveError(error, '', false).code === 'AUTH';
+}
+
+function reportsNoEffect(response: HasHeader & { succeeded?: boolean; deleted?: number }): boolean {
+  return response.succeeded === false || response.deleted === 0;
 }
 
 const reads: ReadonlySet<Method> = new Set<Method>(['get', 'status', 'leaseList', 'leaseTimeToLive']);

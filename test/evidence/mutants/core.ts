@@ -24,6 +24,13 @@ export const coreMutants: readonly Mutant[] = [
     test: 'duplicate-7',
   },
   {
+    name: 'proxy retries: a delete whose receipt crossed the quota is sent again',
+    file: 'src/core/commit/deduplicator.ts',
+    find: 'read && isUnchanged(receipt, read.kvs[0])',
+    replace: 'true',
+    test: 'duplicate-10',
+  },
+  {
     name: 'proxy retries: an advanced epoch means that no ticket was created',
     file: 'src/core/wait-queue/create-ticket.ts',
     find: 'isTry || session.store.mayDuplicate',

@@ -697,8 +697,8 @@ export const queueMutants: readonly Mutant[] = [
   {
     name: 'queue: a claim with an unknown outcome is treated as not applied',
     file: 'src/queue/worker/claim.ts',
-    find: 'return readClaims(request, candidates, receipt);',
-    replace: 'return readClaims(request, [], receipt);',
+    find: 'request.onOverQuota(error);\n      return readClaims(request, candidates, receipt);',
+    replace: 'request.onOverQuota(error);\n      return readClaims(request, [], receipt);',
     simulation: { workload: 'queue', size: 'full', rule: 'liveness' },
   },
   {
