@@ -13,7 +13,7 @@ const noLeader = new TransportError('unavailable', 'etcdserver: no leader');
 const timedOut = new TransportError('unavailable', 'etcdserver: request timed out');
 
 /** These calls report a lost session as a lost hold, if the watch delivers it before etcd's response. */
-const reportsLostHold = /^(mutex: (tryAcquire|release)|rwLock: .*|delivery: (step|progress))$/;
+const reportsLostHold = /^(Hold.*: release|ReadHold.*|Leadership.*|.*: (acquire|tryAcquire|step|progress))$/;
 
 interface Scenario {
   /** What happens after etcd has applied the first request. */
@@ -83,7 +83,10 @@ async function duplicateEach(backend: Backend, write: Write): Promise<void> {
       const actual = await run(label, scenario, 'second');
       expect(actual.effects, label).toEqual(expected.effects);
       if (scenario.between === 'session loss' && reportsLostHold.test(write.name)) continue;
-      if (actual.outcome.code !== 'OUTCOME_UNKNOWN') expect(actual.outcome, label).toEqual(expected.outcome);
+      const mayBeUnknown =
+        scenario.error !== undefined || scenario.between === 'session loss' || write.name === 'Hold: commit';
+      if (!mayBeUnknown || actual.outcome.code !== 'OUTCOME_UNKNOWN')
+        expect(actual.outcome, label).toEqual(expected.outcome);
     }
   }
 }

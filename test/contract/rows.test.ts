@@ -4,6 +4,7 @@ import { Primitives } from '../../src/client/primitives.js';
 import { World } from '../../src/testing/world.js';
 import { methods } from './calls.js';
 import { rows } from './rows.js';
+import { writes } from './writes.js';
 
 it('has a row for every factory method', async () => {
   await using world = await World.open();
@@ -35,4 +36,31 @@ it('has a row for every class that a factory method returns', async () => {
 
 it('calls a method of every row in an outage', () => {
   expect(rows.filter((row) => !methods.some(({ name }) => name.startsWith(`${row.name}: `)))).toEqual([]);
+});
+
+it('duplicates the requests of every public method that writes', () => {
+  const exempt = [
+    /^(Store|Leases|Auth|Users|Roles|Cluster|Maintenance)\./, // direct calls report only the last request
+    /\.(get|inspect|health|ready|remaining|leader|candidates|members|schedules|limits|groupLimits|jobs|waitFor)$/,
+    /^((Gate|CountDownLatch)\.wait|Live(Value|Settings)\.close)$/,
+    // These wait or run a callback. The participants of rows.ts run them, or the code behind them, with duplicates.
+    /^(Lock|Semaphore|Shards|DoubleBarrier)\.run$|^Election\.(campaign|lead)$|^Queue\.(receive|work|workBatches)$/,
+    /^(DoubleBarrier\.enter|BarrierEntry\.leave|CyclicBarrier\.wait|RateLimiter\.take|Group\.join)$/,
+    /^Membership\.(update|leave)$|^Primitives\.(once|resetOnce)$|^Conclave\.(withSession|shutdown|close)$/,
+  ];
+  const api = readFileSync('test/project/public-api.txt', 'utf8').replace(
+    /^== conclave\/[^]*^== not exported/m,
+    '',
+  );
+  const all = [...api.matchAll(/^(?:type of )?class (\w+).*\{\n([^]*?)^\}/gm)].flatMap(([, owner, body]) =>
+    body!
+      .split(/^ {4}(?=[\w[])/m)
+      .flatMap((member) => /^\w+(?=[(<][^]*\): Promise<)/.exec(member)?.[0] ?? [])
+      .map((method) => `${owner}.${method}`),
+  );
+  const isCovered = (method: string): boolean =>
+    writes.some(({ name }) => new RegExp(`\\b${method.replace('.', '\\b.*:.*\\b')}\\b`).test(name));
+
+  expect(all).toEqual(expect.arrayContaining(['Queue.enqueue', 'Conclave.withSession', 'Primitives.once']));
+  expect(all.filter((method) => !isCovered(method) && !exempt.some((each) => each.test(method)))).toEqual([]);
 });

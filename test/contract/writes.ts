@@ -1,6 +1,7 @@
 import { toText } from '../../src/base/bytes.js';
 import type { Conclave } from '../../src/client/conclave.js';
 import type { Hold } from '../../src/core/hold/hold.js';
+import type { RateLimiter } from '../../src/index.js';
 import type { Queue } from '../../src/queue/queue.js';
 import type { Delivery } from '../../src/queue/worker/delivery.js';
 import { atomically } from '../../src/store/atomically/atomically.js';
@@ -11,6 +12,7 @@ type Step<T = unknown> = (client: Conclave) => Promise<T>;
 
 /** A call that writes. Its results and its effect must not contain times, revisions or generated ids. */
 export interface Write {
+  /** The classes and, after a colon, their methods. rows.test.ts checks these names against the public API. */
   readonly name: string;
   /** Runs without faults, and returns the call. */
   readonly prepare: Step<() => Promise<unknown>>;
@@ -64,6 +66,9 @@ const transactions = {
   'atomically(store)': (_: unknown, c: Conclave) => atomically(c.store, addTen(c)),
   'conclave.atomically': (_: unknown, c: Conclave) => c.atomically(addTen(c)),
 };
+const arrive: Step = (c) => c.latch('x', { count: 3 }).arrive();
+const leader: Step = async (c) => (await c.election('x').leader())?.value;
+const limiter = (c: Conclave): RateLimiter => c.rateLimiter('x', { max: 2, perMs: 3_600_000 });
 const hourly = { everyMs: 3_600_000 };
 const queueOf = (client: Conclave): Queue<number> => client.queue<number>('x');
 
@@ -85,10 +90,9 @@ const locks = {
 };
 const isHeld = (hold: Hold | undefined): boolean | undefined => hold?.isHeld();
 
-/** The calls whose result or effect shows how often they were applied. The rows of rows.ts cover the others. */
 export const writes: readonly Write[] = [
   ...writesTo(
-    'an existing key',
+    'Primitives, on an existing key',
     {
       setUp: (c) => c.store.put(data(c), '100'),
       effect: valuesIn('data'),
@@ -97,12 +101,12 @@ export const writes: readonly Write[] = [
     transactions,
   ),
   ...writesTo(
-    'a new key',
+    'Primitives, on a new key',
     { setUp: nothing, effect: valuesIn('data'), rival: async (c) => (await c.store.remove(data(c))).deleted },
     transactions,
   ),
   ...writesTo(
-    'hold',
+    'Hold',
     {
       setUp: (c) => c.mutex('x').acquire(),
       effect: valuesIn('data'),
@@ -113,14 +117,15 @@ export const writes: readonly Write[] = [
     },
   ),
   ...writesTo(
-    'mutex',
+    'Lock',
     { ...locks, setUp: (c) => c.mutex('x') },
     {
+      acquire: (mutex) => mutex.acquire({ timeoutMs: 1_000 }).then(isHeld),
       tryAcquire: (mutex) => mutex.tryAcquire().then(isHeld),
     },
   ),
   ...writesTo(
-    'mutex',
+    'Hold, Conclave',
     { ...locks, setUp: (c) => c.mutex('x').acquire() },
     {
       release: (hold) => hold.release(),
@@ -129,14 +134,14 @@ export const writes: readonly Write[] = [
     },
   ),
   ...writesTo(
-    'rwLock',
+    'ReadHold, WriteHold',
     { ...locks, setUp: (c) => c.rwLock('x').read.acquire() },
     {
       'tryUpgrade, downgrade': async (hold) => isHeld(await (await hold.tryUpgrade())?.downgrade()),
     },
   ),
   ...writesTo(
-    'counter',
+    'Counter',
     { setUp: (c) => c.counter('x'), effect: valuesIn('counter/'), rival: (c) => c.counter('x').add() },
     {
       add: (counter) => counter.add(),
@@ -146,12 +151,12 @@ export const writes: readonly Write[] = [
     },
   ),
   ...writesTo(
-    'ids',
+    'Ids',
     { setUp: (c) => c.ids('x'), effect: valuesIn('ids/'), rival: (c) => c.ids('x').next() },
-    { next: (ids) => ids.next() },
+    { next: (ids) => ids.next(), nextMany: (ids) => ids.nextMany(2) },
   ),
   ...writesTo(
-    'settings',
+    'LiveSettings',
     {
       setUp: async (c) => {
         const settings = c.settings<number>('x');
@@ -169,12 +174,12 @@ export const writes: readonly Write[] = [
     },
   ),
   ...writesTo(
-    'gate',
+    'Gate',
     { setUp: (c) => c.gate('x'), effect: keysIn('gate/'), rival: (c) => c.gate('x').open() },
     { close: (gate) => gate.close() },
   ),
   ...writesTo(
-    'latch',
+    'CountDownLatch',
     {
       setUp: (c) => c.latch('x', { count: 3 }),
       effect: keysIn('latch/'),
@@ -183,7 +188,83 @@ export const writes: readonly Write[] = [
     { arrive: (latch) => latch.arrive() },
   ),
   ...writesTo(
-    'queue',
+    'CountDownLatch',
+    { setUp: arrive, effect: keysIn('latch/'), rival: arrive },
+    { reset: (_, c) => c.latch('x', { count: 3 }).reset() },
+  ),
+  ...writesTo(
+    'Gate',
+    { setUp: (c) => c.gate('x').close(), effect: keysIn('gate/'), rival: (c) => c.gate('x').close() },
+    { open: (_, c) => c.gate('x').open() },
+  ),
+  ...writesTo(
+    'LiveValue',
+    {
+      setUp: async (c) => {
+        const config = c.config<number>('x', { fallback: 0 });
+        await config.ready();
+        await config.set(1);
+        return config;
+      },
+      effect: valuesIn('config/'),
+      rival: (c) => c.config('x').set(7, { force: true }).then(nothing),
+    },
+    {
+      set: (config) => config.set(2).then(nothing),
+      update: (config) => config.update((n) => n + 1).then(nothing),
+      clear: (config) => config.clear(),
+    },
+  ),
+  ...writesTo(
+    'Semaphore',
+    {
+      setUp: (c) => c.semaphore('x').resize(2),
+      effect: async (c) => [
+        (await c.semaphore('x').inspect()).limit,
+        (await c.semaphore('x').inspect()).holders.length,
+      ],
+      rival: (c) => c.semaphore('x').resize(7),
+    },
+    {
+      acquire: (_, c) => c.semaphore('x').acquire().then(isHeld),
+      tryAcquire: (_, c) => c.semaphore('x').tryAcquire().then(isHeld),
+      resize: (_, c) => c.semaphore('x').resize(3),
+    },
+  ),
+  ...writesTo(
+    'Leadership',
+    {
+      setUp: async (c) => {
+        const leadership = await c.election('x').campaign('a');
+        (await c.withSession({ ttlMs: 600_000 })).election('x').campaign('b').catch(nothing);
+        return leadership;
+      },
+      effect: leader,
+      rival: leader,
+    },
+    {
+      proclaim: (leadership) => leadership.proclaim('c'),
+      resign: (leadership) => leadership.resign(),
+      transferTo: async (leadership, c) =>
+        leadership.transferTo((await c.election('x').candidates()).at(-1)!.key),
+    },
+  ),
+  ...writesTo(
+    'RateLimiter',
+    { setUp: limiter, effect: keysIn('rate/'), rival: (c) => limiter(c).tryTake() },
+    { tryTake: (rate) => rate.tryTake() },
+  ),
+  ...writesTo(
+    'Queue',
+    {
+      setUp: (c) => queueOf(c).pause(),
+      effect: async (c) => (await queueOf(c).inspect()).isPaused,
+      rival: (c) => queueOf(c).pause(),
+    },
+    { resume: (_, c) => queueOf(c).resume() },
+  ),
+  ...writesTo(
+    'Queue',
     {
       setUp: (c) =>
         queueOf(c)
@@ -211,7 +292,7 @@ export const writes: readonly Write[] = [
     },
   ),
   ...writesTo(
-    'queue',
+    'Queue',
     {
       setUp: (c) =>
         queueOf(c)
@@ -227,7 +308,7 @@ export const writes: readonly Write[] = [
     },
   ),
   ...writesTo(
-    'queue',
+    'Queue',
     {
       setUp: queueOf,
       effect: async (c) => [(await queueOf(c).inspect()).isPaused, (await queueOf(c).limits()).concurrency],
@@ -243,7 +324,7 @@ export const writes: readonly Write[] = [
     },
   ),
   ...writesTo(
-    'delivery',
+    'Delivery',
     {
       setUp: delivery,
       effect: jobs,
@@ -258,11 +339,18 @@ export const writes: readonly Write[] = [
       release: (job) => job.release(),
       step: (job) => job.step('s', () => 2),
       progress: (job) => job.progress(2),
-      cancel: (_, c) => queueOf(c).cancel('a'),
     },
   ),
   ...writesTo(
-    'deliveries',
+    'Queue, with a running job',
+    { setUp: delivery, effect: jobs, rival: async (c) => (await queueOf(c).enqueue(7, { id: 'a' })).created },
+    {
+      cancel: (_, c) => queueOf(c).cancel('a'),
+      forceRelease: (_, c) => queueOf(c).forceRelease('a').then(Boolean),
+    },
+  ),
+  ...writesTo(
+    'Delivery',
     {
       setUp: async (c) => [await delivery(c), await delivery(c, 'b'), await delivery(c, 'c')],
       effect: jobs,
@@ -273,7 +361,7 @@ export const writes: readonly Write[] = [
     },
   ),
   ...writesTo(
-    'deadLetters',
+    'DeadLetters',
     {
       setUp: async (c) => (await delivery(c)).fail('failed').then(() => queueOf(c).deadLetters),
       effect: jobs,
@@ -287,7 +375,7 @@ export const writes: readonly Write[] = [
     },
   ),
   ...writesTo(
-    'queue({ path })',
+    'RecipeQueue, RecipePriorityQueue',
     {
       setUp: async (c) => {
         for (const item of ['a', 'b']) await c.queue(go(c)).enqueue(item);
@@ -300,6 +388,7 @@ export const writes: readonly Write[] = [
       enqueue: (queue) => queue.enqueue('c'),
       'enqueue with a priority': (_, c) => c.queue(go(c), { prioritized: true }).enqueue('c', 1),
       dequeue: (queue) => queue.dequeue(),
+      'dequeue by priority': (_, c) => c.queue(go(c), { prioritized: true }).dequeue(),
     },
   ),
 ];
