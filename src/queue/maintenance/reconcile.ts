@@ -119,6 +119,8 @@ export class TaskLoop {
   readonly context: MaintenanceContext;
   readonly #watches = new Set<() => void>();
   #mirror: Mirror | undefined;
+  /** Resolves when the watches have reported the events that they have received so far. */
+  #reported = Promise.resolve();
   #hasEnded = false;
   /** The number of consecutive passes, before the current one, that called `retry`. */
   #conflicts = 0;
@@ -199,12 +201,18 @@ export class TaskLoop {
   ): () => void {
     if (this.#hasEnded) return () => {};
     let createdAt = 0n;
-    const watch = this.context.client.store.listen(prefix(start), options, {
+    const { store, runtime } = this.context.client;
+    const watch = store.listen(prefix(start), options, {
       created: (revision) => {
         createdAt = revision;
         if (options.startRevision === undefined) onEvents([], revision, true);
       },
-      events: (revision, events) => onEvents(events, revision, revision >= createdAt),
+      events: (revision, events) => {
+        this.#reported = this.#reported.then(async () => {
+          await runtime.untilLoopTurns?.(); // a watch that catches up gets 1,000 revisions in one message
+          if (this.#watches.has(cancel)) onEvents(events, revision, revision >= createdAt);
+        });
+      },
       ended: () => this.#end(),
     });
     const cancel = (): void => {
@@ -277,6 +285,7 @@ export class TaskLoop {
     const { client, signal } = this.context;
     const options = { keysOnly: true, minModRevision: mirror.verifiedAt + 1n, limit: 1_000, signal };
     const { header, kvs, count, more } = await client.store.get(prefix(mirror.prefix), options);
+    await this.#reported;
     mirror.verifiedAt = header.revision;
     this.resyncWithin(count > 0 ? mirror.everyMs : mirror.whileEmptyMs);
     const isKnown = (kv: KeyValue): boolean => mirror.modRevisions.get(toText(kv.key)) === kv.modRevision;
@@ -284,7 +293,10 @@ export class TaskLoop {
     const pages = more
       ? scan(client.store, prefix(mirror.prefix), { keysOnly: true, pageSize: 1_000, signal })
       : [];
-    for await (const page of pages) if (!page.every(isKnown)) return false;
+    for await (const page of pages) {
+      await this.#reported;
+      if (!page.every(isKnown)) return false;
+    }
     return true;
   }
 

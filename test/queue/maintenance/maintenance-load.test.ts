@@ -1,6 +1,8 @@
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { sleep } from '../../../src/base/runtime.js';
 import { type Conclave, type FlowJob, prefix, type Queue, toText } from '../../../src/index.js';
+import { DependencyGraph } from '../../../src/queue/maintenance/dependency-graph.js';
 import { World } from '../../../src/testing/index.js';
 import { isForgetting, isRelease } from '../requests.js';
 
@@ -498,6 +500,26 @@ describe('many held jobs', () => {
     expect(await queue.get('z')).toMatchObject({ state: 'ready' });
     const sizes = mock.settledResults.map((read) => (read.type === 'fulfilled' ? read.value.kvs.length : 0));
     expect(Math.max(...sizes)).toBe(1_000);
+  });
+
+  it('are applied over several turns, and in order, when a watch catches up', async () => {
+    await using world = await World.open({ trace: false });
+    const { maintainer, queue } = await start(world);
+    const { runtime } = maintainer.store;
+    world.pause(maintainer);
+    await world.run(queue.enqueueFlow(pairs(200)));
+    await queue.cancel('after job 199');
+    await (await queue.receive()).ack();
+    runtime.untilLoopTurns = () => sleep(runtime, 1);
+    using apply = vi.spyOn(DependencyGraph.prototype, 'apply');
+
+    world.resume(maintainer);
+    await world.advance(2);
+    expect(apply.mock.calls.length).toBeLessThanOrEqual(80);
+    await world.advance(2_000);
+
+    expect(apply.mock.calls.findIndex(([{ kv }]) => !kv)).toBe(200);
+    expect(await queue.get('after job 0')).toMatchObject({ state: 'ready' });
   });
 
   it('are listed once by a poll that dead-letters a chain of them', async () => {
