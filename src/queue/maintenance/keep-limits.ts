@@ -127,8 +127,9 @@ class LimitKeeper {
       else keys.delete(key);
       if (keys.size > 0) this.#keysByGroup.set(group, keys);
       else this.#keysByGroup.delete(group);
+      if (!this.#hasListed) continue; // the first pass checks every group
       changed.add(group);
-      if (this.#hasListed && (name === 'overrides' || name === 'paused')) groups.promote(group, 'recheck');
+      if (name === 'overrides' || name === 'paused') groups.promote(group, 'recheck');
     }
     for (const group of changed) this.#due.set(group, this.#dueAt(group));
     this.#wakeAt(this.#due.next);
@@ -150,7 +151,7 @@ class LimitKeeper {
   /** Returns the groups that may be due. */
   #takeDue(): readonly string[] {
     const groupRate = this.#limits.keeper?.groupRate;
-    if (isSameRate(groupRate, this.#groupRate))
+    if (this.#hasFilledAll && isSameRate(groupRate, this.#groupRate))
       return this.#due.takeUntil(this.#loop.context.client.runtime.now());
     // A worker that has left may have held jobs back under its own rate.
     this.#hasFilledAll = false;
