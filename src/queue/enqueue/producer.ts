@@ -49,13 +49,7 @@ interface SendOptions extends CallLimits {
 
 type JobInput = EnqueueOptions<JobId> & Pick<FlowJob<JobId>, 'value' | 'after'>;
 
-/** The jobs of a call, and the validation of each by the queue's schema, if it has one. */
-interface PreparedCall {
-  readonly jobs: readonly PreparedJob[];
-  readonly validations: readonly Promise<void>[] | undefined;
-}
-
-/** The most jobs that a call prepares synchronously, which takes a few milliseconds. */
+/** A call up to this size takes a few milliseconds to prepare, so it needs no copy and delays no other call. */
 const maxJobsAtOnce = 250;
 
 /** The calls that are being prepared in turns, and those that wait for them, by the prefix of the queue. */
@@ -109,45 +103,38 @@ export class Producer {
     return prepareWithoutSchema(this.#context, this.#options, value, options);
   }
 
-  #enqueueInTurns(steps: Iterable<PreparedJob | undefined>, call: SendOptions): Promise<readonly Enqueued[]> {
-    const { runtime } = this.#context.client;
-    return this.#defer(call, async () => {
-      const jobs: PreparedJob[] = [];
-      await mapInTurns(runtime, steps, (job) => job && jobs.push(job));
-      return { jobs, validations: this.#options.schema && (await mapInTurns(runtime, jobs, this.#validate)) };
-    });
+  #enqueuePrepared(jobs: readonly PreparedJob[], call: SendOptions): Promise<readonly Enqueued[]> {
+    if (deferredOf(this.#context.client).size > 0) return this.#enqueueInTurns(jobs, call);
+    return this.#submit(jobs, this.#options.schema && jobs.map(this.#validate), call);
   }
 
-  #enqueuePrepared(jobs: readonly PreparedJob[], call: SendOptions): Promise<readonly Enqueued[]> {
-    const start = (): PreparedCall => ({
-      jobs,
-      validations: this.#options.schema && jobs.map(this.#validate),
+  /** Later calls wait until this one is prepared, but not for its schema or for etcd. */
+  async #enqueueInTurns(
+    steps: Iterable<PreparedJob | undefined>,
+    call: SendOptions,
+  ): Promise<readonly Enqueued[]> {
+    const { client, layout } = this.#context;
+    const { sending } = await deferredOf(client).run(layout.prefix, client.closing, async () => {
+      const jobs: PreparedJob[] = [];
+      await mapInTurns(client.runtime, steps, (job) => job && jobs.push(job));
+      const validations = this.#options.schema && (await mapInTurns(client.runtime, jobs, this.#validate));
+      return { sending: this.#submit(jobs, validations, call) };
     });
-    return deferredOf(this.#context.client).size > 0 ? this.#defer(call, start) : this.#submit(start(), call);
+    return sending;
   }
 
   readonly #validate = ({ body }: PreparedJob): Promise<void> => {
-    const validation = checkAgainstSchema(
-      this.#options,
-      body.value,
-      `value for ${this.#context.layout.title}`,
-    );
+    const what = `value for ${this.#context.layout.title}`;
+    const validation = checkAgainstSchema(this.#options, body.value, what);
     validation.catch(() => {}); // a large call awaits it in a later turn
     return validation;
   };
 
-  /** Keeps later calls from overtaking this one while it yields to the event loop. */
-  async #defer(
+  #submit(
+    jobs: readonly PreparedJob[],
+    validations: readonly Promise<void>[] | undefined,
     call: SendOptions,
-    prepare: () => PreparedCall | Promise<PreparedCall>,
   ): Promise<readonly Enqueued[]> {
-    const { client, layout } = this.#context;
-    const submit = async () => ({ sending: this.#submit(await prepare(), call) });
-    const { sending } = await deferredOf(client).run(layout.prefix, client.closing, submit);
-    return sending;
-  }
-
-  #submit({ jobs, validations }: PreparedCall, call: SendOptions): Promise<readonly Enqueued[]> {
     const validated = validations && Promise.all(validations).then(() => jobs);
     const ordered = this.#orderReplacements(jobs, validated);
     return ordered || validated
