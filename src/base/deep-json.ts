@@ -11,7 +11,7 @@ export function stringifyDeep(data: unknown, replacer?: Replacer): string {
   try {
     return JSON.stringify(data, replacer);
   } catch (error) {
-    if (!(error instanceof RangeError)) throw error;
+    if (!(error instanceof RangeError && error.message.includes('call stack'))) throw error;
     return stringifyIteratively(data, replacer);
   }
 }

@@ -1,5 +1,5 @@
 import fc from 'fast-check';
-import { expect, it } from 'vitest';
+import { expect, it, vi } from 'vitest';
 import { stringifyDeep } from '../../src/base/deep-json.js';
 import { jsonOf } from '../../src/cli/io/printing.js';
 import { truncatedJson } from '../../src/dashboard/overview/pages/job-views.js';
@@ -16,4 +16,10 @@ it('serializes like JSON.stringify beyond the depth of the stack', () => {
 it('lets the CLI and the dashboard show a value of any depth', () => {
   expect(jsonOf({ revision: 1n, deep })).toBe(`{"revision":"1","deep":${json}}`);
   expect(truncatedJson(deep, 10)).toBe('{"a":{"a":…');
+});
+
+it('does not start again if the text is too long for a string', () => {
+  const toJSON = vi.fn(() => 'x'.repeat(2 ** 31));
+  expect(() => stringifyDeep({ toJSON })).toThrow(RangeError);
+  expect(toJSON).toHaveBeenCalledOnce();
 });
