@@ -1,6 +1,6 @@
 import { checkIntegerRange, warnOfTimestamp } from '../../base/numbers.js';
 import { checkOptions } from '../../base/wait.js';
-import { parseCron, quoted } from './cron.js';
+import { loadCronParser, parseCron, quoted } from './cron.js';
 import { TimeZone } from './time-zone.js';
 
 /** Specifies when a schedule fires: by a cron expression or at a fixed interval. */
@@ -86,7 +86,7 @@ export function checkTiming(when: Timing | string, label: string): CheckedTiming
  */
 export async function calendarOf(timing: CheckedTiming, since: number, label: string): Promise<Calendar> {
   if (!('cron' in timing)) return intervalCalendar(timing.everyMs, since);
-  const { isEveryHour, nextLocal } = await parseCron(timing.cron, label);
+  const { isEveryHour, nextLocal } = parseCron(await loadCronParser(), timing.cron, label);
   const zone = TimeZone.named(timing.timeZone);
   return cronCalendar(isEveryHour ? nextEveryHour(zone, nextLocal) : nextOncePerDay(zone, nextLocal));
 }

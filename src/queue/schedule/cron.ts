@@ -27,8 +27,7 @@ export async function loadCronParser(): Promise<typeof Croner> {
 }
 
 /** @throws RangeError */
-export async function parseCron(cron: string, label: string): Promise<ParsedCron> {
-  const { CronDate, CronPattern } = await loadCronParser();
+export function parseCron({ CronDate, CronPattern }: typeof Croner, cron: string, label: string): ParsedCron {
   try {
     const pattern = new CronPattern(cron, undefined, { mode: '5-or-6-parts' });
     pattern.year = []; // 80 kB that the parser reads only for an expression with a year
@@ -48,8 +47,8 @@ export async function parseCron(cron: string, label: string): Promise<ParsedCron
 }
 
 /** Validates an expression, and warns if it means something else in its apparent dialect. @throws RangeError */
-export async function checkCron(cron: string, label: string): Promise<void> {
-  const { nextLocal } = await parseCron(cron, label);
+export function checkCron(parser: typeof Croner, cron: string, label: string): void {
+  const { nextLocal } = parseCron(parser, cron, label);
   const what = `${label}: cron ${quoted(cron)}`;
   if (nextLocal(lastYearsStart) === undefined)
     throw new RangeError(`${what} never fires. ${awsAdvice(cron) ?? 'Check its day, month and weekday.'}`);
@@ -64,7 +63,12 @@ function misreadingOf(cron: string): string | undefined {
   const [hour, minute, second] = time;
   if ([month, ...time].includes('?'))
     return `as ${shortened(`second ${second ?? 0}, minute ${minute}, hour ${hour}, day ${day}, month ${month}`)}, where "?" matches every value. ${awsAdvice(cron) ?? 'Write "*" for that, or else a number.'}`;
-  if (second !== undefined && day === '?' && withNames(weekday, 1) !== weekday && !/\b0\b/.test(weekday))
+  if (
+    second !== undefined &&
+    day === '?' &&
+    withNames(weekday, 1) !== weekday &&
+    !/\b0\b|^1-7$/.test(weekday)
+  )
     return `with the weekday ${quoted(withNames(weekday, 0))}, but in Quartz it means ${quoted(withNames(weekday, 1))}. Write the names that you mean.`;
   if (
     [day, weekday].some((field) => field.startsWith('*/')) &&

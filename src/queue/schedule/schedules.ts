@@ -8,7 +8,7 @@ import { writeInOrder, writeValidatedInOrder } from '../../core/commit/write-in-
 import { compare, prefix, put } from '../../store/model/operations.js';
 import { scan } from '../../store/read/scan.js';
 import { calendarOf, checkTiming, type Timing } from './calendar.js';
-import { checkCron, quoted } from './cron.js';
+import { checkCron, loadCronParser, quoted } from './cron.js';
 import { snapshotValue } from '../model/prepare-job.js';
 import { type Backoff, encode } from '../model/records.js';
 import { checkChoice, type CheckedQueueOptions, checkEnqueueOptions } from '../model/options.js';
@@ -104,9 +104,11 @@ export class Schedules {
     const { signal, ...rest } = options;
     checkSignal({ signal }, label);
     const validate = (): Promise<ScheduleDefinition> => this.#definition(name, timing, value, rest);
-    return writeValidatedInOrder(client, { key, what: label, validate, signal }, (definition, wait) =>
+    const call = { key, what: label, validate, signal };
+    const record = await writeValidatedInOrder(client, call, (definition, wait) =>
       this.#put(name, definition, wait.signal),
     );
+    return this.#describe(name, record);
   }
 
   /** Replaces a set of schedules. Validates all definitions before the first write. */
@@ -118,11 +120,12 @@ export class Schedules {
     const { client, layout } = this.#context;
     const what = `${layout.title}: scheduleAll`;
     const validate = (): Promise<Definitions> => this.#definitions(set, schedules, what);
+    const call = { key: layout.schedules, what, validate, signal, mayNest: true };
     const stored: Schedule[] = [];
     let hasRemoved = false;
     const write = async (definitions: Definitions, wait: Wait, backlog: Backlog): Promise<Schedule[]> => {
       for (const [name, definition] of definitions) {
-        stored.push(await this.#put(name, definition, wait.signal));
+        stored.push(await this.#describe(name, await this.#put(name, definition, wait.signal)));
         backlog.advance();
       }
       for await (const [name, { set: owner }] of this.#records(wait.signal)) {
@@ -135,7 +138,7 @@ export class Schedules {
     return abortableWrites(
       { signal, what },
       () => stored.length > 0 || hasRemoved,
-      () => writeValidatedInOrder(client, { key: layout.schedules, what, validate, signal }, write),
+      () => writeValidatedInOrder(client, call, write),
     );
   }
 
@@ -154,7 +157,7 @@ export class Schedules {
     return definitions;
   }
 
-  async #put(name: string, definition: ScheduleDefinition, signal: AbortSignal): Promise<Schedule> {
+  async #put(name: string, definition: ScheduleDefinition, signal: AbortSignal): Promise<ScheduleRecord> {
     const { client, layout } = this.#context;
     const key = layout.schedule(name);
     while (true) {
@@ -162,7 +165,7 @@ export class Schedules {
       const [kv] = kvs;
       const old = kv && scheduleIn(kv);
       const record = updatedSchedule(old, definition, client.runtime.wallNow());
-      if (record === old) return this.#describe(name, record);
+      if (record === old) return record;
       const { isDone } = await commitExactlyOnceAcrossSessions(
         client,
         {
@@ -171,7 +174,7 @@ export class Schedules {
         },
         signal,
       );
-      if (isDone) return this.#describe(name, record);
+      if (isDone) return record;
     }
   }
 
@@ -225,16 +228,19 @@ export class Schedules {
       call,
       what: `value for ${label}`,
     });
-    await client.runtime.untilLoopTurns?.();
-    if ('cron' in timing) await this.#checkCron(name, timing.cron);
+    const parser = 'cron' in timing && (await loadCronParser());
+    // With an unconditional `await`, concurrent calls would all pass this point before the first one parses.
+    const turning = client.runtime.untilLoopTurns?.();
+    if (turning) await turning;
+    if (parser && timing.cron.length > maxCronLength) await this.#checkLongCron(name, timing.cron);
+    else if (parser) checkCron(parser, timing.cron, label);
     client.closing.throwIfAborted();
     const job = { value: snapshot.value, priority, attempts, backoff, ...(group !== undefined && { group }) };
     return { timing, catchUp, overlap: overlap === 'skip' ? overlap : undefined, set: undefined, job };
   }
 
-  async #checkCron(name: string, cron: string): Promise<void> {
+  async #checkLongCron(name: string, cron: string): Promise<void> {
     const { client, layout } = this.#context;
-    if (cron.length <= maxCronLength) return checkCron(cron, this.#label(name));
     // Earlier versions had no limit, and applications declare their stored schedules at every startup.
     const [kv] = (await client.store.get(layout.schedule(name))).kvs;
     const stored = kv && scheduleIn(kv)?.timing;

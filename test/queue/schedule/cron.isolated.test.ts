@@ -45,7 +45,8 @@ describe('an expression in another dialect', () => {
     const warnings = collectWarnings();
     const withSeconds = ['0 0 12 * * ?', '0 0 12 ? * FRI#3,SATL', '0 0 12 ? * 0-4', '0 0 9 * * 1-5'];
     const withSteps = ['0 0 */2 * *', '0 0 * * */2', '0 0 */2 * +MON', '0 0 1-31/2 * MON'];
-    for (const cron of ['@daily', '0 0 ? * 1', ...withSeconds, ...withSteps]) await queue.schedule('s', cron);
+    for (const cron of ['@daily', '0 0 ? * 1', '0 0 12 ? * 1-7', ...withSeconds, ...withSteps])
+      await queue.schedule('s', cron);
     expect(warnings).toEqual([]);
   });
 

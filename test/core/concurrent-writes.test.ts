@@ -1,0 +1,87 @@
+import { CronDate } from 'croner';
+import { afterEach, beforeEach, expect, it, vi } from 'vitest';
+import { Conclave } from '../../src/index.js';
+import { World } from '../../src/testing/index.js';
+
+let world: World;
+let client: Conclave;
+
+beforeEach(async () => {
+  world = await World.open({ trace: false });
+  client = await world.client();
+});
+
+afterEach(async () => {
+  vi.restoreAllMocks();
+  await world[Symbol.asyncDispose]();
+});
+
+const callMany = <T>(length: number, call: (name: string) => Promise<T>): Promise<T>[] =>
+  Array.from({ length }, (_, i) => call(`n${i}`));
+const setLimits = (group: string, signal?: AbortSignal): Promise<void> =>
+  client.queue('q').setLimits({ group, concurrency: 2, signal });
+
+it('writes 100 keys at a time, and the others do not time out while etcd responds', async () => {
+  const [startedAt, sent] = [world.now(), world.calls(client).length];
+  world.latency(client, { requestMs: 250, replyMs: 250 });
+
+  const writes = Promise.all(callMany(800, setLimits));
+
+  await world.advance(100);
+  expect(world.calls(client).length - sent).toBe(100);
+  await world.run(writes);
+  expect(world.now() - startedAt).toBeGreaterThan(1.5 * client.store.timeoutMs);
+});
+
+it('fails all waiting writes after one timeout in an outage, and frees their slots', async () => {
+  const startedAt = world.now();
+  world.partition(client);
+
+  const writes = callMany(400, (name) =>
+    expect(setLimits(name)).rejects.toHaveProperty('code', 'UNAVAILABLE'),
+  );
+
+  await world.run(Promise.all(writes));
+  expect(world.now() - startedAt).toBeLessThan(1.5 * client.store.timeoutMs);
+  world.heal(client);
+  await world.run(setLimits('later'));
+});
+
+it('keeps the call order of a key that waits for a slot, and skips an aborted write', async () => {
+  const queue = client.queue('q');
+  const controller = new AbortController();
+  const others = callMany(100, setLimits);
+  const aborted = setLimits('aborted', controller.signal).catch((reason: unknown) => reason);
+  const ordered = [3, 4].map((concurrency) => queue.setLimits({ group: 'g', concurrency }));
+  controller.abort('stop');
+
+  await world.run(Promise.all([...others, ...ordered]));
+
+  expect(await aborted).toBe('stop');
+  expect(await queue.limits({ group: 'aborted' })).toEqual(await queue.limits({ group: 'unused' }));
+  expect(await queue.limits({ group: 'g' })).toMatchObject({ concurrency: 4 });
+});
+
+it('does not deadlock if more than 100 writes make writes of their own', async () => {
+  const settings = client.settings('s');
+  const update = (name: string) => settings.update(name, () => settings.set(`${name}/inner`, 1).then(String));
+  await world.run(Promise.all(callMany(101, update)));
+
+  const entries = [{ name: 's', when: '@yearly' }];
+  for (const set of [entries, []])
+    await world.run(Promise.all(callMany(101, (name) => client.queue(name).scheduleAll('set', set))));
+  expect(await client.queue('n100').schedules()).toEqual([]);
+});
+
+it('stops parsing the expressions of concurrent schedules when the event loop is busy', async () => {
+  const search = vi.spyOn(CronDate.prototype, 'increment');
+  const nextTurn = world.sleep(client, 1);
+  Conclave.contextOf(client).runtime.untilLoopTurns = () =>
+    search.mock.calls.length < 5 ? undefined : nextTurn;
+
+  const writes = Promise.all(callMany(50, (name) => client.queue('q').schedule(name, '@yearly')));
+
+  await world.settle();
+  expect(search).toHaveBeenCalledTimes(5);
+  await world.run(writes);
+});
