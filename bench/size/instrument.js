@@ -8,8 +8,11 @@ import { build } from 'rolldown';
 import { parseAst } from 'rolldown/parseAst';
 
 const modules = fileURLToPath(new URL('../../.modules', import.meta.url));
-/** The simulated etcd and network, and the binary search of their timer queue. */
-const uncounted = /^(testing\/|transport\/|base\/count-while)/;
+/**
+ * The simulated etcd and network, the binary search of their timer queue, and loops over the bytes of one key,
+ * which would count a comparison of two keys as dozens of calls.
+ */
+const uncounted = /^(testing\/|transport\/|base\/(count-while|bytes))/;
 
 /**
  * @param {(file: number, steps?: number) => void} count

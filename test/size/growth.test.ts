@@ -15,7 +15,8 @@ const { countSteps } = (await import(load.resolve('../../bench/size/counted.js')
   countSteps: (name: string, size: number) => Promise<Record<string, Phase>>;
 };
 
-const [smallSize, largeSize] = isFullSize ? [1_000, 10_000] : [1_000, 3_000];
+// Full pages of several readers can arrive in one turn, which takes more than 1,000 items.
+const [smallSize, largeSize] = isFullSize ? [3_000, 10_000] : [1_000, 3_000];
 /** A turn of up to this many steps may grow with the size, as one that copies a list does. */
 const shortTurnSteps = 50_000;
 
