@@ -12,7 +12,7 @@ const modules = fileURLToPath(new URL('../../.modules', import.meta.url));
  * The simulated etcd and network, the binary search of their timer queue, and loops over the bytes of one key,
  * which would count a comparison of two keys as dozens of calls.
  */
-const uncounted = /^(testing\/|transport\/|base\/(count-while|bytes))/;
+const uncounted = /^(testing\/|transport\/|base\/(collections|bytes))/;
 
 /**
  * @param {(file: number, steps?: number) => void} count

@@ -1,9 +1,9 @@
 import { toText } from '../base/bytes.js';
+import { whenAborted } from '../base/cancellation.js';
 import type { Wait } from '../base/wait.js';
 import { weakMemo } from '../base/weak-memo.js';
-import { whenAborted } from '../base/when-aborted.js';
-import { ConcurrencyLimit } from '../core/wait-queue/concurrency-limit.js';
 import type { Session } from '../core/session/session.js';
+import { ConcurrencyLimit } from '../core/wait-queue/concurrency-limit.js';
 import { compare, get, type Op, prefix, put, txn } from '../store/model/operations.js';
 import { kvsOf } from '../store/model/results.js';
 import type { Store } from '../store/store.js';

@@ -1,7 +1,7 @@
 import { toText } from '../base/bytes.js';
-import { countWhile } from '../base/count-while.js';
-import { compareTickets } from '../core/wait-queue/wait-queue.js';
+import { countWhile } from '../base/collections.js';
 import { contentOf } from '../core/wait-queue/ticket-value.js';
+import { compareTickets } from '../core/wait-queue/wait-queue.js';
 import type { KeyValue, StoreEvent } from '../store/model/results.js';
 import type { BarrierKeys } from './barrier-keys.js';
 import { type BarrierParty, type Outcome, readOutcome } from './outcome-value.js';

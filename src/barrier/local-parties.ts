@@ -1,9 +1,8 @@
-import { Cancellation } from '../base/cancellation.js';
+import { Cancellation, whenAborted } from '../base/cancellation.js';
 import type { Wait } from '../base/wait.js';
-import { whenAborted } from '../base/when-aborted.js';
-import { type WaitQueue, type WaitQueueState, unread } from '../core/wait-queue/wait-queue.js';
-import type { WaitQueueViews } from '../core/wait-queue/view.js';
 import type { Session } from '../core/session/session.js';
+import type { WaitQueueViews } from '../core/wait-queue/view.js';
+import { type WaitQueue, type WaitQueueState, unread } from '../core/wait-queue/wait-queue.js';
 import type { BarrierKeys } from './barrier-keys.js';
 import { type BarrierChange, BarrierState } from './barrier-state.js';
 import type { Decision } from './decision.js';

@@ -1,6 +1,5 @@
-import { Cancellation } from '../base/cancellation.js';
+import { Cancellation, whenAborted } from '../base/cancellation.js';
 import { raceSignal, type Wait } from '../base/wait.js';
-import { whenAborted } from '../base/when-aborted.js';
 import type { ClientContext } from '../core/context/client-context.js';
 import { retry, whileUnavailable } from '../store/request/retry.js';
 

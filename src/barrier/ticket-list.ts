@@ -1,4 +1,4 @@
-import { countWhile } from '../base/count-while.js';
+import { countWhile } from '../base/collections.js';
 
 /** The identity of a ticket. */
 export interface TicketId {

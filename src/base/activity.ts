@@ -1,5 +1,5 @@
 import { type Channel, channel } from 'node:diagnostics_channel';
-import { outsideCallbacks } from './outside-callbacks.js';
+import { outsideCallbacks } from './callback-context.js';
 import type { Runtime } from './runtime.js';
 
 /** Identifies a lock or an election by the name that the application gave it. */

@@ -1,5 +1,5 @@
+import { whenAborted } from './cancellation.js';
 import type { Wait } from './wait.js';
-import { whenAborted } from './when-aborted.js';
 
 /** A call that is waiting for its result. */
 export interface Batched<Input, Output> {

@@ -1,4 +1,31 @@
-import { callbackStorage } from './outside-callbacks.js';
+import { AsyncLocalStorage, AsyncResource } from 'node:async_hooks';
+
+const storages: AsyncLocalStorage<unknown>[] = [];
+
+/** Creates an `AsyncLocalStorage` for the state of enclosing callbacks. `outsideCallbacks` clears it. */
+export function callbackStorage<T>(): AsyncLocalStorage<T | undefined> {
+  const storage = new AsyncLocalStorage<T | undefined>();
+  storages.push(storage);
+  return storage;
+}
+
+/**
+ * Runs user code outside the context of any enclosing Conclave callback.
+ *
+ * A callback can trigger unrelated user code. For example, the first caller that finds the session's deadline
+ * has passed runs the abort listeners of all other holders. Those listeners must not be able to reenter a
+ * lock just because that caller holds it. The user's own async contexts are preserved.
+ */
+export function outsideCallbacks(work: () => void): void {
+  storages.reduce((inner, storage) => () => storage.run(undefined, inner), work)();
+}
+
+/** An `AbortController` for signals that users listen to. Its listeners run outside any Conclave callback. */
+export class PublicAbortController extends AbortController {
+  override abort(reason?: unknown): void {
+    outsideCallbacks(() => super.abort(reason));
+  }
+}
 
 interface Entry<T> {
   readonly context: CallbackContext<T>;
@@ -38,4 +65,15 @@ export class CallbackContext<T> {
   #owns(entry: Entry<unknown>): entry is Entry<T> {
     return entry.context === this;
   }
+}
+
+/**
+ * Calls user code in a copy of the current async context. Loops use this so that a value that one call sets
+ * with `AsyncLocalStorage.enterWith` reaches neither the loop nor the next call.
+ *
+ * Each call needs a new resource. Before Node 24, `enterWith` modifies the current resource, so a function
+ * from `AsyncLocalStorage.snapshot()` or `AsyncResource.bind()` would keep the value.
+ */
+export function inOwnContext<T>(callback: () => T): T {
+  return new AsyncResource('conclave:callback').runInAsyncScope(callback);
 }

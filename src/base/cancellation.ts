@@ -1,6 +1,7 @@
 import { setMaxListeners } from 'node:events';
-import { callListener } from './call-listener.js';
-import { PublicAbortController } from './outside-callbacks.js';
+import { PublicAbortController } from './callback-context.js';
+import { LinkedList } from './linked-list.js';
+import { weakMemo } from './weak-memo.js';
 
 /** Reports whether an operation was aborted, and why. */
 export type Signal = AbortSignal | Cancellation;
@@ -55,5 +56,72 @@ export class Cancellation {
       const at = this.#listeners?.indexOf(react) ?? -1;
       if (at >= 0) this.#listeners?.splice(at, 1);
     };
+  }
+}
+
+/** The library's listeners for one signal. Node sees them as a single listener. */
+class AbortListeners extends LinkedList<() => void> {
+  readonly onAbort = (): void => this.forEach(callListener);
+}
+
+const listenersOf = weakMemo<AbortSignal, AbortListeners>(() => new AbortListeners());
+
+/**
+ * Calls `listener` when `signal` aborts, or immediately if it is already aborted.
+ *
+ * Thousands of calls may share one signal, such as the session's signal or the application's shutdown signal.
+ * Node scans all listeners of a signal whenever one is added or removed, and warns about a leak when there
+ * are more than ten. This function therefore registers only one Node listener per signal.
+ *
+ * @returns an idempotent function that removes the listener
+ */
+export function whenAborted(signal: Signal, listener: () => void): () => void {
+  if (signal.aborted) {
+    listener();
+    return () => {};
+  }
+  if (signal instanceof Cancellation) return signal.whenAborted(listener);
+  const listeners = listenersOf(signal);
+  if (listeners.isEmpty) signal.addEventListener('abort', listeners.onAbort, { once: true });
+  const link = listeners.add(listener);
+  return () => {
+    listeners.remove(link);
+    if (listeners.isEmpty) signal.removeEventListener('abort', listeners.onAbort);
+  };
+}
+
+/**
+ * Aborts `target` with the reason of the first of `causes` that aborts.
+ *
+ * @returns a function that unsubscribes from the causes
+ */
+export function abortOn(target: Cancellation | AbortController, causes: readonly Signal[]): () => void {
+  const subscriptions = causes.map((cause) => whenAborted(cause, () => target.abort(cause.reason)));
+  return () => subscriptions.forEach((unsubscribe) => unsubscribe());
+}
+
+/**
+ * Keeps the Node listener of one of the library's own long-lived signals. Sequential calls would otherwise add
+ * and remove it every time.
+ */
+export function keepListening(signal: AbortSignal): AbortSignal {
+  whenAborted(signal, () => {});
+  return signal;
+}
+
+/** Resolves when `signal` aborts. */
+export function untilAborted(signal: Signal): Promise<void> {
+  return new Promise((resolve) => void whenAborted(signal, resolve));
+}
+
+/**
+ * Calls one of several listeners. An exception is reported as an unhandled rejection, so that it neither
+ * skips the remaining listeners nor interrupts the code that notifies them.
+ */
+export function callListener(listener: () => void): void {
+  try {
+    listener();
+  } catch (error) {
+    void Promise.reject(error);
   }
 }

@@ -1,5 +1,5 @@
 import { type Channel, channel } from 'node:diagnostics_channel';
-import { outsideCallbacks } from './outside-callbacks.js';
+import { outsideCallbacks } from './callback-context.js';
 import { serializable } from './serializable.js';
 
 /**

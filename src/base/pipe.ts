@@ -1,4 +1,4 @@
-import { whenAborted } from './when-aborted.js';
+import { whenAborted } from './cancellation.js';
 
 /**
  * Adapts callbacks to an async iterable with a single reader. Iteration ends by throwing the error passed to

@@ -1,6 +1,5 @@
-import type { Signal } from '../base/cancellation.js';
+import { type Signal, whenAborted } from '../base/cancellation.js';
 import { raceSignal } from '../base/wait.js';
-import { whenAborted } from '../base/when-aborted.js';
 import type { ClientContext } from '../core/context/client-context.js';
 import { retry, whileUnavailable } from '../store/request/retry.js';
 import type { KeySnapshot } from '../store/watch/key-source.js';

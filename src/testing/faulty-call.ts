@@ -1,5 +1,4 @@
-import type { Signal } from '../base/cancellation.js';
-import { whenAborted } from '../base/when-aborted.js';
+import { type Signal, whenAborted } from '../base/cancellation.js';
 import { TransportError } from '../store/transport.js';
 import type { Injection } from './call-faults.js';
 import type { Interruptible, Route } from './route.js';

@@ -1,4 +1,4 @@
-import { countWhile } from '../base/count-while.js';
+import { countWhile } from '../base/collections.js';
 
 export interface QueuedTimer {
   readonly at: number;

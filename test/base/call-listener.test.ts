@@ -1,6 +1,5 @@
 import { afterEach, expect, it, vi } from 'vitest';
-import { Cancellation } from '../../src/base/cancellation.js';
-import { whenAborted } from '../../src/base/when-aborted.js';
+import { Cancellation, whenAborted } from '../../src/base/cancellation.js';
 
 afterEach(() => void vi.restoreAllMocks());
 

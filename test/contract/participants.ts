@@ -1,4 +1,4 @@
-import { whenAborted } from '../../src/base/when-aborted.js';
+import { whenAborted } from '../../src/base/cancellation.js';
 import type { Hold } from '../../src/core/hold/hold.js';
 import type { Row, Turn } from './row.js';
 import type { Client, Fixture } from './fixture.js';

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { whenAborted } from '../../src/base/when-aborted.js';
+import { whenAborted } from '../../src/base/cancellation.js';
 import type { Leadership } from '../../src/index.js';
 import { World } from '../../src/testing/index.js';
 import { Observer } from './fixture.js';

@@ -1,6 +1,6 @@
 import { type Conclave, prefix } from '../../src/index.js';
 import { relayOutbox } from '../../src/integrations/outbox/index.js';
-import { untilAborted } from '../../src/base/when-aborted.js';
+import { untilAborted } from '../../src/base/cancellation.js';
 
 interface Hooks {
   /** Called whenever the call does some work. */

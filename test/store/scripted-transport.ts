@@ -1,4 +1,4 @@
-import { whenAborted } from '../../src/base/when-aborted.js';
+import { whenAborted } from '../../src/base/cancellation.js';
 import type { Header, StoreEvent } from '../../src/store/model/results.js';
 import {
   type Calls,

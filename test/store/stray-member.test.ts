@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
-import { whenAborted } from '../../src/base/when-aborted.js';
+import { whenAborted } from '../../src/base/cancellation.js';
 import { Conclave } from '../../src/client/conclave.js';
 import { Engine } from '../../src/transport/memory/engine.js';
 import { MemoryTransport } from '../../src/transport/memory/transport.js';

@@ -1,7 +1,6 @@
-import type { Signal } from '../../base/cancellation.js';
+import { type Signal, whenAborted } from '../../base/cancellation.js';
 import { isConclaveError } from '../../base/errors.js';
 import { emitWarning } from '../../base/warnings.js';
-import { whenAborted } from '../../base/when-aborted.js';
 
 /**
  * Keeps an uncaught `ClosedError` from crashing a process that is shutting down on a signal. Closing a client

@@ -1,11 +1,11 @@
 import { constants } from 'node:os';
 import { inspect } from 'node:util';
+import { outsideCallbacks } from '../../base/callback-context.js';
+import { whenAborted } from '../../base/cancellation.js';
 import { flushTelemetry } from '../../base/flush.js';
-import { outsideCallbacks } from '../../base/outside-callbacks.js';
 import type { Reporter } from '../../base/reporter.js';
 import { sleep, systemRuntime } from '../../base/runtime.js';
 import { checkOptions, Wait } from '../../base/wait.js';
-import { whenAborted } from '../../base/when-aborted.js';
 import { type ClientContext, defaultDrainTimeoutMs } from '../../core/context/client-context.js';
 import { surviveClosedErrors } from './exit.js';
 import { abortTimeoutMs, checkShutdownOptions, type ShutdownOptions, shutdownOptions } from './shutdown.js';

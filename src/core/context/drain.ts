@@ -1,7 +1,6 @@
-import type { Signal } from '../../base/cancellation.js';
+import { type Signal, whenAborted } from '../../base/cancellation.js';
 import { isConclaveError } from '../../base/errors.js';
 import { checkTimeout, raceSignal, settledWithin } from '../../base/wait.js';
-import { whenAborted } from '../../base/when-aborted.js';
 import { type ClientContext, defaultDrainTimeoutMs } from './client-context.js';
 
 /** The options that decide how a long-running call stops. */

@@ -1,6 +1,5 @@
-import { Cancellation } from '../../base/cancellation.js';
-import { inOwnContext } from '../../base/in-own-context.js';
-import { whenAborted } from '../../base/when-aborted.js';
+import { inOwnContext } from '../../base/callback-context.js';
+import { Cancellation, whenAborted } from '../../base/cancellation.js';
 import type { ClientContext } from './client-context.js';
 
 /** A listener may await a `shutdown` that other code called. That cannot be detected, so the wait needs a limit. */

@@ -1,25 +1,24 @@
 import { TracedActivity, type Scope, within } from '../../base/activity.js';
 import { boundMethod } from '../../base/bound-method.js';
-import { Cancellation, type Signal } from '../../base/cancellation.js';
+import { Cancellation, type Signal, whenAborted } from '../../base/cancellation.js';
 import { HoldLostError, isConclaveError, OutcomeUnknownError } from '../../base/errors.js';
 import { warnOfIgnoredOptions } from '../../base/ignored-options.js';
+import type { Link } from '../../base/linked-list.js';
 import { inspectedAsJson } from '../../base/serializable.js';
+import { raceSignal } from '../../base/wait.js';
 import { type Compare, type Op } from '../../store/model/operations.js';
 import type { Answer, TxnResult } from '../../store/model/results.js';
 import { isSpaceExceeded } from '../../store/request/outcome.js';
 import type { StopSignals } from '../context/drain.js';
-import type { Grant } from './grant.js';
-import type { TicketSpec } from '../wait-queue/ticket-spec.js';
-import type { Link } from '../../base/linked-list.js';
-import { fencedOutError, inDoubtError, unknownCommitError } from './hold-errors.js';
-import type { Dependent } from '../session/session-monitor.js';
-import type { TicketMessages } from '../session/ticket-messages.js';
-import { enclosingCallbacks, type Task } from '../session/tasks.js';
-import { raceSignal } from '../../base/wait.js';
-import { whenAborted } from '../../base/when-aborted.js';
 import type { RoleLease } from '../session/role-lease.js';
+import type { Dependent } from '../session/session-monitor.js';
 import type { Session } from '../session/session.js';
+import { enclosingCallbacks, type Task } from '../session/tasks.js';
+import type { TicketMessages } from '../session/ticket-messages.js';
+import type { TicketSpec } from '../wait-queue/ticket-spec.js';
+import type { Grant } from './grant.js';
 import { type ContextGrant, heldInContext } from './held-in-context.js';
+import { fencedOutError, inDoubtError, unknownCommitError } from './hold-errors.js';
 
 interface CallbackOptions {
   /** The signals of the long-running call that runs the callback. */

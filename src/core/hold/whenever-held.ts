@@ -1,14 +1,14 @@
 import type { CallMonitor } from '../../base/call-failures.js';
+import { inOwnContext } from '../../base/callback-context.js';
 import { isConclaveError } from '../../base/errors.js';
-import { inOwnContext } from '../../base/in-own-context.js';
 import { sleep } from '../../base/runtime.js';
 import { checkTimeout, raceSignal, Wait } from '../../base/wait.js';
 import { isAwaitingCredentials } from '../../store/request/rejections.js';
+import { restartDelayMs } from '../../store/request/retry.js';
 import type { ClientContext } from '../context/client-context.js';
 import { checkDrainOptions, CallbackDrain, isCausedByDrain } from '../context/drain.js';
 import { mayPass } from '../context/long-running.js';
 import type { Hold } from './hold.js';
-import { restartDelayMs } from '../../store/request/retry.js';
 
 /** Options for methods that run a callback whenever a resource is held. */
 export interface WheneverHeldOptions {

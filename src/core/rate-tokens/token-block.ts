@@ -1,5 +1,5 @@
+import { whenAborted } from '../../base/cancellation.js';
 import type { Timer } from '../../base/runtime.js';
-import { whenAborted } from '../../base/when-aborted.js';
 import type { ClientContext } from '../context/client-context.js';
 import type { KeptTicket, Usage } from './kept-ticket.js';
 import { Stopwatch } from './stopwatch.js';

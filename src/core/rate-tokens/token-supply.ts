@@ -1,8 +1,7 @@
-import { Cancellation } from '../../base/cancellation.js';
+import { Cancellation, whenAborted } from '../../base/cancellation.js';
 import { LinkedList } from '../../base/linked-list.js';
 import { sleep } from '../../base/runtime.js';
 import type { Wait } from '../../base/wait.js';
-import { whenAborted } from '../../base/when-aborted.js';
 import { backoffMs, defaultBackoff } from '../../store/request/retry.js';
 import type { ClientContext } from '../context/client-context.js';
 import { isTransient } from '../context/is-transient.js';

@@ -1,8 +1,8 @@
-import { countWhile } from '../../base/count-while.js';
+import { countWhile } from '../../base/collections.js';
 import type { KeyValue } from '../../store/model/results.js';
-import type { WaitQueueState } from './wait-queue.js';
 import { isAdmittedNow, type Rule, type RuleBySettings } from './rules.js';
 import { contentOf } from './ticket-value.js';
+import type { WaitQueueState } from './wait-queue.js';
 
 /** A session stands by if this many others wait ahead of it. Behind fewer, watching is cheaper. */
 export const minSessionsAhead = 12;

@@ -1,12 +1,11 @@
 import { equalBytes } from '../../base/bytes.js';
-import type { Signal } from '../../base/cancellation.js';
+import { type Signal, whenAborted } from '../../base/cancellation.js';
 import type { Link } from '../../base/linked-list.js';
-import { whenAborted } from '../../base/when-aborted.js';
 import { get } from '../../store/model/operations.js';
-import { type DeletionListener, DeletionWatch } from './deletion-watch.js';
-import type { WaitQueue } from './wait-queue.js';
 import type { ResyncRead, PeriodicResync, Resyncable } from '../../store/watch/resync.js';
+import { type DeletionListener, DeletionWatch } from './deletion-watch.js';
 import type { Ticket } from './ticket.js';
+import type { WaitQueue } from './wait-queue.js';
 
 /** Identifies the ticket ahead. The key alone is not enough, because a later ticket may reuse it. */
 export interface Predecessor {

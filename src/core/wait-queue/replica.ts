@@ -1,4 +1,4 @@
-import { countWhile } from '../../base/count-while.js';
+import { countWhile } from '../../base/collections.js';
 import { type KeyText, keyText } from '../../store/model/key-text.js';
 import type { KeyValue, StoreEvent } from '../../store/model/results.js';
 import type { Replica, ViewSource } from '../../store/watch/range-view.js';

@@ -1,5 +1,5 @@
 import { compareBytes, toBytes, toText } from '../../base/bytes.js';
-import { countWhile } from '../../base/count-while.js';
+import { countWhile } from '../../base/collections.js';
 import {
   compare,
   type Compare,

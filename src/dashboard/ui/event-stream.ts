@@ -1,5 +1,5 @@
+import { whenAborted } from '../../base/cancellation.js';
 import type { Runtime, Timer } from '../../base/runtime.js';
-import { whenAborted } from '../../base/when-aborted.js';
 import { commonHeaders, httpErrorOf } from './responses.js';
 
 /** Proxies close idle connections, and the page treats 40 s without data as a lost connection. */

@@ -1,8 +1,8 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
+import { whenAborted } from '../../base/cancellation.js';
 import { systemRuntime, type Timer } from '../../base/runtime.js';
-import { whenAborted } from '../../base/when-aborted.js';
 import { closeSignalOf } from './event-stream.js';
 import { bodyConsumedError } from './requests.js';
 import { errorResponse } from './responses.js';

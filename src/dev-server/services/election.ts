@@ -1,9 +1,9 @@
 import { compareBytes } from '../../base/bytes.js';
-import { whenAborted } from '../../base/when-aborted.js';
-import type { Engine } from '../../transport/memory/engine.js';
+import { whenAborted } from '../../base/cancellation.js';
 import { compare, get, type Op, put, remove, txn } from '../../store/model/operations.js';
 import type { Answer, Header, KeyValue } from '../../store/model/results.js';
 import { TransportError } from '../../store/transport.js';
+import type { Engine } from '../../transport/memory/engine.js';
 import { bytes, int64, Message, nested, type ValuesOf } from '../message.js';
 import { type RpcCaller, type Rpc, stream, unary } from '../rpc.js';
 import { header, HeaderResponse, keyValue } from './responses.js';

@@ -1,4 +1,4 @@
-import { whenAborted } from '../../base/when-aborted.js';
+import { whenAborted } from '../../base/cancellation.js';
 import type { Engine } from '../../transport/memory/engine.js';
 import { bool, bytes, int64, list, Message, nested, text } from '../message.js';
 import { type Rpc, stream, unary } from '../rpc.js';

@@ -1,8 +1,8 @@
-import { whenAborted } from '../../base/when-aborted.js';
-import type { Engine } from '../../transport/memory/engine.js';
+import { whenAborted } from '../../base/cancellation.js';
 import { compare, get, type KeyRange, prefix, put, txn } from '../../store/model/operations.js';
 import type { Header, KeyValue } from '../../store/model/results.js';
 import { TransportError } from '../../store/transport.js';
+import type { Engine } from '../../transport/memory/engine.js';
 
 /**
  * Implements the protocol of Go's `concurrency` package: the oldest key under a prefix holds the lock or is

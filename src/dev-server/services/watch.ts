@@ -1,8 +1,8 @@
+import { whenAborted } from '../../base/cancellation.js';
 import type { Runtime, Timer } from '../../base/runtime.js';
-import { whenAborted } from '../../base/when-aborted.js';
-import type { Engine } from '../../transport/memory/engine.js';
 import type { StoreEvent } from '../../store/model/results.js';
 import type { WatchMessage } from '../../store/transport.js';
+import type { Engine } from '../../transport/memory/engine.js';
 import {
   bool,
   bytes,

@@ -1,5 +1,5 @@
 import { inspect } from 'node:util';
-import { callbackStorage } from '../../base/outside-callbacks.js';
+import { callbackStorage } from '../../base/callback-context.js';
 import { checkOptions, checkTimeout } from '../../base/wait.js';
 import type { Hold, LockOptions } from '../../index.js';
 import { injectOwner, type Owned, ownerOf } from './binding.js';

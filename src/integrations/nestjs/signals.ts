@@ -1,6 +1,6 @@
 import { constants } from 'node:os';
+import { whenAborted } from '../../base/cancellation.js';
 import { systemRuntime } from '../../base/runtime.js';
-import { whenAborted } from '../../base/when-aborted.js';
 import { surviveClosedErrors, warnOfExitBefore } from '../../client/shutdown/exit.js';
 import { duplicateMs, defaultSignals as signals } from '../../client/shutdown/signals.js';
 

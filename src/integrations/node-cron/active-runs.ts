@@ -1,5 +1,4 @@
-import { Cancellation } from '../../base/cancellation.js';
-import { whenAborted } from '../../base/when-aborted.js';
+import { Cancellation, whenAborted } from '../../base/cancellation.js';
 import type { ClientContext } from '../../core/context/client-context.js';
 
 /** Limits the memory that a caller uses if it never reports that its runs have finished. */

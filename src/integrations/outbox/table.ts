@@ -1,5 +1,5 @@
 import { inspect } from 'node:util';
-import { inOwnContext } from '../../base/in-own-context.js';
+import { inOwnContext } from '../../base/callback-context.js';
 import type { Runtime } from '../../base/runtime.js';
 import type { InputOf } from '../../base/schema.js';
 import { checkOptions, Wait } from '../../base/wait.js';

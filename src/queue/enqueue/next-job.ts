@@ -1,5 +1,5 @@
-import { chunks } from '../../base/chunks.js';
 import { TracedActivity } from '../../base/activity.js';
+import { chunks } from '../../base/collections.js';
 import { txn } from '../../store/model/operations.js';
 import { Footprint } from '../../store/request/footprint.js';
 import { jobsPerTransaction, maxRequestBytes, type Move, noMove } from '../model/batch.js';

@@ -1,7 +1,7 @@
 import { CallOrder } from '../../base/call-order.js';
+import { mapLazily } from '../../base/collections.js';
 import { isConclaveError } from '../../base/errors.js';
 import { mapInTurns } from '../../base/in-turns.js';
-import { mapLazily } from '../../base/map-lazily.js';
 import { toWallMs } from '../../base/runtime.js';
 import { weakMemo } from '../../base/weak-memo.js';
 import type { ClientContext } from '../../core/context/client-context.js';

@@ -1,4 +1,4 @@
-import { countWhile } from '../../base/count-while.js';
+import { countWhile } from '../../base/collections.js';
 import type { Runtime } from '../../base/runtime.js';
 
 interface Mark {

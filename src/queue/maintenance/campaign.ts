@@ -1,7 +1,7 @@
+import { untilAborted } from '../../base/cancellation.js';
 import { isConclaveError } from '../../base/errors.js';
 import { sleep } from '../../base/runtime.js';
 import { Wait } from '../../base/wait.js';
-import { untilAborted } from '../../base/when-aborted.js';
 import type { ClientContext } from '../../core/context/client-context.js';
 import { Acquirer } from '../../core/hold/acquirer.js';
 import { Hold } from '../../core/hold/hold.js';

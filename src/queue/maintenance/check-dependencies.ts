@@ -1,10 +1,10 @@
 import { toText } from '../../base/bytes.js';
-import { chunks } from '../../base/chunks.js';
+import { chunks } from '../../base/collections.js';
 import { mapInTurns } from '../../base/in-turns.js';
 import { get } from '../../store/model/operations.js';
 import type { KeyValue } from '../../store/model/results.js';
-import { finishedAt, finishedWithin, readHistory } from '../model/history.js';
 import { maxStatusReads, type DependencyStatus, readStatuses } from '../model/dependencies.js';
+import { finishedAt, finishedWithin, readHistory } from '../model/history.js';
 import { deadIn, type DeadRecord } from '../model/records.js';
 import type { State } from '../model/state.js';
 import type { Deletion, DependentJob, Pending } from './dependency-graph.js';

@@ -1,5 +1,5 @@
-import { chunks } from '../../base/chunks.js';
 import { toText } from '../../base/bytes.js';
+import { chunks } from '../../base/collections.js';
 import {
   compare,
   get,
@@ -15,10 +15,10 @@ import { readTogether } from '../../store/read/read-together.js';
 import { scan } from '../../store/read/scan.js';
 import { isUnavailableOrUnknown, retry } from '../../store/request/retry.js';
 import { readFloors } from '../model/floors.js';
+import { ifReadable } from '../model/if-readable.js';
 import { hex16 } from '../model/lane.js';
 import { delayIn } from '../model/location.js';
 import { type GroupLane, lanesIn, promoteAllWaiting, promoteWaiting } from './group-lanes.js';
-import { ifReadable } from '../model/if-readable.js';
 import { readEach } from './move-jobs.js';
 import type { TaskLoop, MaintenanceContext, TaskPass } from './reconcile.js';
 import { GroupWatch } from './watch-groups.js';

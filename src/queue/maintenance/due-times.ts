@@ -1,4 +1,4 @@
-import { countWhile } from '../../base/count-while.js';
+import { countWhile } from '../../base/collections.js';
 
 interface Entry<Key> {
   readonly key: Key;

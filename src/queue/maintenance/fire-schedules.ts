@@ -1,10 +1,11 @@
 import { toBytes, toText } from '../../base/bytes.js';
-import { chunks } from '../../base/chunks.js';
+import { chunks } from '../../base/collections.js';
 import { mapInTurns } from '../../base/in-turns.js';
 import { compare, get, type GetOp, put, txn } from '../../store/model/operations.js';
 import type { KeyValue } from '../../store/model/results.js';
 import { readTogether } from '../../store/read/read-together.js';
 import { floorReads, type Floors, floorsIn, lanesOf } from '../model/floors.js';
+import { ifReadable } from '../model/if-readable.js';
 import { encode, type NewBody } from '../model/records.js';
 import { transition } from '../model/transition.js';
 import { type Calendar, calendarOf } from '../schedule/calendar.js';
@@ -16,7 +17,6 @@ import {
   scheduleIn,
   type ScheduleRecord,
 } from '../schedule/schedule.js';
-import { ifReadable } from '../model/if-readable.js';
 import { DueTimes } from './due-times.js';
 import { skipBadJob } from './move-jobs.js';
 import { type TaskLoop, type MaintenanceContext, type TaskPass, reportRetry } from './reconcile.js';

@@ -1,5 +1,5 @@
 import { toText } from '../../base/bytes.js';
-import { chunks } from '../../base/chunks.js';
+import { chunks } from '../../base/collections.js';
 import type { Rate } from '../../core/rate-tokens/rate.js';
 import { contentOf } from '../../core/wait-queue/ticket-value.js';
 import { compare, get, prefix, remove, txn } from '../../store/model/operations.js';

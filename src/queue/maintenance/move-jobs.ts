@@ -1,5 +1,5 @@
+import { chunks } from '../../base/collections.js';
 import { stringifyDeep } from '../../base/deep-json.js';
-import { chunks } from '../../base/chunks.js';
 import { isConclaveError } from '../../base/errors.js';
 import { get, type GetOp, txn } from '../../store/model/operations.js';
 import type { KeyValue } from '../../store/model/results.js';
@@ -9,12 +9,12 @@ import { maxBatchOps } from '../../store/request/txn-limit.js';
 import { type Move, type Sized, splitForTransactions } from '../model/batch.js';
 import { DeadRetention } from '../model/dead-retention.js';
 import { floorsIn, lanesOf, type LanePosition, readFloors } from '../model/floors.js';
+import { ifReadable } from '../model/if-readable.js';
 import type { QueueLayout } from '../model/keys.js';
 import { type RunningLocation, type WaitingLocation, withBody } from '../model/location.js';
 import type { Routing } from '../model/records.js';
 import type { DeadExpiry } from '../model/target.js';
 import { transition } from '../model/transition.js';
-import { ifReadable } from '../model/if-readable.js';
 import { type MaintenanceContext, reportRetry } from './reconcile.js';
 
 /** A move that is built once its batch is known. */

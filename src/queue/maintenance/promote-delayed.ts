@@ -1,14 +1,14 @@
-import { chunks } from '../../base/chunks.js';
 import { toText } from '../../base/bytes.js';
+import { chunks } from '../../base/collections.js';
 import { get, range } from '../../store/model/operations.js';
 import type { KeyValue } from '../../store/model/results.js';
 import { readTogether } from '../../store/read/read-together.js';
 import { scan } from '../../store/read/scan.js';
 import { isUnavailableOrUnknown, retry } from '../../store/request/retry.js';
 import { jobsPerTransaction } from '../model/batch.js';
+import { ifReadable } from '../model/if-readable.js';
 import { waitingAt, type WaitingLocation } from '../model/location.js';
 import { transition } from '../model/transition.js';
-import { ifReadable } from '../model/if-readable.js';
 import {
   bodiesPerRead,
   bytesOf,

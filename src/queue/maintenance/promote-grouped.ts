@@ -1,5 +1,5 @@
 import { toText } from '../../base/bytes.js';
-import { chunks } from '../../base/chunks.js';
+import { chunks } from '../../base/collections.js';
 import { isConclaveError } from '../../base/errors.js';
 import { LinkedList } from '../../base/linked-list.js';
 import { raceSignal } from '../../base/wait.js';
@@ -12,8 +12,8 @@ import { isUnavailableOrUnknown, retry } from '../../store/request/retry.js';
 import { maxBatchOps } from '../../store/request/txn-limit.js';
 import { countOf, type GroupLimitState, groupLimitStateIn } from '../limits/group-state.js';
 import { type GroupDefaults, groupLimitsOf } from '../limits/limits.js';
-import { Search } from '../model/search.js';
 import type { QueueContext } from '../model/context.js';
+import { Search } from '../model/search.js';
 import { type FillRequest, GroupFill } from './fill-group.js';
 import { optionsOfWorkers } from './options-of-workers.js';
 

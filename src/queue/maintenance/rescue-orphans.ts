@@ -1,12 +1,12 @@
-import { chunks } from '../../base/chunks.js';
+import { chunks } from '../../base/collections.js';
 import { HoldLostError, isConclaveError } from '../../base/errors.js';
 import { get, type GetOp, prefix } from '../../store/model/operations.js';
+import { ifReadable } from '../model/if-readable.js';
 import { reportDeadLetter, reportFailedAttempt } from '../model/job-failures.js';
 import { runningAt, type RunningLocation } from '../model/location.js';
 import { attemptOf } from '../model/records.js';
 import type { JobTarget } from '../model/target.js';
 import { transition } from '../model/transition.js';
-import { ifReadable } from '../model/if-readable.js';
 import {
   bodiesPerRead,
   bytesOf,

@@ -1,11 +1,11 @@
 import { toText } from '../../base/bytes.js';
-import { chunks } from '../../base/chunks.js';
+import { chunks } from '../../base/collections.js';
 import { get, prefix } from '../../store/model/operations.js';
 import type { StoreEvent } from '../../store/model/results.js';
 import { readTogether } from '../../store/read/read-together.js';
 import { maxBatchOps } from '../../store/request/txn-limit.js';
-import { lanesIn, promoteAllWaiting, promoteWaiting } from './group-lanes.js';
 import { ifReadable } from '../model/if-readable.js';
+import { lanesIn, promoteAllWaiting, promoteWaiting } from './group-lanes.js';
 import type { TaskLoop } from './reconcile.js';
 
 /** How long changes are collected before their groups are checked. */

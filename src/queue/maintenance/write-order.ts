@@ -1,4 +1,4 @@
-import { countWhile } from '../../base/count-while.js';
+import { countWhile } from '../../base/collections.js';
 
 /**
  * Orders jobs by the revision that wrote them, and then by their index in that transaction. Unlike a sort, it does

@@ -1,6 +1,6 @@
 import { abortableWrites } from '../../base/abort-options.js';
 import { toText } from '../../base/bytes.js';
-import { chunks } from '../../base/chunks.js';
+import { chunks } from '../../base/collections.js';
 import { isConclaveError } from '../../base/errors.js';
 import { checkDuration } from '../../base/numbers.js';
 import { checkOptions, checkSignal, raceSignal } from '../../base/wait.js';

@@ -5,7 +5,7 @@ import {
   signalOf,
 } from '../../base/abort-options.js';
 import { toText } from '../../base/bytes.js';
-import { chunks } from '../../base/chunks.js';
+import { chunks } from '../../base/collections.js';
 import { ConflictError, isConclaveError } from '../../base/errors.js';
 import { encodeName } from '../../base/keys.js';
 import { checkDuration } from '../../base/numbers.js';
@@ -15,8 +15,8 @@ import { withStoreTimeout } from '../../core/context/with-store-timeout.js';
 import { get, prefix } from '../../store/model/operations.js';
 import type { KeyValue } from '../../store/model/results.js';
 import { readTogether } from '../../store/read/read-together.js';
-import { hasTooManyOps } from '../../store/request/rejections.js';
 import { scan } from '../../store/read/scan.js';
+import { hasTooManyOps } from '../../store/request/rejections.js';
 import { combineMoves, splitForTransactions } from '../model/batch.js';
 import type { QueueContext } from '../model/context.js';
 import { lanesOf, readFloors } from '../model/floors.js';

@@ -1,8 +1,8 @@
 import { inspect } from 'node:util';
 import { isNativeError } from 'node:util/types';
+import { without } from '../../base/collections.js';
 import { checkJson } from '../../base/json.js';
 import { type Runtime, toDate } from '../../base/runtime.js';
-import { without } from '../../base/without.js';
 import { attemptOf, type JobRecord, type StoredError } from './records.js';
 
 /** An attempt that failed, or whose worker was lost. */

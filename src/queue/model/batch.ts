@@ -1,5 +1,4 @@
-import { chunks } from '../../base/chunks.js';
-import { mapLazily } from '../../base/map-lazily.js';
+import { chunks, mapLazily } from '../../base/collections.js';
 import { type Compare, type Op, txn } from '../../store/model/operations.js';
 
 /**

@@ -1,5 +1,5 @@
 import { toText } from '../../base/bytes.js';
-import { without } from '../../base/without.js';
+import { without } from '../../base/collections.js';
 import type { KeyValue } from '../../store/model/results.js';
 import type { QueueLayout } from './keys.js';
 import { idIn } from './lane.js';

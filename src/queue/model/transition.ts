@@ -1,4 +1,4 @@
-import { without } from '../../base/without.js';
+import { without } from '../../base/collections.js';
 import { compare, put, remove } from '../../store/model/operations.js';
 import { type StoredFailure, withFailure } from './attempts.js';
 import { combineMoves, type Move, noMove } from './batch.js';

@@ -1,5 +1,5 @@
 import { toText } from '../../base/bytes.js';
-import { chunks } from '../../base/chunks.js';
+import { chunks } from '../../base/collections.js';
 import { get, prefix } from '../../store/model/operations.js';
 import type { KeyValue } from '../../store/model/results.js';
 import { ReadPacer } from '../../store/read/read-pacer.js';

@@ -1,5 +1,5 @@
+import { chunks } from '../../base/collections.js';
 import { stringifyDeep } from '../../base/deep-json.js';
-import { chunks } from '../../base/chunks.js';
 import { isConclaveError } from '../../base/errors.js';
 import { sleep } from '../../base/runtime.js';
 import { raceSignal } from '../../base/wait.js';

@@ -1,5 +1,5 @@
 import { toText } from '../../base/bytes.js';
-import { chunks } from '../../base/chunks.js';
+import { chunks } from '../../base/collections.js';
 import { isConclaveError } from '../../base/errors.js';
 import { checkIntegerRange } from '../../base/numbers.js';
 import { checkOptions } from '../../base/wait.js';

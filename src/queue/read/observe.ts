@@ -1,7 +1,6 @@
-import { Cancellation } from '../../base/cancellation.js';
+import { Cancellation, whenAborted } from '../../base/cancellation.js';
 import { sleep } from '../../base/runtime.js';
 import { raceSignal } from '../../base/wait.js';
-import { whenAborted } from '../../base/when-aborted.js';
 import { mayPass } from '../../core/context/long-running.js';
 import type { QueueContext } from '../model/context.js';
 import { queueEvents } from './events.js';

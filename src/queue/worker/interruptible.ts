@@ -1,7 +1,6 @@
-import { Cancellation } from '../../base/cancellation.js';
+import { Cancellation, whenAborted } from '../../base/cancellation.js';
 import { isConclaveError, WaitTimeoutError } from '../../base/errors.js';
 import type { Timer } from '../../base/runtime.js';
-import { whenAborted } from '../../base/when-aborted.js';
 import { type ClientContext, defaultDrainTimeoutMs } from '../../core/context/client-context.js';
 import type { Ticket } from '../../core/wait-queue/ticket.js';
 import type { PendingReceives } from './pending-receives.js';

@@ -1,6 +1,6 @@
 import type { CallMonitor } from '../../base/call-failures.js';
+import { outsideCallbacks } from '../../base/callback-context.js';
 import { isConclaveError } from '../../base/errors.js';
-import { outsideCallbacks } from '../../base/outside-callbacks.js';
 import { keepProcessAlive } from '../../base/runtime.js';
 import { abortWith, raceSignal, Wait } from '../../base/wait.js';
 import { defaultDrainTimeoutMs } from '../../core/context/client-context.js';

@@ -1,19 +1,18 @@
 import { AsyncResource } from 'node:async_hooks';
+import { inOwnContext, outsideCallbacks } from '../../base/callback-context.js';
 import { isConclaveError } from '../../base/errors.js';
-import { inOwnContext } from '../../base/in-own-context.js';
 import { checkIntegerRange } from '../../base/numbers.js';
-import { outsideCallbacks } from '../../base/outside-callbacks.js';
 import { sleep } from '../../base/runtime.js';
 import { checkOptions } from '../../base/wait.js';
 import type { Rate } from '../../core/rate-tokens/rate.js';
 import { isAwaitingCredentials } from '../../store/request/rejections.js';
 import { restartDelayMs } from '../../store/request/retry.js';
 import type { QueueContext } from '../model/context.js';
-import { StartToken } from './start-token.js';
 import type { Delivery } from './delivery.js';
 import { Prefetcher } from './prefetch/prefetcher.js';
 import { Settlements } from './prefetch/settlements.js';
 import type { WorkerSlot } from './receive-call.js';
+import { StartToken } from './start-token.js';
 import { supervisorOptionNames, WorkerSupervisor } from './supervisor.js';
 
 export interface WorkOptions<T = unknown, Result = unknown> {

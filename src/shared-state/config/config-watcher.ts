@@ -1,14 +1,14 @@
 import { setMaxListeners } from 'node:events';
 import { toBytes } from '../../base/bytes.js';
+import { whenAborted } from '../../base/cancellation.js';
 import { ClosedError } from '../../base/errors.js';
 import { sleep } from '../../base/runtime.js';
 import { raceSignal, type WaitOptions } from '../../base/wait.js';
-import { whenAborted } from '../../base/when-aborted.js';
 import type { ClientContext } from '../../core/context/client-context.js';
 import { withWait } from '../../core/context/with-wait.js';
 import { type KeyText, keyText } from '../../store/model/key-text.js';
-import { mirrorChanges, type RangeChange } from '../../store/read/mirror.js';
 import type { RangeLike } from '../../store/model/operations.js';
+import { mirrorChanges, type RangeChange } from '../../store/read/mirror.js';
 import { isAwaitingCredentials } from '../../store/request/rejections.js';
 import { Broadcast } from './broadcast.js';
 import { checkReadOptions, type ReadOptions } from './options.js';

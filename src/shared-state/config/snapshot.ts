@@ -1,4 +1,4 @@
-import { countWhile } from '../../base/count-while.js';
+import { countWhile } from '../../base/collections.js';
 
 /** The maximum number of names per part. An update copies one part and the list of parts. */
 const maxPart = 128;

@@ -1,12 +1,12 @@
 import type { AbortOptions } from '../../base/abort-options.js';
 import { CallOrder } from '../../base/call-order.js';
+import { CallbackContext } from '../../base/callback-context.js';
 import { ConflictError } from '../../base/errors.js';
 import { checkOptions, type Wait, type WaitOptions } from '../../base/wait.js';
-import { CallbackContext } from '../../base/callback-context.js';
-import { type OrderedWrite, writeInOrder, writeValidatedInOrder } from '../../core/commit/write-in-order.js';
-import { withWait } from '../../core/context/with-wait.js';
-import type { ClientContext } from '../../core/context/client-context.js';
 import { commitExactlyOnceAcrossSessions } from '../../core/commit/exactly-once.js';
+import { type OrderedWrite, writeInOrder, writeValidatedInOrder } from '../../core/commit/write-in-order.js';
+import type { ClientContext } from '../../core/context/client-context.js';
+import { withWait } from '../../core/context/with-wait.js';
 import { compare, type Compare, get, type Op, put, remove } from '../../store/model/operations.js';
 import type { KeyValue } from '../../store/model/results.js';
 import { type BackoffPolicy, retry, tryAgain } from '../../store/request/retry.js';

@@ -1,6 +1,6 @@
 import { type Batched, Batcher } from '../../base/batcher.js';
+import { whenAborted } from '../../base/cancellation.js';
 import type { Wait } from '../../base/wait.js';
-import { whenAborted } from '../../base/when-aborted.js';
 import type { ClientContext } from '../../core/context/client-context.js';
 import { withBacklogTimeout } from '../../core/context/with-store-timeout.js';
 import { withWait } from '../../core/context/with-wait.js';

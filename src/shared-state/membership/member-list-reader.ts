@@ -1,11 +1,11 @@
 import { toText } from '../../base/bytes.js';
-import { countWhile } from '../../base/count-while.js';
+import { countWhile } from '../../base/collections.js';
 import { ConclaveError, InvalidValueError } from '../../base/errors.js';
 import { allInTurns, mapInTurns } from '../../base/in-turns.js';
 import type { Runtime } from '../../base/runtime.js';
 import { serializable } from '../../base/serializable.js';
-import { compareTickets } from '../../core/wait-queue/wait-queue.js';
 import { readContent, readTicket } from '../../core/wait-queue/ticket-value.js';
+import { compareTickets } from '../../core/wait-queue/wait-queue.js';
 import type { KeyValue, StoreEvent } from '../../store/model/results.js';
 import type { GroupLayout } from './group-layout.js';
 import type { GroupChange, Member, UnreadableMember } from './member-list.js';

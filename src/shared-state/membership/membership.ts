@@ -1,10 +1,10 @@
 import { setMaxListeners } from 'node:events';
 import type { CallMonitor } from '../../base/call-failures.js';
+import { PublicAbortController } from '../../base/callback-context.js';
+import { untilAborted } from '../../base/cancellation.js';
 import { ClosedError, isConclaveError } from '../../base/errors.js';
-import { PublicAbortController } from '../../base/outside-callbacks.js';
 import type { InputOf, StandardSchema } from '../../base/schema.js';
 import { Wait, type WaitOptions } from '../../base/wait.js';
-import { untilAborted } from '../../base/when-aborted.js';
 import type { ClientContext } from '../../core/context/client-context.js';
 import { runMonitored } from '../../core/context/long-running.js';
 import { wheneverHeld } from '../../core/hold/whenever-held.js';

@@ -1,7 +1,7 @@
+import { whenAborted } from '../../base/cancellation.js';
 import { isConclaveError } from '../../base/errors.js';
 import { mapInTurns } from '../../base/in-turns.js';
 import { sleep } from '../../base/runtime.js';
-import { whenAborted } from '../../base/when-aborted.js';
 import { type KeyText, keyText } from '../model/key-text.js';
 import type { RangeLike } from '../model/operations.js';
 import type { KeyValue, StoreEvent } from '../model/results.js';

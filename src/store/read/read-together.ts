@@ -1,8 +1,8 @@
-import { chunks } from '../../base/chunks.js';
+import { chunks } from '../../base/collections.js';
 import { staysInternal } from '../../base/serializable.js';
-import type { CallOptions } from '../request/caller.js';
 import type { GetOp } from '../model/operations.js';
 import type { GetResult } from '../model/results.js';
+import type { CallOptions } from '../request/caller.js';
 import { maxBatchOps } from '../request/txn-limit.js';
 import type { Store } from '../store.js';
 

@@ -1,23 +1,22 @@
 import { toText } from '../../base/bytes.js';
-import { Cancellation } from '../../base/cancellation.js';
-import type { Reporter } from '../../base/reporter.js';
+import { Cancellation, whenAborted } from '../../base/cancellation.js';
 import { ClosedError, OutcomeUnknownError, UnavailableError } from '../../base/errors.js';
 import { LinkedList } from '../../base/linked-list.js';
+import type { Reporter } from '../../base/reporter.js';
 import type { Runtime, Timer } from '../../base/runtime.js';
 import { checkTimeout } from '../../base/wait.js';
-import { whenAborted } from '../../base/when-aborted.js';
+import type { TxnOp } from '../model/operations.js';
+import type { Header } from '../model/results.js';
+import { type Calls, type Method, type Transport, TransportError, type UnaryOptions } from '../transport.js';
 import type { StoreContext } from './context.js';
 import type { Endpoints } from './endpoints.js';
 import { Failover } from './failover.js';
 import type { HighWater } from './high-water.js';
 import { hasWrites } from './nesting.js';
 import { blamesEndpoint, isSpaceExceeded, outcomeOf, toConclaveError } from './outcome.js';
-import type { TxnOp } from '../model/operations.js';
 import { type Proof, proofOf, raftNoOpTxn } from './proof.js';
-import type { Header } from '../model/results.js';
 import { defaultBackoff, fastBackoff, retry, type RetryLoopOptions } from './retry.js';
 import { timerWithoutStalls } from './stall-timer.js';
-import { type Calls, type Method, type Transport, TransportError, type UnaryOptions } from '../transport.js';
 import { TriedEndpoints } from './tried-endpoints.js';
 
 export interface CallOptions {

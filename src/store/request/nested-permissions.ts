@@ -1,5 +1,5 @@
 import { Cancellation } from '../../base/cancellation.js';
-import { chunks } from '../../base/chunks.js';
+import { chunks } from '../../base/collections.js';
 import { fixedIn, isAtLeast } from '../../base/etcd-versions.js';
 import { fromKey, get, type Op, txn, type TxnOp } from '../model/operations.js';
 import { type Transport, TransportError, type UnaryOptions } from '../transport.js';

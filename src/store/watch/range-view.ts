@@ -1,15 +1,14 @@
-import type { Signal } from '../../base/cancellation.js';
+import { type Signal, whenAborted } from '../../base/cancellation.js';
 import { CompactedError, type ConclaveError, FutureRevisionError } from '../../base/errors.js';
-import { readAtLeast } from '../read/read-at-least.js';
-import { isUnreachable, retry } from '../request/retry.js';
 import type { Link } from '../../base/linked-list.js';
 import type { Runtime, Timer } from '../../base/runtime.js';
-import { whenAborted } from '../../base/when-aborted.js';
 import { get, type KeyRange } from '../model/operations.js';
 import type { KeyValue, StoreEvent } from '../model/results.js';
+import { readAtLeast } from '../read/read-at-least.js';
+import { isUnreachable, retry } from '../request/retry.js';
 import type { Store } from '../store.js';
-import type { Watch } from './watch.js';
 import type { PeriodicResync, Resyncable, ResyncRead } from './resync.js';
+import type { Watch } from './watch.js';
 
 /** The keys that a view watches, and the form in which it keeps them. */
 export interface ViewSource<State> {

@@ -1,5 +1,5 @@
+import { whenAborted } from '../../base/cancellation.js';
 import type { Runtime, Timer } from '../../base/runtime.js';
-import { whenAborted } from '../../base/when-aborted.js';
 
 export interface RaceOptions {
   readonly runtime: Runtime;

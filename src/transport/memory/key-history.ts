@@ -1,6 +1,6 @@
-import { countWhile } from '../../base/count-while.js';
-import type { KeyValue } from '../../store/model/results.js';
+import { countWhile } from '../../base/collections.js';
 import type { KeyText } from '../../store/model/key-text.js';
+import type { KeyValue } from '../../store/model/results.js';
 
 /** The effect of one put or delete on one key. For a delete, `kv` has only the key and `modRevision`. */
 export interface KeyChange {

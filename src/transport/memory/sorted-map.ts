@@ -1,4 +1,4 @@
-import { countWhile } from '../../base/count-while.js';
+import { countWhile } from '../../base/collections.js';
 
 /**
  * A chunk is split when it exceeds this length, which balances the number of chunks against the cost of an

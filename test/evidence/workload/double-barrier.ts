@@ -1,4 +1,4 @@
-import { whenAborted } from '../../../src/base/when-aborted.js';
+import { whenAborted } from '../../../src/base/cancellation.js';
 import { isConclaveError } from '../../../src/index.js';
 import type { Evidence, Workload } from './workload.js';
 import { checkRounds } from './rounds.js';

@@ -1,4 +1,4 @@
-import { whenAborted } from '../../../src/base/when-aborted.js';
+import { whenAborted } from '../../../src/base/cancellation.js';
 import type { Conclave } from '../../../src/index.js';
 import { textOf } from '../history/facts.js';
 import { type Entry, type Facts, notesOf } from '../history/record.js';

@@ -1,4 +1,4 @@
-import { whenAborted } from '../../../src/base/when-aborted.js';
+import { whenAborted } from '../../../src/base/cancellation.js';
 import { Conclave, type Election, isConclaveError, type Leadership } from '../../../src/index.js';
 import { successionOf } from '../history/candidacies.js';
 import { checkHolding } from '../history/invariants/holding.js';

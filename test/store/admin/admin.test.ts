@@ -2,7 +2,7 @@ import { describe, expect, it, vi } from 'vitest';
 
 import { OutcomeUnknownError, UnavailableError, UnsupportedError } from '../../../src/base/errors.js';
 import { sleep } from '../../../src/base/runtime.js';
-import { whenAborted } from '../../../src/base/when-aborted.js';
+import { whenAborted } from '../../../src/base/cancellation.js';
 import { Engine } from '../../../src/transport/memory/engine.js';
 import { MemoryTransport } from '../../../src/transport/memory/transport.js';
 import type {

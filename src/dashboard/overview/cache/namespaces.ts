@@ -1,5 +1,5 @@
 import type { Bytes } from '../../../base/bytes.js';
-import { whenAborted } from '../../../base/when-aborted.js';
+import { whenAborted } from '../../../base/cancellation.js';
 import { isDenied } from '../../../store/request/rejections.js';
 import type { Store } from '../../../store/store.js';
 import type { Unread } from '../diagnosis/etcd.js';

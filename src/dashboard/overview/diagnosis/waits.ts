@@ -1,11 +1,11 @@
-import { countWhile } from '../../../base/count-while.js';
+import { countWhile } from '../../../base/collections.js';
 import type { Holder } from '../../../core/session/holder.js';
 import type { KeyValue } from '../../../store/model/results.js';
 import { processKey } from '../resource-id.js';
 import type { Barrier } from '../resources/barriers.js';
-import type { DecodedWaitQueue } from '../resources/wait-queues.js';
 import type { DecodedRateLimiter } from '../resources/rate-limiters.js';
 import { holderOf, sinceOf } from '../resources/tickets.js';
+import type { DecodedWaitQueue } from '../resources/wait-queues.js';
 import type { ProcessId, ResourceId, Symptom } from '../views.js';
 
 /** The resources for which a process can be seen waiting. A latch and a gate have no keys for their waiters. */

@@ -1,6 +1,6 @@
 import { toBytes, toText } from '../../../base/bytes.js';
+import { whenAborted } from '../../../base/cancellation.js';
 import { decodeName } from '../../../base/keys.js';
-import { whenAborted } from '../../../base/when-aborted.js';
 import { get, type KeyRange, prefix, prefixEnd, range } from '../../../store/model/operations.js';
 import { readInBatches, readTogether } from '../../../store/read/read-together.js';
 import { isDenied } from '../../../store/request/rejections.js';

@@ -1,12 +1,12 @@
 import { AsyncResource } from 'node:async_hooks';
+import { whenAborted } from '../../../base/cancellation.js';
 import { sleep } from '../../../base/runtime.js';
-import { whenAborted } from '../../../base/when-aborted.js';
 import { restartDelayMs } from '../../../store/request/retry.js';
 import type { QueueContext } from '../../model/context.js';
 import { crashCount } from '../../model/crashes.js';
+import type { Delivery } from '../delivery.js';
 import { Preemption } from '../prefetch/preemption.js';
 import { StartToken } from '../start-token.js';
-import type { Delivery } from '../delivery.js';
 import type { WorkerSupervisor } from '../supervisor.js';
 import type { Receive } from '../work.js';
 import { ExpectedJobs } from './expected-jobs.js';

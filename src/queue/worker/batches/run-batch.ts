@@ -1,7 +1,6 @@
-import { Cancellation, type Signal } from '../../../base/cancellation.js';
-import { inOwnContext } from '../../../base/in-own-context.js';
+import { inOwnContext } from '../../../base/callback-context.js';
+import { Cancellation, type Signal, whenAborted } from '../../../base/cancellation.js';
 import { raceWithGrace } from '../../../base/wait.js';
-import { whenAborted } from '../../../base/when-aborted.js';
 import { isCausedByDrain } from '../../../core/context/drain.js';
 import { detachCallback } from '../../../core/session/tasks.js';
 import type { QueueContext } from '../../model/context.js';

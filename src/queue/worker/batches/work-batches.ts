@@ -1,6 +1,6 @@
+import { whenAborted } from '../../../base/cancellation.js';
 import { checkIntegerRange } from '../../../base/numbers.js';
 import { checkOptions } from '../../../base/wait.js';
-import { whenAborted } from '../../../base/when-aborted.js';
 import type { QueueContext } from '../../model/context.js';
 import type { Delivery } from '../delivery.js';
 import { supervisorOptionNames, WorkerSupervisor } from '../supervisor.js';

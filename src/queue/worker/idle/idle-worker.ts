@@ -1,12 +1,12 @@
-import { whenAborted } from '../../../base/when-aborted.js';
-import { WaitQueue } from '../../../core/wait-queue/wait-queue.js';
-import { leaveWaitQueue } from '../../../core/wait-queue/remove-ticket.js';
-import { noOlderTicket } from '../../../core/wait-queue/rules.js';
-import { createTicket, type CreateTicketOptions } from '../../../core/wait-queue/create-ticket.js';
-import type { TicketSpec } from '../../../core/wait-queue/ticket-spec.js';
-import type { Ticket } from '../../../core/wait-queue/ticket.js';
+import { whenAborted } from '../../../base/cancellation.js';
 import { withLeaseCapacity } from '../../../core/session/lease-pool.js';
 import type { Session } from '../../../core/session/session.js';
+import { createTicket, type CreateTicketOptions } from '../../../core/wait-queue/create-ticket.js';
+import { leaveWaitQueue } from '../../../core/wait-queue/remove-ticket.js';
+import { noOlderTicket } from '../../../core/wait-queue/rules.js';
+import type { TicketSpec } from '../../../core/wait-queue/ticket-spec.js';
+import type { Ticket } from '../../../core/wait-queue/ticket.js';
+import { WaitQueue } from '../../../core/wait-queue/wait-queue.js';
 import { compare, get, remove } from '../../../store/model/operations.js';
 import type { Reading } from '../../../store/read/read-batcher.js';
 import type { Move } from '../../model/batch.js';
@@ -14,9 +14,9 @@ import type { QueueContext } from '../../model/context.js';
 import type { Search, SearchResult } from '../../model/search.js';
 import type { ProfileOptions } from '../worker-stats.js';
 import { workerTicketSpec } from '../worker-ticket.js';
+import { IdleWait } from './idle-wait.js';
 import { PositionWatch } from './position-watch.js';
 import { type IdleContext, type IdlePosition, maxNeighbors, positionIn } from './position.js';
-import { IdleWait } from './idle-wait.js';
 
 /** A process's ticket in the wait queue of idle workers. It only marks a position, and is never admitted. */
 export class IdleWorker {

@@ -1,10 +1,10 @@
 import { toText } from '../../../base/bytes.js';
+import { whenAborted } from '../../../base/cancellation.js';
 import type { Link } from '../../../base/linked-list.js';
-import { whenAborted } from '../../../base/when-aborted.js';
-import type { Resyncable, ResyncRead } from '../../../store/watch/resync.js';
 import type { Ticket } from '../../../core/wait-queue/ticket.js';
 import { get, prefix } from '../../../store/model/operations.js';
 import type { GetResult, KeyValue, StoreEvent } from '../../../store/model/results.js';
+import type { Resyncable, ResyncRead } from '../../../store/watch/resync.js';
 import type { Watch, WatchListener } from '../../../store/watch/watch.js';
 import { QueueLimits } from '../../limits/queue-limits.js';
 import type { IdleContext } from './position.js';

@@ -1,4 +1,4 @@
-import { chunks } from '../../../base/chunks.js';
+import { chunks } from '../../../base/collections.js';
 import { compare, type Compare, prefix, put, txn, type TxnOp } from '../../../store/model/operations.js';
 import type { KeyValue } from '../../../store/model/results.js';
 import { isUnreachableOrUnknown, retry } from '../../../store/request/retry.js';

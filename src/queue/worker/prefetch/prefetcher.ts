@@ -1,5 +1,5 @@
+import { whenAborted } from '../../../base/cancellation.js';
 import type { Timer } from '../../../base/runtime.js';
-import { whenAborted } from '../../../base/when-aborted.js';
 import { limitsChanged, QueueLimits } from '../../limits/queue-limits.js';
 import type { QueueContext } from '../../model/context.js';
 import type { Delivery } from '../delivery.js';

@@ -1,5 +1,5 @@
+import { whenAborted } from '../../../base/cancellation.js';
 import type { Timer } from '../../../base/runtime.js';
-import { whenAborted } from '../../../base/when-aborted.js';
 import { type ClientContext, defaultDrainTimeoutMs } from '../../../core/context/client-context.js';
 import type { DrainOptions } from '../../../core/context/drain.js';
 

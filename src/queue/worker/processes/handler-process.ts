@@ -1,13 +1,13 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { Writable } from 'node:stream';
+import { whenAborted } from '../../../base/cancellation.js';
 import { clockOffsetOf } from '../../../base/clock-offset.js';
 import { WaitTimeoutError } from '../../../base/errors.js';
 import { type Runtime, sharedClockMs, type Timer } from '../../../base/runtime.js';
 import { settledWithin } from '../../../base/wait.js';
-import { whenAborted } from '../../../base/when-aborted.js';
-import type { Delivery } from '../delivery.js';
 import { failureText } from '../../model/attempts.js';
+import type { Delivery } from '../delivery.js';
 import { IpcChannel, type Handlers } from './channel.js';
 import { hasGroups, killGroup } from './kill-group.js';
 import { inherited, inheritedText, launcherIn } from './node-options.js';

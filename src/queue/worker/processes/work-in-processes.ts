@@ -1,7 +1,7 @@
+import { whenAborted } from '../../../base/cancellation.js';
 import { checkIntegerRange } from '../../../base/numbers.js';
 import { sleep } from '../../../base/runtime.js';
 import { checkOptions, raceSignal, settledWithin } from '../../../base/wait.js';
-import { whenAborted } from '../../../base/when-aborted.js';
 import { backoffMs, restartBackoff } from '../../../store/request/retry.js';
 import type { QueueContext } from '../../model/context.js';
 import type { Delivery } from '../delivery.js';

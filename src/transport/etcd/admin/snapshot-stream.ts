@@ -1,6 +1,6 @@
 import type { ISnapshotResponse } from 'etcd3';
 
-import { whenAborted } from '../../../base/when-aborted.js';
+import { whenAborted } from '../../../base/cancellation.js';
 import type { SnapshotPiece } from '../../../store/admin/admin-calls.js';
 import type { TransportError } from '../../../store/transport.js';
 import type { ActiveCall, ActiveCalls } from '../calls.js';

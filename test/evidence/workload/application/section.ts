@@ -1,4 +1,4 @@
-import { whenAborted } from '../../../../src/base/when-aborted.js';
+import { whenAborted } from '../../../../src/base/cancellation.js';
 import { type Hold, isConclaveError, type MultiHold } from '../../../../src/index.js';
 import { holdFacts } from '../locking.js';
 import type { Application } from './application.js';

@@ -1,7 +1,7 @@
 import { AsyncResource } from 'node:async_hooks';
+import { inOwnContext } from '../../../../base/callback-context.js';
 import { Cancellation } from '../../../../base/cancellation.js';
 import { HoldLostError } from '../../../../base/errors.js';
-import { inOwnContext } from '../../../../base/in-own-context.js';
 import { systemRuntime } from '../../../../base/runtime.js';
 import { inspectedAs, serializable, serializableResponse } from '../../../../base/serializable.js';
 import { isCausedByDrain } from '../../../../core/context/drain.js';

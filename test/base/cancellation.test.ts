@@ -1,6 +1,6 @@
 import { getEventListeners } from 'node:events';
 import { expect, it } from 'vitest';
-import { whenAborted } from '../../src/base/when-aborted.js';
+import { whenAborted } from '../../src/base/cancellation.js';
 
 const listeners = (signal: AbortSignal): number => getEventListeners(signal, 'abort').length;
 

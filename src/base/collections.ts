@@ -1,0 +1,37 @@
+/** Splits a list into consecutive lists of at most `size` items. */
+export function chunks<T>(items: readonly T[], size: number): readonly (readonly T[])[] {
+  return Array.from({ length: Math.ceil(items.length / size) }, (_, i) =>
+    items.slice(i * size, (i + 1) * size),
+  );
+}
+
+/** Counts the items that pass `test` by binary search. They must precede all items that fail it. */
+export function countWhile<T>(items: readonly T[], test: (item: T, index: number) => boolean): number {
+  let count = 0;
+  for (let end = items.length; count < end;) {
+    const middle = (count + end) >>> 1;
+    const item = items[middle];
+    if (item !== undefined && test(item, middle)) count = middle + 1;
+    else end = middle;
+  }
+  return count;
+}
+
+/** Like `Array.prototype.flatMap`, which V8 does not optimize and which is several times slower. */
+export function flatMap<T, U>(items: readonly T[], map: (item: T, index: number) => readonly U[]): U[] {
+  const results: U[] = [];
+  items.forEach((item, index) => results.push(...map(item, index)));
+  return results;
+}
+
+/** Converts each item when it is consumed, like `Iterator.prototype.map`, which Node 20 lacks. */
+export function* mapLazily<T, U>(items: Iterable<T>, convert: (item: T) => U): Iterable<U> {
+  for (const item of items) yield convert(item);
+}
+
+/** Returns a copy of an object without one property. */
+export function without<T extends object, Key extends keyof T>(object: T, key: Key): Omit<T, Key> {
+  const copy = { ...object };
+  Reflect.deleteProperty(copy, key);
+  return copy;
+}
