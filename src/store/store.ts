@@ -1,28 +1,24 @@
 import type { Bytes } from '../base/bytes.js';
 import { CallFailures, type CallMonitor } from '../base/call-failures.js';
 import { checkInt64 } from '../base/numbers.js';
-import { checkOptions, checkTimeout } from '../base/wait.js';
-import { operationOptions } from './model/checked-operations.js';
 import { Reporter } from '../base/reporter.js';
 import type { Clock, Runtime } from '../base/runtime.js';
 import { serializableResponse, staysInternal } from '../base/serializable.js';
+import { checkOptions, checkTimeout } from '../base/wait.js';
 import { AdminCaller } from './admin/admin-caller.js';
 import { Auth } from './admin/auth.js';
-import { Caller, type CallOptions, describeRequest, type Request, requestOf } from './request/caller.js';
 import { Cluster } from './admin/cluster.js';
-import type { StoreContext } from './request/context.js';
-import { Endpoints } from './request/endpoints.js';
-import { GroupCommit, type GroupCommitOptions } from './request/group-commit.js';
-import { HighWater } from './request/high-water.js';
+import { Maintenance } from './admin/maintenance.js';
 import { ClusterIdentity } from './identity/cluster-identity.js';
 import { GuardedTransport } from './identity/guarded-transport.js';
 import { KeepAlive } from './lease/keep-alive.js';
 import { Leases } from './lease/lease.js';
-import { Maintenance } from './admin/maintenance.js';
+import { operationOptions } from './model/checked-operations.js';
 import {
   checkOp,
   get,
   type GetOptions,
+  hasWrites,
   type KeyRange,
   type Op,
   put,
@@ -45,16 +41,27 @@ import type {
   ResultOf,
   TxnResult,
 } from './model/results.js';
-import { clockWithoutStalls } from './request/stall-timer.js';
+import {
+  Caller,
+  type CallOptions,
+  describeRequest,
+  type Request,
+  rebuild,
+  type RebuildOptions,
+  requestOf,
+} from './request/caller.js';
+import type { StoreContext } from './request/context.js';
+import { Endpoints } from './request/endpoints.js';
+import { GroupCommit, type GroupCommitOptions } from './request/group-commit.js';
+import { HighWater } from './request/high-water.js';
 import { NestedPermissions } from './request/nested-permissions.js';
-import { hasWrites } from './request/nesting.js';
-import { attemptsOf } from './request/rebuild.js';
+import { clockWithoutStalls } from './request/stall-timer.js';
 import { TxnLimit } from './request/txn-limit.js';
 import { StorageMonitor } from './storage-monitor.js';
 import type { Transport } from './transport.js';
-import type { Watch, WatchListener } from './watch/watch.js';
 import { WatchHub } from './watch/watch-hub.js';
 import { watchNotices, type WatchNotice, type WatchOptions } from './watch/watch-notices.js';
+import type { Watch, WatchListener } from './watch/watch.js';
 
 export interface StoreOptions {
   readonly runtime: Runtime;
@@ -398,4 +405,10 @@ export class Store {
     this.lease.close();
     await this.#transport.close();
   }
+}
+
+/** Returns a function that returns the request for the next attempt. */
+function attemptsOf<Read>(first: Read, options: RebuildOptions<Read>): () => Read {
+  let attempts = 0;
+  return () => (attempts++ === 0 ? first : (options[rebuild]?.() ?? first));
 }

@@ -1,4 +1,4 @@
-import { memberProbe } from '../store/request/proof.js';
+import { memberProbe } from '../store/model/operations.js';
 import type { Calls, KeepAliveCommand, Method } from '../store/transport.js';
 
 /**

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import type { Conclave, EnqueueOptions } from '../../src/index.js';
 import { QueueLayout } from '../../src/queue/model/keys.js';
 import { Search } from '../../src/queue/model/search.js';
-import { depthOf } from '../../src/store/request/nesting.js';
+import { depthOf } from '../../src/store/request/txn-limit.js';
 import { World } from '../../src/testing/index.js';
 import { candidatesIn, isClaim, isSettlement } from './requests.js';
 

@@ -1,6 +1,5 @@
 import { afterEach, beforeEach, expect, it } from 'vitest';
-import { put, txn } from '../../src/store/model/operations.js';
-import { memberProbe } from '../../src/store/request/proof.js';
+import { memberProbe, put, txn } from '../../src/store/model/operations.js';
 import { Store } from '../../src/store/store.js';
 import { TransportError } from '../../src/store/transport.js';
 import { ManualRuntime } from './manual-runtime.js';

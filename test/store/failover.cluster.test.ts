@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { memberProbe } from '../../src/store/request/proof.js';
+import { memberProbe } from '../../src/store/model/operations.js';
 import { Secured } from '../security/fixture.js';
 import { selectVersions, skipWithout } from '../support/rig/etcd-version.js';
 

@@ -1,7 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import type { Conclave } from '../../src/index.js';
-import { put } from '../../src/store/model/operations.js';
-import { memberProbe } from '../../src/store/request/proof.js';
+import { memberProbe, put } from '../../src/store/model/operations.js';
 import { type Sent, World } from '../../src/testing/index.js';
 
 /** A client with an open session, and the record of what it sends from now on. */

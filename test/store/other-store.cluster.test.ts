@@ -2,7 +2,7 @@ import { cpSync, rmSync } from 'node:fs';
 import { createConnection, createServer, type Server } from 'node:net';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { connect, isConclaveError, prefix } from '../../src/index.js';
-import { raftNoOpTxn } from '../../src/store/request/proof.js';
+import { raftNoOpTxn } from '../../src/store/model/operations.js';
 import { Cluster } from '../support/rig/cluster.js';
 import { versionsForLongSuites, nameOf, selectVersions, skipWithout } from '../support/rig/etcd-version.js';
 import { guardMs, pollOptions } from '../support/rig/timeouts.js';

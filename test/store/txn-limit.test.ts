@@ -13,7 +13,7 @@ import {
   type TxnResult,
 } from '../../src/index.js';
 import { etcdError } from '../../src/transport/memory/etcd-error.js';
-import { depthOf, regroup } from '../../src/store/request/nesting.js';
+import { depthOf, regroup } from '../../src/store/request/txn-limit.js';
 import { World } from '../../src/testing/index.js';
 
 const times = <T>(length: number, make: (i: number) => T): T[] => Array.from({ length }, (_, i) => make(i));

@@ -1,10 +1,19 @@
 import { isConclaveError, OutcomeUnknownError, UnavailableError } from '../../base/errors.js';
 import { receiptPrefix } from '../../base/keys.js';
-import { compare, get, type Op, put, txn, type TxnOp, type TxnParts } from '../../store/model/operations.js';
+import {
+  compare,
+  get,
+  hasWrites,
+  type Op,
+  put,
+  txn,
+  type TxnOp,
+  type TxnParts,
+} from '../../store/model/operations.js';
 import { type Answer, kvsOf, type TxnResult } from '../../store/model/results.js';
-import { firstPut, hasWrites } from '../../store/request/nesting.js';
 import { isSpaceExceeded } from '../../store/request/outcome.js';
 import { isDenied } from '../../store/request/rejections.js';
+import { firstPut } from '../../store/request/txn-limit.js';
 import type { Store } from '../../store/store.js';
 import { isUnchanged, provesApplied, type Receipt, Receipts, staleSlot } from '../session/receipts.js';
 

@@ -1,7 +1,7 @@
 import { TracedActivity, type LockFacts } from '../../base/activity.js';
 import { whenAborted } from '../../base/cancellation.js';
 import { AlreadyHeldError, UnavailableError, WaitTimeoutError } from '../../base/errors.js';
-import { checkOptions, Wait, type WaitOptions } from '../../base/wait.js';
+import { checkOptions, Wait, type WaitOptions, withOwnSignal } from '../../base/wait.js';
 import { isSpaceExceeded } from '../../store/request/outcome.js';
 import type { ClientContext } from '../context/client-context.js';
 import { bypassSlot, type LocalQueue, type LocalSlot, type LocalWait } from '../context/local-queue.js';
@@ -9,18 +9,16 @@ import { sessionForWait } from '../context/session-for-wait.js';
 import { withLeaseCapacity } from '../session/lease-pool.js';
 import type { Session } from '../session/session.js';
 import { untilAdmitted } from '../wait-queue/admission.js';
-import { createTicket } from '../wait-queue/create-ticket.js';
-import { createUnlessDelayed } from '../wait-queue/create-unless-delayed.js';
+import { createTicket, createUnlessDelayed } from '../wait-queue/create-ticket.js';
 import { leaveWaitQueue, removeTicket, requeueTicket } from '../wait-queue/remove-ticket.js';
 import type { TicketSpec } from '../wait-queue/ticket-spec.js';
-import { type Blockers, readsOf, type TicketRequest, statesOf, type Ticket } from '../wait-queue/ticket.js';
+import { type Blockers, readsOf, statesOf, type Ticket, type TicketRequest } from '../wait-queue/ticket.js';
 import type { WaitQueueViews } from '../wait-queue/view.js';
 import type { WaitQueue, WaitQueueState } from '../wait-queue/wait-queue.js';
 import { Grant } from './grant.js';
 import { heldInContext } from './held-in-context.js';
 import type { Hold } from './hold.js';
 import { type LockObserver, lockObservers } from './lock-observer.js';
-import { untilLockDelaysPass } from './until-lock-delays-pass.js';
 import { describeBlockers, hintFor, inheritedContextHint, noResponse } from './wait-messages.js';
 
 export interface AcquirerOptions {
@@ -421,4 +419,30 @@ async function releaseTicket(ticket: Ticket, slot: LocalSlot): Promise<boolean> 
   } finally {
     void slot.end(next);
   }
+}
+
+/**
+ * Resolves when the lock delay has passed in each of the ticket's wait queues. The delays run concurrently,
+ * so the total is one lock delay no matter how many of the locks had a crashed holder.
+ *
+ * @throws the same errors as `LockDelay.pass`
+ */
+async function untilLockDelaysPass(ticket: Ticket, wait: Wait, onDelayed: () => void): Promise<void> {
+  const { session, createRevision, entries } = ticket;
+  const onWaiting = (what: string): void => {
+    wait.waitReason = what;
+    onDelayed();
+  };
+  await withOwnSignal(wait.signal, (childSignal) =>
+    Promise.all(
+      entries.map(async ({ waitQueue, key, initialState }) =>
+        waitQueue.delay?.pass(
+          { session, key, createRevision, settings: initialState.settings },
+          childSignal,
+          onWaiting,
+        ),
+      ),
+    ),
+  );
+  wait.waitReason = '';
 }

@@ -1,7 +1,13 @@
 import { TracedActivity, type Scope, within } from '../../base/activity.js';
 import { boundMethod } from '../../base/bound-method.js';
-import { Cancellation, type Signal, whenAborted } from '../../base/cancellation.js';
-import { HoldLostError, isConclaveError, OutcomeUnknownError } from '../../base/errors.js';
+import { abortOn, Cancellation, whenAborted } from '../../base/cancellation.js';
+import {
+  FencedOutError,
+  type HoldFacts,
+  HoldLostError,
+  isConclaveError,
+  OutcomeUnknownError,
+} from '../../base/errors.js';
 import { warnOfIgnoredOptions } from '../../base/ignored-options.js';
 import type { Link } from '../../base/linked-list.js';
 import { inspectedAsJson } from '../../base/serializable.js';
@@ -18,7 +24,6 @@ import type { TicketMessages } from '../session/ticket-messages.js';
 import type { TicketSpec } from '../wait-queue/ticket-spec.js';
 import type { Grant } from './grant.js';
 import { type ContextGrant, heldInContext } from './held-in-context.js';
-import { fencedOutError, inDoubtError, unknownCommitError } from './hold-errors.js';
 
 interface CallbackOptions {
   /** The signals of the long-running call that runs the callback. */
@@ -75,11 +80,10 @@ export class Hold implements AsyncDisposable {
    */
   get stopping(): AbortSignal {
     if (!this.#stopping) {
-      const stopping = (this.#stopping = new Cancellation());
-      const abortOn = (cause: Signal): (() => void) => whenAborted(cause, () => stopping.abort(cause.reason));
-      abortOn(this.#stopped);
+      this.#stopping = new Cancellation();
+      abortOn(this.#stopping, [this.#stopped]);
       const source = this.#stopSignals?.stopping ?? this.session.options.stopping;
-      if (source) this.#whenFinished(abortOn(source)); // the source outlives the hold
+      if (source) this.#whenFinished(abortOn(this.#stopping, [source])); // the source outlives the hold
     }
     return this.#stopping.signal;
   }
@@ -424,7 +428,7 @@ export class Hold implements AsyncDisposable {
     next.#succession.latest = next;
     const [shared, own] = [this.#releaseRequest, next.#messages.releaseRequest];
     if (shared.aborted) return own;
-    if (next.#messages !== this.#messages) whenAborted(own, () => shared.abort(own.reason));
+    if (next.#messages !== this.#messages) abortOn(shared, [own]);
     return shared;
   }
 
@@ -573,4 +577,26 @@ function toPromise<T>(work: () => T | Promise<T>): Promise<T> {
   } catch (error) {
     return Promise.reject(error);
   }
+}
+
+/** Explains that a hold is unreliable because its session is in doubt: the lease may have expired. */
+function inDoubtError(title: string, hold: HoldFacts): HoldLostError {
+  const text =
+    `${title} is not safe to use: etcd elected a new leader, or the wall clock jumped (the machine may have been suspended). ` +
+    'The next lease renewal will show whether the session survived. Check the hold again later, or release it.';
+  return Object.assign(new HoldLostError(text, hold), { inDoubt: true });
+}
+
+/**
+ * Refines an `OutcomeUnknownError` for a guarded write, whose outcome becomes final when the ticket is
+ * removed.
+ */
+function unknownCommitError(error: unknown, title: string): unknown {
+  if (!(error instanceof OutcomeUnknownError)) return error;
+  const text = `commit under the ${title}: the request was sent but got no response; it may still be applied as long as the ticket exists`;
+  return new OutcomeUnknownError(text, { cause: error });
+}
+
+function fencedOutError(title: string, hold: HoldFacts): FencedOutError {
+  return new FencedOutError(`${title} was lost: etcd rejected the write, and nothing was written`, hold);
 }

@@ -1,21 +1,22 @@
 import { abortableWrites, type AbortOptions } from '../../base/abort-options.js';
 import { toText } from '../../base/bytes.js';
-import { checkInt64 } from '../../base/numbers.js';
 import { isConclaveError, UnsupportedError } from '../../base/errors.js';
 import { messageKey, type Place, sessionKey, ticketNameIn } from '../../base/keys.js';
+import { checkInt64 } from '../../base/numbers.js';
 import { checkOptions, checkSharedTimeout, checkSignal, type Wait } from '../../base/wait.js';
 import { compare, type Op, prefix, put, remove } from '../../store/model/operations.js';
 import type { KeyValue } from '../../store/model/results.js';
 import { isDenied } from '../../store/request/rejections.js';
-import { withStoreTimeout } from '../context/with-store-timeout.js';
-import type { ClientContext } from '../context/client-context.js';
-import type { WaitQueue, WaitQueueState } from '../wait-queue/wait-queue.js';
-import { checkKind, type LineKind, waitQueueKinds, waitQueueOf } from '../wait-queue/kinds.js';
+import type { Store } from '../../store/store.js';
 import { commitExactlyOnce } from '../commit/exactly-once.js';
-import { findSessionKey } from '../session/find-session.js';
+import type { ClientContext } from '../context/client-context.js';
+import { withStoreTimeout } from '../context/with-store-timeout.js';
 import { withLeaseCapacity } from '../session/lease-pool.js';
 import { encodeMessage, type ReleaseMessage } from '../session/release-message.js';
+import { isTicketNameOf } from '../session/ticket-names.js';
+import { checkKind, type LineKind, waitQueueKinds, waitQueueOf } from '../wait-queue/kinds.js';
 import { readContent, readTicket, type TicketInfo } from '../wait-queue/ticket-value.js';
+import type { WaitQueue, WaitQueueState } from '../wait-queue/wait-queue.js';
 
 export interface RequestReleaseOptions extends AbortOptions {
   /** The reason for the request, which is passed to the holder. @default 'no reason given' */
@@ -251,4 +252,27 @@ function foreignTicketError({ key }: KeyValue, waitQueue: WaitQueue): Unsupporte
   return new UnsupportedError(
     `${waitQueue.title}: ticket ${toText(key)} belongs to another program, which cannot receive release requests. To remove it, pass its key to forceRelease as the ticket option.`,
   );
+}
+
+/**
+ * Finds the session key on a ticket's lease, for a ticket whose value does not identify its owner.
+ *
+ * @param options `namespace` is tried first, because listing a lease may require permission for all its keys
+ * @returns undefined if another kind of client owns the ticket, or if etcd denies the search
+ */
+async function findSessionKey(
+  store: Store,
+  { key, lease }: KeyValue,
+  { namespace, signal }: { readonly namespace: string; readonly signal: AbortSignal },
+): Promise<string | undefined> {
+  if (!isTicketNameOf(lease, ticketNameIn(toText(key)))) return undefined;
+  try {
+    const likely = sessionKey(namespace, lease);
+    if ((await store.get(likely, { signal })).kvs.length > 0) return likely;
+    const { keys } = await store.lease.timeToLive(lease, { keys: true, signal });
+    return keys.map(toText).find((each) => each.endsWith(sessionKey('', lease)));
+  } catch (error) {
+    if (isConclaveError(error, 'AUTH')) return undefined;
+    throw error;
+  }
 }

@@ -1,7 +1,7 @@
 import { isConclaveError } from '../../base/errors.js';
 import { weakMemo } from '../../base/weak-memo.js';
+import { memberProbe } from '../../store/model/operations.js';
 import { isSpaceExceeded } from '../../store/request/outcome.js';
-import { memberProbe } from '../../store/request/proof.js';
 import { isDenied } from '../../store/request/rejections.js';
 import { statusDeniedMs } from '../../store/storage-monitor.js';
 import type { Store } from '../../store/store.js';

@@ -1,8 +1,8 @@
 import { Cancellation } from '../../base/cancellation.js';
 import type { Runtime } from '../../base/runtime.js';
+import { memberProbe } from '../model/operations.js';
 import type { Header } from '../model/results.js';
 import { isSpaceExceeded } from '../request/outcome.js';
-import { memberProbe } from '../request/proof.js';
 import { isRejectedByLearner } from '../request/rejections.js';
 import { type Transport, TransportError } from '../transport.js';
 

@@ -324,3 +324,18 @@ export function revisionOption(revision: bigint | undefined, what: string): bigi
   if (checkInt64(revision, what) < 0n) throw new RangeError(`${what} must not be negative`);
   return revision;
 }
+
+/** A transaction that goes through the Raft log, changes nothing, and needs no permissions. */
+export const raftNoOpTxn: TxnOp = txn({ then: [txn({})] });
+
+/**
+ * A transaction that a member serves from its own state, with its Raft term in the header. It needs no
+ * permissions, whereas some etcd versions restrict `Status` to root.
+ */
+export const memberProbe: TxnOp = txn({});
+
+/** Returns whether any branch writes. A transaction without writes is treated as a read. */
+export function hasWrites({ then, else: otherwise }: TxnOp): boolean {
+  const writes = (op: Op): boolean => (op.kind === 'txn' ? hasWrites(op) : op.kind !== 'get');
+  return then.some(writes) || otherwise.some(writes);
+}

@@ -1,7 +1,6 @@
 import { get, type GetOp, type GetOptions, type KeyRange, type Op, txn } from '../model/operations.js';
 import type { Answer, GetResult, KeyValue } from '../model/results.js';
-import type { CallOptions } from '../request/caller.js';
-import { rebuild, type RebuildOptions } from '../request/rebuild.js';
+import { type CallOptions, rebuild, type RebuildOptions } from '../request/caller.js';
 import type { Store } from '../store.js';
 import { readTogether } from './read-together.js';
 

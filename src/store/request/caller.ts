@@ -5,16 +5,14 @@ import { LinkedList } from '../../base/linked-list.js';
 import type { Reporter } from '../../base/reporter.js';
 import type { Runtime, Timer } from '../../base/runtime.js';
 import { checkTimeout } from '../../base/wait.js';
-import type { TxnOp } from '../model/operations.js';
+import { hasWrites, raftNoOpTxn, type TxnOp } from '../model/operations.js';
 import type { Header } from '../model/results.js';
 import { type Calls, type Method, type Transport, TransportError, type UnaryOptions } from '../transport.js';
 import type { StoreContext } from './context.js';
 import type { Endpoints } from './endpoints.js';
 import { Failover } from './failover.js';
-import type { HighWater } from './high-water.js';
-import { hasWrites } from './nesting.js';
+import { type HighWater, type Proof, proofOf } from './high-water.js';
 import { blamesEndpoint, isSpaceExceeded, outcomeOf, toConclaveError } from './outcome.js';
-import { type Proof, proofOf, raftNoOpTxn } from './proof.js';
 import { defaultBackoff, fastBackoff, retry, type RetryLoopOptions } from './retry.js';
 import { timerWithoutStalls } from './stall-timer.js';
 import { TriedEndpoints } from './tried-endpoints.js';
@@ -35,6 +33,13 @@ export interface RepeatableCallOptions extends CallOptions {
   readonly isRepeatable?: boolean;
   /** Called before each attempt, as long as no earlier attempt may have been applied. */
   readonly onSend?: () => void;
+}
+
+/** An internal option of reads. Each retry sends the result of this function, which may request less. */
+export const rebuild: unique symbol = Symbol('rebuild');
+
+export interface RebuildOptions<Read> extends CallOptions {
+  readonly [rebuild]?: () => Read;
 }
 
 /** Describes a request for `Caller.make`. */

@@ -1,10 +1,10 @@
 import { Cancellation } from '../../base/cancellation.js';
 import { type Link, LinkedList } from '../../base/linked-list.js';
 import type { Timer } from '../../base/runtime.js';
+import { memberProbe } from '../model/operations.js';
 import { TransportError } from '../transport.js';
 import type { StoreContext } from './context.js';
 import { blamesEndpoint } from './outcome.js';
-import { memberProbe } from './proof.js';
 
 /** A write in flight whose sender recovers from an unknown outcome. */
 export interface RecoverableWrite {

@@ -1,7 +1,7 @@
 import type { Socket } from 'node:net';
 
 import { isUntrusted } from '../../store/request/outcome.js';
-import { memberProbe } from '../../store/request/proof.js';
+import { memberProbe } from '../../store/model/operations.js';
 import { TransportError } from '../../store/transport.js';
 import { Authenticator, type Token, type Tokens } from './authenticator.js';
 import type { ActiveCall, ActiveCalls, RequestHeaders } from './calls.js';

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { memberProbe } from '../../../src/store/request/proof.js';
+import { memberProbe } from '../../../src/store/model/operations.js';
 import { World } from '../../../src/testing/index.js';
 
 it.each([

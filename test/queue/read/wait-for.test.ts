@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { FailJob, isConclaveError } from '../../../src/index.js';
-import { memberProbe } from '../../../src/store/request/proof.js';
+import { memberProbe } from '../../../src/store/model/operations.js';
 import { World } from '../../../src/testing/world.js';
 
 const job = { id: 'one' };

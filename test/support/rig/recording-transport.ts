@@ -1,4 +1,4 @@
-import { memberProbe } from '../../../src/store/request/proof.js';
+import { memberProbe } from '../../../src/store/model/operations.js';
 import type {
   Calls,
   KeepAliveCommand,
