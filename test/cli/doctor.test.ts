@@ -1,10 +1,18 @@
 import { describe, expect, it } from 'vitest';
-import { evaluateCertificate } from '../../src/cli/commands/doctor/certificates.js';
+import {
+  evaluateCertificate,
+  evaluateEndpoints,
+  evaluateMembers,
+  evaluateSpace,
+} from '../../src/cli/commands/doctor/cluster.js';
 
-import { evaluateEndpoints, evaluateMembers, evaluateSpace } from '../../src/cli/commands/doctor/cluster.js';
 import type { CheckResult, ReachableMember } from '../../src/cli/commands/doctor/finding.js';
-import { evaluateDelays, evaluateHistory, evaluateTtl } from '../../src/cli/commands/doctor/store.js';
-import { checkTransactions } from '../../src/cli/commands/doctor/transactions.js';
+import {
+  checkTransactions,
+  evaluateDelays,
+  evaluateHistory,
+  evaluateTtl,
+} from '../../src/cli/commands/doctor/store.js';
 import { evaluateVersion, evaluateVersions } from '../../src/cli/commands/doctor/versions.js';
 import type { ClusterMember, MemberStatus } from '../../src/index.js';
 import { World } from '../../src/testing/index.js';

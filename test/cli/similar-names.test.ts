@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import type { CheckContext } from '../../src/cli/commands/doctor/finding.js';
-import { checkNames } from '../../src/cli/commands/doctor/names.js';
+import { checkNames } from '../../src/cli/commands/doctor/store.js';
 import { lookAlikes, lookAlikesOf } from '../../src/cli/hints/similar-names.js';
 import { World } from '../../src/testing/index.js';
 import { mentioning } from '../support/mentioning.js';

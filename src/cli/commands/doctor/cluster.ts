@@ -1,23 +1,55 @@
-import { bytesText, counted } from '../../../base/format.js';
+import { bytesText, counted, durationText } from '../../../base/format.js';
+import { lookalikes, shimRejection } from '../../../base/lookalikes.js';
 import { fullest, isNearQuota, quotaAdvice, usageText } from '../../../base/quota.js';
-import type { ClusterMember } from '../../../index.js';
+import { type ClusterMember, type Conclave, isConclaveError } from '../../../index.js';
+import type { Certificate } from '../../certificates.js';
 import { oneLine } from '../../failure.js';
 import {
-  type ReachableMember,
   type CheckContext,
   type CheckResult,
   note,
   ok,
   problem,
+  type ReachableMember,
   warning,
   withoutStatus,
 } from './finding.js';
+
+const expiryNoticeMs = 30 * 86_400_000;
+/** Short-lived certificates are renewed automatically, usually when a third of their lifetime remains. */
+const expiryNoticeShare = 1 / 4;
 
 /** The result of a status request to one endpoint. */
 export type EndpointResult =
   | ReachableMember
   | { readonly endpoint: string; readonly isStatusDenied: true }
   | { readonly endpoint: string; readonly error: unknown };
+
+/** Checks whether the server at an endpoint only looks like etcd. */
+export async function checkServer(conclave: Conclave, result: EndpointResult): Promise<CheckResult[]> {
+  const { endpoint } = result;
+  const { shim, grpcProxy } = lookalikes;
+  if (await isShim(conclave, result)) return [problem('server', `${endpoint} ${shim.text}`, shim.advice)];
+  if ('error' in result || !(await isGrpcProxy(conclave, endpoint))) return [];
+  return [warning('server', `${endpoint} ${grpcProxy.text}`, grpcProxy.advice)];
+}
+
+async function isShim({ store }: Conclave, result: EndpointResult): Promise<boolean> {
+  if (!('error' in result)) return 'status' in result && result.status.header.clusterId === 0n;
+  // KubeBrain has no status, but neither has an etcd behind a proxy that lacks the route.
+  const probed =
+    isConclaveError(result.error, 'UNSUPPORTED') && (await store.identity.probe(result.endpoint));
+  return probed instanceof Error && shimRejection.test(probed.detail);
+}
+
+/** The proxy responds to a member list request itself, without a header. */
+async function isGrpcProxy({ store }: Conclave, endpoint: string): Promise<boolean> {
+  const options = { signal: AbortSignal.timeout(store.timeoutMs), requireLeader: false };
+  const list = await store.context.transport.admin
+    ?.unary(endpoint, 'cluster.list', { linearizable: false }, options)
+    .catch(() => undefined); // another check reports the error
+  return list?.header.clusterId === 0n;
+}
 
 /** Checks that every endpoint is reachable and that all endpoints belong to the same cluster. */
 export function evaluateEndpoints(results: readonly EndpointResult[]): readonly CheckResult[] {
@@ -153,4 +185,18 @@ export async function checkMembers({ conclave, reachable }: CheckContext): Promi
   const { header, members } = await conclave.store.cluster.list();
   if (header.clusterId === 0n) return [note('members', 'skipped: `etcd grpc-proxy` lists only proxies')];
   return evaluateMembers(members, reachable);
+}
+
+/** Checks that a certificate is not about to expire. */
+export function evaluateCertificate(certificate: Certificate, now: number): CheckResult {
+  const { role, endpoint = '', subject, issuedAt, expiresAt } = certificate;
+  const owner = { client: 'this client', server: endpoint, authority: 'the CA' }[role];
+  const name = `the certificate of ${owner}${subject === '' ? '' : ` (${subject})`}`;
+  const time = new Date(expiresAt).toISOString();
+  const advice = 'renew it (see "A certificate expires" in docs/operations/runbooks.md)';
+  const leftMs = expiresAt - now;
+  if (leftMs <= 0) return problem('certificates', `${name} expired at ${time}`, advice);
+  const text = `${name} expires in ${durationText(leftMs)}, at ${time}`;
+  const isDue = leftMs < Math.min(expiryNoticeMs, expiryNoticeShare * (expiresAt - issuedAt));
+  return isDue ? warning('certificates', text, advice) : ok('certificates', text);
 }

@@ -1,15 +1,26 @@
 import { type Conclave, isConclaveError, UnavailableError } from '../../../index.js';
-import { type Command, command } from '../../command.js';
-import { exitStatus, oneLine, withAdvice } from '../../failure.js';
 import { parseDuration } from '../../args/option-values.js';
 import { certificateReader } from '../../certificates.js';
-import { evaluateCertificate } from './certificates.js';
-import { checkMembers, type EndpointResult, evaluateEndpoints, evaluateSpace } from './cluster.js';
+import { type Command, command } from '../../command.js';
+import { exitStatus, oneLine, withAdvice } from '../../failure.js';
+import {
+  checkMembers,
+  checkServer,
+  type EndpointResult,
+  evaluateCertificate,
+  evaluateEndpoints,
+  evaluateSpace,
+} from './cluster.js';
 import { type CheckContext, type CheckResult, note, problem, type CheckStatus } from './finding.js';
-import { aboutClocks, checkDelays, checkHistory, checkPermissions, checkSessionTtl } from './store.js';
-import { checkNames } from './names.js';
-import { checkServer } from './server.js';
-import { checkTransactions } from './transactions.js';
+import {
+  aboutClocks,
+  checkDelays,
+  checkHistory,
+  checkNames,
+  checkPermissions,
+  checkSessionTtl,
+  checkTransactions,
+} from './store.js';
 import { evaluateVersions } from './versions.js';
 
 /** The name of the only member that `conclave dev` reports. */

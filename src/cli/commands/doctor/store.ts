@@ -1,11 +1,13 @@
 import { type DatabaseUsage, fullest, longHistory, usageText, usedShare } from '../../../base/quota.js';
 import {
+  compare,
   type Conclave,
   fromKey,
   isConclaveError,
   UnavailableError,
   type WatchNotice,
 } from '../../../index.js';
+import { lookAlikes, lookAlikesAdvice } from '../../hints/similar-names.js';
 import { type CheckContext, type CheckResult, note, ok, problem, warning } from './finding.js';
 
 const rounds = 20;
@@ -18,6 +20,10 @@ const watchMs = 5_000;
 const bytesPerRevision = 600;
 /** The history doubles between two periodic compactions, and should then stay below 80% of the quota. */
 const maxHistoryShare = 0.4;
+/** The default of etcd's `--max-txn-ops`. Conclave's own transactions never need more. */
+const defaultTxnOps = 128;
+/** The lowest limit to which Conclave's batches are known to adapt. */
+const minTxnOps = 32;
 
 /** Latency samples, in milliseconds. */
 export interface Delays {
@@ -217,6 +223,51 @@ export function evaluateHistory(
   return [note('history', `${withSize}. If the compacted revision does not advance, ${advice}`)];
 }
 
+/** Checks etcd's `--max-txn-ops`, which cannot be queried, by a binary search with read-only transactions. */
+export async function checkTransactions({
+  conclave,
+}: Pick<CheckContext, 'conclave'>): Promise<readonly CheckResult[]> {
+  const check = 'transactions';
+  if (await acceptsTxnOps(conclave, defaultTxnOps))
+    return [ok(check, `--max-txn-ops is at least the default of ${defaultTxnOps}`)];
+  let limit = 0;
+  for (let step = defaultTxnOps / 2; step >= 1; step /= 2)
+    if (await acceptsTxnOps(conclave, limit + step)) limit += step;
+  const text = `--max-txn-ops is ${limit}`;
+  const advice = `raise it to the default of ${defaultTxnOps}`;
+  return limit < minTxnOps
+    ? [problem(check, `${text}, and Conclave needs at least ${minTxnOps}`, advice)]
+    : [
+        warning(
+          check,
+          `${text}, so batches are slower, and large multi-locks and atomic enqueues fail`,
+          advice,
+        ),
+      ];
+}
+
+/** Uses comparisons, because the store would nest a list of operations until it fits. */
+async function acceptsTxnOps(conclave: Conclave, count: number): Promise<boolean> {
+  const comparison = compare.version(probeKey(conclave), '=', 0n);
+  try {
+    await conclave.store.txn({ if: Array.from({ length: count }, () => comparison) });
+    return true;
+  } catch (error) {
+    if (isConclaveError(error, 'INVALID_REQUEST')) return false;
+    throw error;
+  }
+}
+
+/**
+ * Checks for lock names that look identical but differ in Unicode normalization, and so are separate locks.
+ */
+export async function checkNames({ conclave }: CheckContext): Promise<readonly CheckResult[]> {
+  const names: string[] = [];
+  for await (const { name } of conclave.list()) names.push(name);
+  const found = lookAlikes(names).map((text) => warning('names', text, lookAlikesAdvice));
+  return found.length > 0 ? found : [ok('names', 'no locks in use have look-alike names')];
+}
+
 /** Reports that clocks were not checked, because they cannot be measured through etcd. */
 export function aboutClocks(): CheckResult {
   return note(
@@ -225,7 +276,7 @@ export function aboutClocks(): CheckResult {
   );
 }
 
-export function probeKey({ namespace }: Conclave): string {
+function probeKey({ namespace }: Conclave): string {
   return `${namespace}/doctor/probe-${process.pid}`;
 }
 
