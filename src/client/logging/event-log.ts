@@ -1,12 +1,25 @@
 import type { DiagnosticEvents } from '../../base/diagnostics.js';
 import { Reporter } from '../../base/reporter.js';
-import type { Clock } from '../../base/runtime.js';
+import type { Clock, Timer } from '../../base/runtime.js';
 import { summarizeError } from './error-summary.js';
 import { type LogEntry, logRules } from './log-rules.js';
 import { checkLogger, type Logger, writeLine } from './logger.js';
-import { Throttle } from './throttle.js';
 
 type EventName = keyof DiagnosticEvents;
+
+const windowMs = 60_000;
+
+/** The lines of one throttled message. It exists only for the minute after the first of them. */
+interface Window {
+  count: number;
+  /** For each scope that has logged the message, the summary to write if any of its lines are suppressed. */
+  readonly summaries: Map<string, Summary>;
+  readonly timer: Timer;
+}
+
+interface Summary extends Pick<LogEntry, 'level'> {
+  readonly fields: { readonly event: EventName; suppressed: number };
+}
 
 /** Creates the reporter of a new client. @throws TypeError for an invalid logger */
 export function reporterFor(logger: Logger | undefined, clock: Clock): Reporter {
@@ -16,21 +29,22 @@ export function reporterFor(logger: Logger | undefined, clock: Clock): Reporter 
   const names = Object.keys(log.rules) as EventName[];
   return new Reporter(
     Object.fromEntries(names.map((name) => [name, (event: never) => log.write(name, event)])),
-    () => log.throttle.flush(),
+    () => log.flush(),
     (error) => (!isObject(error) ? 'unknown' : log.errors.has(error) ? 'yes' : 'no'),
   );
 }
 
-/** Writes the events of one client to its logger. */
+/** Writes the events of one client to its logger, and throttles the messages that have a limit per minute. */
 class EventLog {
   readonly rules = logRules();
-  readonly throttle: Throttle;
   readonly errors = new WeakSet<object>();
   readonly #logger: Logger;
+  readonly #clock: Clock;
+  readonly #windows = new Map<string, Window>();
 
   constructor(logger: Logger, clock: Clock) {
     this.#logger = logger;
-    this.throttle = new Throttle(clock);
+    this.#clock = clock;
   }
 
   write<Name extends EventName>(name: Name, event: DiagnosticEvents[Name]): void {
@@ -51,13 +65,38 @@ class EventLog {
     writeLine(this.#logger, { ...entry, fields });
   }
 
+  /** Ends the minute of every message now. */
+  flush(): void {
+    for (const [message, window] of [...this.#windows]) this.#closeWindow(message, window);
+  }
+
+  /** Counts a line. The first line of each scope in a minute is admitted even beyond the limit. */
   #admit(event: EventName, { level, message, perMinute, scope }: LogEntry): boolean {
     if (perMinute === undefined) return true;
-    const onSuppressed = (suppressed: number): void => {
-      const fields = { event, ...scope, suppressed };
-      writeLine(this.#logger, { level, message: `suppressed lines: ${message}`, fields });
-    };
-    return this.throttle.admit({ key: message, perMinute, source: JSON.stringify({ scope }), onSuppressed });
+    const window = this.#windows.get(message) ?? this.#openWindow(message);
+    const isWithinLimit = ++window.count <= perMinute;
+    const scopeId = JSON.stringify({ scope });
+    const summary = window.summaries.get(scopeId);
+    if (!summary) window.summaries.set(scopeId, { level, fields: { event, ...scope, suppressed: 0 } });
+    if (!summary || isWithinLimit) return true;
+    summary.fields.suppressed++;
+    return false;
+  }
+
+  #openWindow(message: string): Window {
+    const close = (): void => this.#closeWindow(message, window);
+    const timer = this.#clock.setTimer(windowMs, close, { background: true });
+    const window: Window = { count: 0, summaries: new Map(), timer };
+    this.#windows.set(message, window);
+    return window;
+  }
+
+  #closeWindow(message: string, { timer, summaries }: Window): void {
+    timer.cancel();
+    this.#windows.delete(message);
+    for (const { level, fields } of summaries.values())
+      if (fields.suppressed > 0)
+        writeLine(this.#logger, { level, message: `suppressed lines: ${message}`, fields });
   }
 }
 
