@@ -53,7 +53,7 @@ export const electionMutants: readonly Mutant[] = [
   },
   {
     name: 'a candidate leads because an earlier one has just yielded',
-    file: 'src/election/waiting-candidates.ts',
+    file: 'src/election/admission.ts',
     find: 'isFirstOutOfOrder ? oldest : undefined, ',
     replace: '',
     test: 'first-out-of-turn',
