@@ -1,4 +1,5 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
+import { pageFiles } from '#page-files';
 import { checkOptions } from '../../base/wait.js';
 import type { Conclave } from '../../index.js';
 import { checkViewRequest } from '../overview/check-request.js';
@@ -10,7 +11,6 @@ import { checkAction, perform } from './actions.js';
 import { eventStream } from './event-stream.js';
 import { Metrics, metricsType } from './metrics.js';
 import { nodeListener } from './node-listener.js';
-import { pageResponse } from './page-response.js';
 import { preloadModules } from './preload.js';
 import { checkMethod, checkSameOrigin, parseObject, readBody } from './requests.js';
 import { commonHeaders, errorResponse, HttpError, textResponse } from './responses.js';
@@ -204,4 +204,20 @@ export class Routes implements Ui {
     this.#writers.set(namespace, writer);
     return writer;
   }
+}
+
+/**
+ * Serves the page, its script and its style sheet. None of them contains data from etcd.
+ *
+ * @param name the last segment of the path
+ * @throws HttpError
+ */
+function pageResponse(name: string): Response {
+  if (name === '') return textResponse(pageFiles['index.html'], 'text/html; charset=utf-8');
+  if (name === 'app.js') return textResponse(pageFiles[name], 'text/javascript; charset=utf-8');
+  if (name === 'style.css') return textResponse(pageFiles[name], 'text/css; charset=utf-8');
+  if (name === 'index.html') return pageResponse('');
+  if (name.includes('.')) throw new HttpError(404, 'File not found.');
+  // This is the mount path. The page uses relative URLs, which require a trailing slash.
+  return new Response(null, { status: 307, headers: { ...commonHeaders, location: `./${name}/` } });
 }

@@ -7,11 +7,10 @@ import { checkFailures } from './failures.js';
 import { ageText, type Finding, groupsText } from './finding.js';
 import { checkHandlers } from './handlers.js';
 import { checkJobGroups } from './job-groups.js';
-import { checkMissingWorkers, withSimilarQueue } from './missing-workers.js';
-import { checkOutdatedWorkers } from './outdated-workers.js';
 import { checkPause } from './pauses.js';
 import type { StalledJob } from './stalled-jobs.js';
 import type { Waits } from './waits.js';
+import { checkMissingWorkers, checkOutdatedWorkers, withSimilarQueue } from './workers.js';
 
 /** Comparing names is slow, so only this many queues without workers are checked for a typo. */
 const maxTypoChecks = 20;

@@ -5,16 +5,16 @@ import { QueueLayout } from '../../../queue/model/keys.js';
 import { outcomeAt } from '../../../queue/model/location.js';
 import { letterIn } from '../../../queue/read/dead-letter.js';
 import { checkJob } from '../../../queue/read/job-search.js';
-import { type JobValues, type ListedJob, listJobs, readsOf } from '../../../queue/read/jobs.js';
+import { type JobValues, type ListedJob, listJobs, readsOf, readValues } from '../../../queue/read/jobs.js';
 import type { Schedule } from '../../../queue/schedule/schedule.js';
-import { get, prefix } from '../../../store/model/operations.js';
+import { get, type GetOp, prefix } from '../../../store/model/operations.js';
 import type { KeyValue } from '../../../store/model/results.js';
 import { readInBatches } from '../../../store/read/read-together.js';
 import { type DatedKey, maxScannedKeys, newestFirst, newestKeys } from '../queues/newest-keys.js';
 import type { PolledQueue } from '../queues/queue-state.js';
+import { versionId } from '../queues/version-cache.js';
 import type { JobView, JobTab, Page, QueueRequest, ScheduleView } from '../views.js';
 import type { SearchResult } from './job-search.js';
-import { JobValueCache } from './job-value-cache.js';
 import {
   deadLetterView,
   jobView,
@@ -26,6 +26,10 @@ import {
 import type { PageReader } from './page-cache.js';
 
 export const jobsPerPage = 20;
+/** A page ends once its values have this many bytes. */
+const maxPageBytes = 1_000_000;
+/** etcd does not report the size of a value without sending it, so only a few jobs are read at a time. */
+const jobsPerRead = 3;
 /** Matches the cursor of a list that is ordered by time: a mod revision and a key. */
 const timeCursor = /^(\d{1,19}) (.+)$/s;
 
@@ -50,7 +54,8 @@ export interface JobListData {
 /** Reads one page of the jobs of a queue. A refresh transfers only the values that have changed. */
 export class JobListReader implements PageReader<JobListRequest, JobListData> {
   readonly #conclave: Conclave;
-  readonly #values = new JobValueCache();
+  /** The stored values of the last page that was read, by key version. */
+  #values = new Map<string, KeyValue>();
 
   constructor(conclave: Conclave) {
     this.#conclave = conclave;
@@ -91,7 +96,7 @@ export class JobListReader implements PageReader<JobListRequest, JobListData> {
       this.#conclave.store,
       layout,
       options,
-      async (...args) => (values = await this.#values.read(...args)),
+      async (_, reads) => (values = await this.#readValues(reads)),
     );
     // A listed outcome lacks the times that are stored with it.
     const rows =
@@ -104,7 +109,7 @@ export class JobListReader implements PageReader<JobListRequest, JobListData> {
   /** Omits the jobs that have moved, or no longer match, since the search found them. */
   async #matches(layout: QueueLayout, request: JobListRequest, found: SearchResult): Promise<Jobs> {
     const reads = found.keys.map((key) => readsOf(layout, key, 0n));
-    const values = await this.#values.read(this.#conclave.store, reads);
+    const values = await this.#readValues(reads);
     const filter = { ...request, maxLength: visibleLength };
     const rows = values.flatMap((each) => checkJob(layout, each, filter).job ?? []).flatMap(rowsOf);
     const next = values.length < reads.length ? found.keys[values.length - 1] : found.next;
@@ -141,12 +146,37 @@ export class JobListReader implements PageReader<JobListRequest, JobListData> {
     const cursor = after === undefined ? undefined : parseCursor(after);
     const rest = cursor ? keys.filter((key) => newestFirst(key, cursor) > 0) : keys;
     const reads = rest.slice(0, jobsPerPage).map(({ key }) => [get(key)]);
-    const values = await this.#values.read(this.#conclave.store, reads);
+    const values = await this.#readValues(reads);
     const last = values.length < rest.length ? rest[values.length - 1] : undefined;
     return {
       rows: values.flatMap(([kv]) => (kv ? rowOf(kv) : [])),
       ...(last && { next: `${last.modRevision} ${last.key}` }),
     };
+  }
+
+  /** Reads the values that are not cached, and stops at the page's size limit. */
+  async #readValues(jobs: readonly (readonly GetOp[])[]): Promise<readonly JobValues[]> {
+    const { store } = this.#conclave;
+    const keysOnly = jobs.map((reads) => reads.map((op) => ({ ...op, keysOnly: true })));
+    const keys = await readValues(store, keysOnly);
+    const revision = jobs[0]?.[0]?.revision ?? 0n;
+    const values = new Map<string, KeyValue>();
+    const page: JobValues[] = [];
+    let bytes = 0;
+    while (page.length < keys.length && bytes < maxPageBytes) {
+      const batch = keys.slice(page.length, page.length + jobsPerRead);
+      const wanted = batch.flat().filter((kv) => kv !== undefined);
+      const known = wanted.map((kv) => this.#values.get(versionId(kv)));
+      const reads = wanted.filter((_, i) => !known[i]).map(({ key }) => get(key, { revision }));
+      const [fetched = []] = reads.length > 0 ? await readValues(store, [reads]) : [];
+      for (const kv of [...known, ...fetched].filter((each) => each !== undefined)) {
+        values.set(versionId(kv), kv);
+        bytes += kv.value.length;
+      }
+      page.push(...batch.map((job) => job.map((kv) => kv && values.get(versionId(kv)))));
+    }
+    this.#values = values;
+    return page;
   }
 }
 

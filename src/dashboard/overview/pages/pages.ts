@@ -1,15 +1,19 @@
 import { fromIsoTime } from '../../../base/runtime.js';
+import type { LineKind } from '../../../core/wait-queue/kinds.js';
+import type { KeyValue } from '../../../store/model/results.js';
 import type { Histories } from '../queues/history.js';
 import { isSameResource, resourceOf } from '../resource-id.js';
 import { barrierView } from '../resources/barriers.js';
 import { rateLimiterView } from '../resources/rate-limiters.js';
+import { lockView, type DecodedWaitQueue } from '../resources/wait-queues.js';
 import type { Snapshot } from '../snapshot.js';
 import type { ResourceId, View, ViewRequest } from '../views.js';
 import { listPage, topRows } from './lists.js';
-import { lockPage } from './lock-page.js';
 import { processDetails } from './processes.js';
 import type { QueuePages } from './queue-pages.js';
-import { maxOnPage, withProblem } from './rows.js';
+import { maxInRow, maxOnPage, withProblem } from './rows.js';
+
+const maxRelatedLocks = 20;
 
 /** The data of views that is not in the snapshot. */
 export interface Sources {
@@ -81,6 +85,29 @@ export async function viewOf(
       // The compiler cannot relate the name of a list to its row type across a union.
       return { view: request.view, summary, page: listPage(snapshot, request.view, request) } as View;
   }
+}
+
+/** Returns a lock or an election, with the locks for which its holders wait and those that its waiters hold. */
+function lockPage(snapshot: Snapshot, resource: ResourceId): View {
+  const { summary, cycles, waitQueues } = snapshot;
+  const waitQueue: DecodedWaitQueue = find(waitQueues, resource) ?? {
+    ...{ ...resourceOf(resource), kind: resource.kind as LineKind },
+    ...{ holders: [], waiters: [], limit: undefined },
+  };
+  const sessionsOf = (tickets: readonly KeyValue[]): ReadonlySet<bigint> =>
+    new Set(tickets.map(({ lease }) => lease).filter((lease) => lease !== 0n));
+  const [holding, waiting] = [sessionsOf(waitQueue.holders), sessionsOf(waitQueue.waiters)];
+  const locks = waitQueues.filter((other) => other !== waitQueue && other.kind !== 'election');
+  const wanted = locks.filter(({ waiters }) => waiters.some(({ lease }) => holding.has(lease)));
+  const held = locks.filter(({ holders }) => holders.some(({ lease }) => waiting.has(lease)));
+  const related = [...new Set([...wanted, ...held])]; // in this order, because a waiter may hold thousands
+  const shown = [...waitQueue.holders.slice(0, maxOnPage), ...waitQueue.waiters.slice(0, maxOnPage)];
+  const leases = shown.map(({ lease }) => lease);
+  return {
+    ...{ view: 'line', summary, line: withProblem(snapshot, lockView(waitQueue, maxOnPage)) },
+    blockedBy: related.slice(0, maxRelatedLocks).map((other) => lockView(other, maxInRow, leases)),
+    circles: cycles.filter(({ links }) => links.some((link) => isSameResource(link.thing, resource))),
+  };
 }
 
 function find<Row extends ResourceId>(rows: readonly Row[], resource: ResourceId): Row | undefined {

@@ -2,28 +2,31 @@ import { CallOrder } from '../../../base/call-order.js';
 import { encodeName } from '../../../base/keys.js';
 import { isoTime } from '../../../base/runtime.js';
 import type { Conclave } from '../../../client/conclave.js';
+import { QueueLayout } from '../../../queue/model/keys.js';
+import { readTogether } from '../../../store/read/read-together.js';
 import type { Worker } from '../queues/activity.js';
+import { groupIn, groupReads, type JobGroup } from '../queues/job-groups.js';
 import { backlogOf, type PolledQueue } from '../queues/queue-state.js';
 import { idOf, isSameResource, resourceOf } from '../resource-id.js';
 import type { Snapshot } from '../snapshot.js';
 import type {
-  ProblemCause,
   JobGroupDetails,
   JobLink,
   JobTab,
   ListRequest,
   Problem,
+  ProblemCause,
   QueueRequest,
+  QueueView,
   ResourceId,
   View,
   WorkerView,
 } from '../views.js';
 import { type JobPageData, JobReader, type JobRequest } from './job-details.js';
-import { type CountedGroup, type JobGroupRequest, readJobGroup } from './job-group.js';
 import { readJobLinks } from './job-links.js';
 import { type JobListData, JobListReader, type JobListRequest, jobsPerPage } from './job-list.js';
 import { type NextPage, searchReader, type SearchRequest, type SearchResult } from './job-search.js';
-import { visibleLength } from './job-views.js';
+import { unlessNewerVersion, visibleLength } from './job-views.js';
 import { PageCache, type PageReader } from './page-cache.js';
 import { waitView } from './processes.js';
 import { emptyQueueView, jobGroupView, maxOnPage, queueView, withProblem } from './rows.js';
@@ -47,6 +50,13 @@ const statesByCause: Partial<Record<ProblemCause, readonly JobTab[]>> = {
   'group-paused': ['grouped'],
 };
 const usualStates = ['ready', 'running', 'grouped', 'delayed', 'held', 'dead'] as const;
+
+interface JobGroupRequest {
+  readonly queue: ResourceId;
+  readonly group: string;
+}
+
+type CountedGroup = JobGroup & Pick<QueueView, 'jobs'>;
 
 /**
  * Builds the views that read jobs from etcd. Only queues in the snapshot are read, so no request reaches
@@ -189,6 +199,30 @@ async function read<Input, Page>(
   { id, input }: { readonly id: string; readonly input: Input },
 ): Promise<Page | undefined> {
   return summary.store.isAnswering ? cache.read(id, input) : cache.last(id);
+}
+
+/**
+ * Reads the limits and job counts of one group.
+ *
+ * @returns undefined if a newer version wrote its jobs
+ * @throws the same errors as `Queue.inspect`
+ */
+async function readJobGroup(
+  conclave: Conclave,
+  { queue, group }: JobGroupRequest,
+): Promise<CountedGroup | undefined> {
+  const layout = new QueueLayout(queue.namespace, queue.name);
+  await using client = conclave.inNamespace(queue.namespace);
+  const [state, { results }] = await Promise.all([
+    client.queue(queue.name).inspect({ group }).catch(unlessNewerVersion),
+    readTogether(client.store, groupReads(layout, group)),
+  ]);
+  if (!state) return undefined;
+  const { ready, grouped, delayed, held, running, dead } = state;
+  return {
+    ...groupIn(layout, group, results),
+    jobs: { ready, grouped, delayed, held, running: running.length, dead },
+  };
 }
 
 /** Returns whether a queue can exist although it is not in the snapshot. */
