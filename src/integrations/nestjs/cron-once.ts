@@ -1,7 +1,15 @@
 import { sleep } from '../../base/runtime.js';
 import { checkOptions } from '../../base/wait.js';
-import type { Leadership, QueueOptions, ScheduleOptions, Timing } from '../../index.js';
-import { handlerDecorator } from './handler.js';
+import {
+  Conclave,
+  type Leadership,
+  type QueueOptions,
+  type ScheduleOptions,
+  type Timing,
+} from '../../index.js';
+import { listQueues } from '../../queue/read/list-queues.js';
+import type { BoundHandler } from './discovery.js';
+import { decoratorText, handlerDecorator } from './handler.js';
 
 export interface CronOnceOptions
   extends Pick<ScheduleOptions, 'catchUp' | 'attempts' | 'backoff'>, Pick<QueueOptions, 'timeoutMs'> {
@@ -18,11 +26,8 @@ export interface CronOnceOptions
  * differs.
  */
 const rescheduleMs = 60_000;
-
-/** Returns the start of the queue name of every `@CronOnce` in an application. */
-export function cronQueuePrefix(application: string): string {
-  return `cron/${application}/`;
-}
+/** How often a schedule that only other replicas declare is checked again. */
+const recheckMs = 60_000;
 
 /**
  * Calls a method in one replica at each occurrence of a schedule. The method receives the `Delivery` of a job
@@ -68,4 +73,51 @@ export function CronOnce(
       (loopOptions) => conclave.election(queueName).lead(reschedule, { ...loopOptions, onError }),
     ];
   });
+}
+
+/**
+ * Yields a warning for each stored `@CronOnce` schedule that no running replica declares. Every replica that
+ * declares one is a candidate in the election named after its queue. While other replicas still do, as in a
+ * rolling deploy, the schedule is checked again every minute.
+ *
+ * Alternative not chosen: deleting the schedule. Its replicas may only be down, for example during a rollback
+ * or because they are a separate deployment, and they would then not catch up on the occurrence they missed.
+ */
+export async function* abandonedSchedules(
+  conclave: Conclave,
+  handlers: readonly BoundHandler[],
+  { application, signal }: { readonly application: string; readonly signal: AbortSignal },
+): AsyncGenerator<string> {
+  const queuePrefix = cronQueuePrefix(application);
+  const client = Conclave.contextOf(conclave);
+  const undeclared = new Set<string>();
+  for await (const queue of listQueues(client, queuePrefix)) {
+    const name = queue.slice(queuePrefix.length);
+    if (!handlers.some(({ decorator }) => decorator === decoratorText('@CronOnce', name)))
+      undeclared.add(name);
+  }
+  while (undeclared.size > 0) {
+    for (const name of undeclared) {
+      const queue = queuePrefix + name;
+      if ((await conclave.election(queue).candidates()).length > 0) continue;
+      undeclared.delete(name);
+      const schedules = await conclave.queue(queue).schedules();
+      if (!schedules.some((schedule) => schedule.name === name)) continue;
+      const operands = [queue, name, '--namespace', conclave.namespace].map(shellWord).join(' ');
+      yield (
+        `@CronOnce(${JSON.stringify(name)}) is not in any running replica, but its schedule is still stored. ` +
+        `If you removed or renamed it, delete the schedule with: conclave queue unschedule ${operands}`
+      );
+    }
+    if (undeclared.size > 0) await sleep(client.runtime, recheckMs, { signal });
+  }
+}
+
+/** Returns the start of the queue name of every `@CronOnce` in an application. */
+function cronQueuePrefix(application: string): string {
+  return `cron/${application}/`;
+}
+
+function shellWord(word: string): string {
+  return /^[\w./:@-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`;
 }

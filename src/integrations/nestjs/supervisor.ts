@@ -1,13 +1,12 @@
 import { inspect } from 'node:util';
 import { Logger } from '@nestjs/common';
 import { settledWithin } from '../../base/wait.js';
-import { ClosedError, Conclave, type Hold } from '../../index.js';
 import { abortTimeoutMs } from '../../client/shutdown/shutdown.js';
-import { abandonedSchedules } from './abandoned-schedules.js';
+import { ClosedError, Conclave, type Hold } from '../../index.js';
 import type { Owner } from './binding.js';
-import { cronQueuePrefix } from './cron-once.js';
+import { abandonedSchedules } from './cron-once.js';
 import { type BoundHandler, handlersIn, handlersOutside, type Provided } from './discovery.js';
-import { decoratorText, handlersOf, type HandlerLoop } from './handler.js';
+import { handlersOf, type HandlerLoop } from './handler.js';
 import { checkResult } from './method.js';
 import type { CheckedOptions } from './options.js';
 
@@ -144,12 +143,7 @@ export class HandlerSupervisor implements Owner {
   async #warnOfAbandonedSchedules(handlers: readonly BoundHandler[]): Promise<void> {
     const { application } = this.#options;
     if (application === undefined) return;
-    const warnings = abandonedSchedules({
-      conclave: this.conclave,
-      queuePrefix: cronQueuePrefix(application),
-      isDeclared: (name) => handlers.some(({ decorator }) => decorator === decoratorText('@CronOnce', name)),
-      signal: this.#stop.signal,
-    });
+    const warnings = abandonedSchedules(this.conclave, handlers, { application, signal: this.#stop.signal });
     for await (const warning of warnings) this.#logger.warn(warning);
   }
 

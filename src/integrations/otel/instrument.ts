@@ -3,7 +3,6 @@ import { checkIntegerRange } from '../../base/numbers.js';
 import { checkOptions } from '../../base/wait.js';
 import { observeLocks } from './locks.js';
 import { observeQueues } from './queues.js';
-import { observeSessions } from './sessions.js';
 import { Telemetry } from './telemetry.js';
 
 export interface InstrumentOptions {
@@ -57,4 +56,19 @@ export function instrument(options: InstrumentOptions = {}): Instrumentation {
     if (running === telemetry) running = undefined;
   };
   return { disable, [Symbol.dispose]: disable };
+}
+
+/** Records metrics for the health of this process's sessions and etcd connection. */
+function observeSessions(telemetry: Telemetry): void {
+  telemetry.onEvent('conclave:keep-alive', ({ latencyMs }) =>
+    telemetry.instruments.renewals.record(latencyMs / 1_000),
+  );
+  telemetry.onEvent('conclave:event-loop-lag', ({ lagMs }) =>
+    telemetry.instruments.lags.record(lagMs / 1_000),
+  );
+  telemetry.onEvent('conclave:retry', () => telemetry.instruments.retries.add(1));
+  telemetry.onEvent('conclave:other-store', () => telemetry.instruments.replacements.add(1));
+  telemetry.onEvent('conclave:session-lost', ({ reason }) =>
+    telemetry.instruments.losses.add(1, { 'conclave.session.reason': reason }),
+  );
 }

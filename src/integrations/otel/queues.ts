@@ -2,6 +2,7 @@ import {
   type Attributes,
   type Context,
   context,
+  createContextKey,
   propagation,
   ROOT_CONTEXT,
   type Span,
@@ -13,8 +14,6 @@ import {
 import type { QueueFacts } from '../../base/activity.js';
 import { boundedLabel, other } from './bounded-label.js';
 import { enterContext, storeContext } from './hold-context.js';
-import { chainDepthOf, injectChain, withChain } from './job-chains.js';
-import { serverAttributes } from './server-attributes.js';
 import type { Telemetry } from './telemetry.js';
 
 const spanKinds = {
@@ -23,6 +22,16 @@ const spanKinds = {
   process: SpanKind.CONSUMER,
   settle: SpanKind.CLIENT,
 };
+
+/**
+ * The most jobs that follow each other in one trace. A job that enqueues its successor would otherwise extend
+ * its trace forever, and one sampling decision would cover all of that work.
+ */
+const maxChainLength = 10;
+
+/** The field of a job's stored trace context that counts the jobs before it in its trace. */
+const depthField = 'conclave-depth';
+const chainLengthKey = createContextKey('conclave: the number of jobs that led to this context');
 
 /** An operation as defined by the messaging semantic conventions. */
 interface Operation extends SpanOptions {
@@ -126,4 +135,29 @@ export function observeQueues(telemetry: Telemetry, maxQueues: number): void {
         telemetry.instruments.operations.record(seconds, { ...labels, ...outcome }),
     };
   });
+}
+
+/** Records in a new job's trace context how many jobs led to it. */
+function injectChain(producer: Context, trace: Record<string, string>): void {
+  const length = producer.getValue(chainLengthKey);
+  if (typeof length === 'number') trace[depthField] = String(length);
+}
+
+/** Returns the number of jobs before this one in its producer's trace, or undefined if that trace is full. */
+function chainDepthOf(trace: Readonly<Record<string, string>>): number | undefined {
+  const depth = Number(trace[depthField] ?? 0);
+  return depth >= 0 && depth < maxChainLength ? depth : undefined;
+}
+
+/** Returns the context for the handler of a job that has `depth` jobs before it in its trace. */
+function withChain(handler: Context, depth: number): Context {
+  return handler.setValue(chainLengthKey, depth + 1);
+}
+
+/** Describes an endpoint with the conventional attributes. The in-memory engine has none. */
+function serverAttributes(endpoint: string): Attributes {
+  const [, path] = /^unixs?:(?:\/\/)?(.*)$/s.exec(endpoint) ?? [];
+  if (path !== undefined) return { 'server.address': path };
+  const [, host, port] = /^https?:\/\/\[?(.*?)\]?:(\d+)$/.exec(endpoint) ?? [];
+  return host === undefined ? {} : { 'server.address': host, 'server.port': Number(port) };
 }

@@ -4,20 +4,24 @@ import { sleep } from '../../base/runtime.js';
 import type { InputOf } from '../../base/schema.js';
 import type { ClientContext } from '../../core/context/client-context.js';
 import type { Hold } from '../../core/hold/hold.js';
-import { withoutDuplicates } from '../../queue/enqueue/duplicates.js';
-import { beginSending } from '../../queue/enqueue/tracing.js';
-import type { Move } from '../../queue/model/batch.js';
-import { nextJobsMove } from '../../queue/enqueue/next-job.js';
-import { jobsPerTransaction } from '../../queue/model/batch.js';
-import { Queue } from '../../queue/queue.js';
+import { areDuplicates, withoutDuplicates } from '../../queue/enqueue/duplicates.js';
+import { nextJobsMove, type PreparedNextJob } from '../../queue/enqueue/next-job.js';
 import { SizeLimit } from '../../queue/enqueue/size-limit.js';
+import { beginSending } from '../../queue/enqueue/tracing.js';
+import { jobsPerTransaction, type Move, splitForTransactions } from '../../queue/model/batch.js';
+import { Queue } from '../../queue/queue.js';
 import { compare, put } from '../../store/model/operations.js';
 import { readTogether } from '../../store/read/read-together.js';
-import { Batches, type RowJob } from './batches.js';
-import { type Checkpoint, decodeCheckpoint, encodeCheckpoint, type CheckpointEntry } from './checkpoint.js';
+import { type Checkpoint, type CheckpointEntry, decodeCheckpoint, encodeCheckpoint } from './checkpoint.js';
+import { digestOf } from './digest.js';
 import type { CheckedOutboxOptions, OutboxId, OutboxRow } from './options.js';
 import { Ownership } from './ownership.js';
 import { TableAdapter } from './table.js';
+
+/** A row that is ready to be enqueued. */
+interface RowJob<Id extends OutboxId> extends PreparedNextJob {
+  readonly entry: CheckpointEntry<Id>;
+}
 
 /** The rows for which the queue has room, and the comparisons that check that it still does. */
 interface Admitted<Id extends OutboxId> extends Move {
@@ -25,6 +29,11 @@ interface Admitted<Id extends OutboxId> extends Move {
 }
 
 const maxConflictBackoffMs = 50;
+/**
+ * The maximum number of rejected rows that the relay skips. Each of them is read and validated again with
+ * every batch.
+ */
+const maxRejected = 1_000;
 
 /**
  * The leader's loop:
@@ -51,9 +60,10 @@ export class Relay<T, Id extends OutboxId> {
   readonly #options: CheckedOutboxOptions<T, Id>;
   readonly #key: string;
   readonly #table: TableAdapter<T, Id>;
-  readonly #batches: Batches<T, Id>;
   readonly #ownership: Ownership;
   readonly #sizeLimit: SizeLimit | undefined;
+  /** The rows of the most recent read that the queue rejected. */
+  #rejected: ReadonlySet<Id> = new Set();
 
   /** Performs no I/O. @throws TypeError or RangeError for an invalid name */
   constructor(options: CheckedOutboxOptions<T, Id>) {
@@ -62,7 +72,6 @@ export class Relay<T, Id extends OutboxId> {
     this.#options = options;
     this.#key = outboxKey(client.namespace, options.name);
     this.#table = new TableAdapter(client.runtime, options);
-    this.#batches = new Batches(options);
     this.#ownership = new Ownership(options.title);
     this.#sizeLimit = maxSize === Infinity ? undefined : new SizeLimit(layout, maxSize);
   }
@@ -83,14 +92,14 @@ export class Relay<T, Id extends OutboxId> {
   async #advance(checkpoint: Checkpoint<Id>, leadership: Hold): Promise<Checkpoint<Id> | undefined> {
     const { signal } = leadership;
     const { own, unverified } = this.#ownership.split(checkpoint.entries);
-    const { limit } = this.#batches;
+    const limit = this.#readLimit;
     const rows = await this.#removeAndRead(
       own.map(({ id }) => id),
       limit,
       signal,
     );
     if (this.#ownership.verify(unverified, rows)) return checkpoint;
-    const batch = await this.#prepare(rows, signal);
+    const batch = await this.#batchOf(rows, signal);
     const isDrained = batch.length === 0 && rows.length < limit;
     const now = this.#client.runtime.now();
     const kept = isDrained ? this.#ownership.keepMissing(unverified, now) : unverified;
@@ -101,6 +110,11 @@ export class Relay<T, Id extends OutboxId> {
       return this.#commit(admitted, kept, checkpoint, leadership);
     await sleep(this.#client.runtime, this.#options.pollMs, { signal });
     return checkpoint;
+  }
+
+  /** The number of rows to read. Rejected rows stay in the table, so a read has to get past them. */
+  get #readLimit(): number {
+    return jobsPerTransaction + Math.min(this.#rejected.size, maxRejected);
   }
 
   async #removeAndRead(
@@ -121,13 +135,48 @@ export class Relay<T, Id extends OutboxId> {
     return rows;
   }
 
-  #prepare(rows: readonly OutboxRow<InputOf<T>, Id>[], signal: AbortSignal): Promise<readonly RowJob<Id>[]> {
-    const { onError } = this.#options;
-    return this.#batches.of(rows, (error, row) => {
-      signal.throwIfAborted(); // a closing Conclave rejects every row
-      if (!onError) throw error;
-      onError(error, row);
-    });
+  /**
+   * Returns jobs for the first valid rows, as many as fit in one transaction. Reports each rejected row once.
+   *
+   * @throws ConflictError if there are too many rejected rows to read past them
+   */
+  async #batchOf(
+    rows: readonly OutboxRow<InputOf<T>, Id>[],
+    signal: AbortSignal,
+  ): Promise<readonly RowJob<Id>[]> {
+    const { title, onError } = this.#options;
+    const jobs: RowJob<Id>[] = [];
+    const rejected = new Set<Id>();
+    for (const row of rows) {
+      try {
+        jobs.push(await this.#prepare(row));
+      } catch (cause) {
+        rejected.add(row.id);
+        if (this.#rejected.has(row.id)) continue;
+        signal.throwIfAborted(); // a closing Conclave rejects every row
+        const message = `${title}: row ${row.id} cannot be enqueued and stays in the table until you correct or delete it`;
+        const error = new Error(`${message}: ${String(cause)}`, { cause });
+        if (!onError) throw error;
+        onError(error, row);
+      }
+    }
+    this.#rejected = rejected;
+    if (jobs.length === 0 && rejected.size >= this.#readLimit)
+      throw new ConflictError(
+        `${title}: the first ${rejected.size} rows cannot be enqueued and are blocking all other rows. Correct or delete them.`,
+      );
+    const [first = []] = splitForTransactions(
+      jobs.map(({ job }) => job),
+      areDuplicates,
+    );
+    return jobs.slice(0, first.length);
+  }
+
+  async #prepare(row: OutboxRow<InputOf<T>, Id>): Promise<RowJob<Id>> {
+    const entry = { id: row.id, digest: digestOf(row) }; // first, because a schema may mutate the value
+    const prepared = await this.#options.queue.nextJob(row.value, row.options ?? {}).prepare();
+    if (prepared.job.replaces) throw new TypeError('an outbox row cannot use replace. Use reuseId instead.');
+    return { ...prepared, entry };
   }
 
   async #admit(batch: readonly RowJob<Id>[], signal: AbortSignal): Promise<Admitted<Id>> {
