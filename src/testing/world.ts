@@ -1,7 +1,7 @@
 import { warnOfTimestamp } from '../base/numbers.js';
 import { sleep } from '../base/runtime.js';
 import { Conclave, type ConclaveOptions } from '../client/conclave.js';
-import type { Probe } from '../base/probes.js';
+import { type Probe, probes } from '../base/probes.js';
 import { lockObservers } from '../core/hold/lock-observer.js';
 import { Engine } from '../transport/memory/engine.js';
 import { MemoryTransport } from '../transport/memory/transport.js';
@@ -20,7 +20,6 @@ import { RevisionHistory } from './revision-history.js';
 import { checkMs } from './path.js';
 import { Peer } from './peer.js';
 import { PeerRuntime, wallStart } from './peer-runtime.js';
-import { checkProbe, ProbeHooks } from './probe-hooks.js';
 import { Random } from './random.js';
 import { Trace } from './trace.js';
 import { type Drain, VirtualClock } from './virtual-clock.js';
@@ -151,7 +150,7 @@ export class World extends Faults implements AsyncDisposable {
   readonly #revisions: RevisionHistory;
   readonly #catchUp: WatchCatchUp;
   readonly #allowedPrefixes: string[] = [];
-  readonly #probes = new ProbeHooks();
+  readonly #probeHooks = new Set<(peer: Peer, passed: Probe) => void>();
   readonly #lockOrder: LockOrder | undefined;
   #disposed: Promise<void> | undefined;
 
@@ -245,7 +244,7 @@ export class World extends Faults implements AsyncDisposable {
       idBase: this.#idBase,
       isTraced: this.trace.isOn,
       minFaultCheckMs: this.#isFastForward ? fastForwardCheckMs : 0,
-      onProbe: (at, probe) => this.#probes.pass(at, probe),
+      onProbe: (at, probe) => this.#probeHooks.forEach((hook) => hook(at, probe)),
       onTraffic: (...words) => this.trace.add(...words),
     });
     for (const route of peer.transport.routes) this.join(route);
@@ -350,8 +349,23 @@ export class World extends Faults implements AsyncDisposable {
     callback: (peer: Peer) => void,
     { client }: { client?: Party | undefined } = {},
   ): Fault {
-    checkProbe(name);
-    return this.#probes.add(name, { callback, peer: client && this.peerOf(client) });
+    // A callback on a misspelled probe would never run, and the test would pass.
+    if (!probes.includes(name))
+      throw new TypeError(`unknown probe ${name}; expected one of ${probes.join(', ')}`);
+    const only = client && this.peerOf(client);
+    let hasFired = false;
+    const hook = (peer: Peer, passed: Probe): void => {
+      if (passed !== name || (only !== undefined && peer !== only)) return;
+      hasFired = true;
+      callback(peer);
+    };
+    this.#probeHooks.add(hook);
+    return {
+      get hasFired() {
+        return hasFired;
+      },
+      cancel: () => this.#probeHooks.delete(hook),
+    };
   }
 
   /** Returns a hash of everything sent and delivered so far. Identical runs have the same hash. */
@@ -388,7 +402,7 @@ export class World extends Faults implements AsyncDisposable {
   }
 
   async #dispose(): Promise<void> {
-    this.#probes.clear();
+    this.#probeHooks.clear();
     this.mend();
     const isLiving = ({ activity }: Peer): boolean => activity !== 'crashed';
     const living = [...this.clients].filter(([, peer]) => isLiving(peer));
