@@ -1,8 +1,24 @@
+import type { ISnapshotResponse } from 'etcd3';
+
+import { whenAborted } from '../../../base/cancellation.js';
 import { UnsupportedError } from '../../../base/errors.js';
 import type { AdminCalls, AdminMethod, SnapshotPiece } from '../../../store/admin/admin-calls.js';
-import type { AdminTransport, UnaryOptions } from '../../../store/transport.js';
-import { AdminConnections, type AdminOptions } from './connections.js';
-import { loadEtcd3 } from './etcd3.js';
+import type { AdminTransport, TransportError, UnaryOptions } from '../../../store/transport.js';
+import { authenticated, type Tokens } from '../authenticator.js';
+import { ActiveCalls } from '../calls.js';
+import { asTransportError, isConnectionFailure } from '../transport-error.js';
+import { AdminChannel, type ChannelContext } from './channel.js';
+import { type Etcd3, loadEtcd3 } from './etcd3.js';
+import { adminMethods, type RpcCodec } from './methods.js';
+
+interface AdminOptions extends ChannelContext {
+  /**
+   * Returns the source of auth tokens for an endpoint.
+   *
+   * @throws TransportError if requests to that endpoint are not allowed
+   */
+  readonly loginAt: (endpoint: string) => Tokens;
+}
 
 /**
  * Administers a cluster through the npm package `etcd3`, which is loaded on the first call. Administration
@@ -12,7 +28,10 @@ import { loadEtcd3 } from './etcd3.js';
 export class EtcdAdmin implements AdminTransport {
   readonly admit: AdminTransport['admit'];
   readonly #options: AdminOptions;
-  #connections: Promise<AdminConnections> | undefined;
+  readonly #calls = new ActiveCalls();
+  /** The connection to each endpoint. */
+  readonly #channels = new Map<string, AdminChannel>();
+  #etcd3: Promise<Etcd3> | undefined;
 
   constructor(options: AdminOptions, admit: AdminTransport['admit']) {
     this.#options = options;
@@ -27,23 +46,85 @@ export class EtcdAdmin implements AdminTransport {
     endpoint: string,
     method: M,
     request: AdminCalls[M]['request'],
-    options: UnaryOptions,
+    { signal, requireLeader }: UnaryOptions,
   ): Promise<AdminCalls[M]['response']> {
-    return (await this.#loaded()).unary(endpoint, method, request, options);
+    const etcd3 = await this.#loaded();
+    const { rpc, encode, decode }: RpcCodec<AdminCalls[M]['request'], AdminCalls[M]['response']> =
+      adminMethods[method];
+    return this.#calls.runUntil(signal, endpoint, (call) =>
+      this.#withChannel(etcd3, endpoint, async (channel) => {
+        const message = encode(request);
+        const result = await authenticated(this.#options.loginAt(endpoint), (token) =>
+          channel.unary(call, rpc, message, { token, requireLeader }),
+        );
+        return decode(result as never); // the RPC definition determines the type of the response
+      }),
+    );
   }
 
+  /** Yields the chunks with backpressure. The stream is an active call, so `close` aborts it too. */
   async *snapshot(endpoint: string, signal: AbortSignal): AsyncGenerator<SnapshotPiece, void, undefined> {
-    yield* (await this.#loaded()).snapshot(endpoint, signal);
+    const etcd3 = await this.#loaded();
+    const end: { error?: TransportError } = {};
+    let fail: (error: TransportError) => void = () => {};
+    const ended = new Promise<never>((_, reject) => (fail = reject));
+    ended.catch(() => {}); // the error is also reported through `end`
+    const call = this.#calls.begin(endpoint, (error) => {
+      end.error = error;
+      fail(error);
+    });
+    call.onDone(whenAborted(signal, () => call.abort('cancelled', 'canceled by the caller', signal.reason)));
+    try {
+      const opening = this.#withChannel(etcd3, endpoint, async (channel) => {
+        // Use a fresh token, because this stream would not detect that a stale token was rejected.
+        const token = await this.#options.loginAt(endpoint).freshToken();
+        return channel.serverStream(call, ['Maintenance', 'snapshot'], {}, { token, requireLeader: false });
+      });
+      const stream = await Promise.race([opening, ended]); // the login may hang
+      for await (const message of stream) {
+        if (end.error) break; // the stream still yields messages that it buffered before the failure
+        const { blob, remaining_bytes } = message as ISnapshotResponse;
+        yield { bytes: blob, remainingBytes: BigInt(remaining_bytes) }; // no copy: chunks are not retained
+      }
+    } catch (error) {
+      throw end.error ?? asTransportError(error);
+    } finally {
+      call.cancel();
+    }
+    // A stream can be fully consumed and still have failed.
+    if (end.error) throw end.error;
   }
 
   async close(): Promise<void> {
-    const connections = await this.#connections?.catch(() => undefined); // there are no connections if loading failed
-    connections?.close();
+    await this.#etcd3?.catch(() => {}); // the calls that are waiting for the package go first
+    for (const [endpoint, channel] of this.#channels) {
+      this.#calls.abort(endpoint, 'cancelled', 'the transport is closed');
+      channel.close();
+    }
   }
 
-  #loaded(): Promise<AdminConnections> {
-    this.#connections ??= loadEtcd3().then((etcd3) => new AdminConnections(etcd3, this.#options), notLoaded);
-    return this.#connections;
+  #loaded(): Promise<Etcd3> {
+    return (this.#etcd3 ??= loadEtcd3().catch(notLoaded));
+  }
+
+  /** Runs `work` on the channel of an endpoint, and discards the channel if the connection failed. */
+  async #withChannel<T>(
+    etcd3: Etcd3,
+    endpoint: string,
+    work: (channel: AdminChannel) => Promise<T>,
+  ): Promise<T> {
+    this.#options.loginAt(endpoint); // throws for an unknown endpoint
+    const channel = this.#channels.get(endpoint) ?? new AdminChannel(etcd3, endpoint, this.#options);
+    this.#channels.set(endpoint, channel);
+    try {
+      return await work(channel);
+    } catch (error) {
+      if (isConnectionFailure(asTransportError(error))) {
+        channel.close();
+        this.#channels.delete(endpoint);
+      }
+      throw error;
+    }
   }
 }
 
