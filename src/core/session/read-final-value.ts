@@ -1,6 +1,7 @@
 import { isConclaveError } from '../../base/errors.js';
 import { sleep } from '../../base/runtime.js';
 import type { Answer, GetResult, KeyValue } from '../../store/model/results.js';
+import { bisectDeletion, ignoreCompacted } from '../../store/read/bisect-deletion.js';
 import { retry } from '../../store/request/retry.js';
 import type { Session } from './session.js';
 
@@ -16,9 +17,6 @@ const pollMs = 500;
  * was applied. If the session has only missed its local deadline, its lease may still exist. This function
  * then waits until the lease expires, or until the session revokes it at the expected expiry time.
  *
- * D is found by binary search over revisions, not with a watch. A watch from an old revision would make the
- * server scan every revision since then, and etcd before 3.4.36 can drop the delete event.
- *
  * @throws CompactedError if D - 1 has been compacted; ClosedError; the signal's reason
  */
 export async function readFinalValue(
@@ -26,13 +24,10 @@ export async function readFinalValue(
   key: string,
   signal: AbortSignal,
 ): Promise<KeyValue | undefined> {
-  let existsAt = session.epoch.revision;
-  let deletedAt = await untilDeleted(session, signal);
-  while (deletedAt - existsAt > 1n) {
-    const middle = (existsAt + deletedAt) / 2n;
-    if (await existedAt(session, middle, signal)) existsAt = middle;
-    else deletedAt = middle;
-  }
+  const span = { from: session.epoch.revision, to: await untilDeleted(session, signal) };
+  const { to: deletedAt } = await bisectDeletion(span, (revision) =>
+    read(session, session.key, revision, signal).then(({ kvs }) => kvs.length > 0, ignoreCompacted),
+  );
   const { kvs } = await read(session, key, deletedAt - 1n, signal);
   return kvs[0];
 }
@@ -43,18 +38,6 @@ async function untilDeleted(session: Session, signal: AbortSignal): Promise<bigi
     const { header, kvs } = await read(session, session.key, 0n, signal);
     if (kvs.length === 0) return header.revision;
     await sleep(session.options.runtime, pollMs, { signal });
-  }
-}
-
-async function existedAt(session: Session, revision: bigint, signal: AbortSignal): Promise<boolean> {
-  try {
-    const { kvs } = await read(session, session.key, revision, signal);
-    return kvs.length > 0;
-  } catch (error) {
-    // Assume that the session key existed at the compacted revision. If the assumption is wrong, D - 1 is an
-    // even older revision, so the final read fails with `CompactedError`.
-    if (isConclaveError(error, 'COMPACTED')) return true;
-    throw error;
   }
 }
 

@@ -1,36 +1,24 @@
 import { isConclaveError } from '../../base/errors.js';
 import { get, type GetOp } from '../../store/model/operations.js';
 import type { GetResult } from '../../store/model/results.js';
+import { bisectDeletion, type RevisionRange } from '../../store/read/bisect-deletion.js';
 import { readTogether } from '../../store/read/read-together.js';
 import { isUnreachable, retry } from '../../store/request/retry.js';
 import type { QueueContext } from './context.js';
 import { deadAt, type FinishedLocation, nextRunIn, outcomeAt } from './location.js';
 
-/** The revisions between which something happened: after `from`, and no later than `to`. */
-export interface RevisionRange {
-  readonly from: bigint;
-  readonly to: bigint;
-}
-
-/**
- * Finds the revision at which a key was deleted by binary search, in about 20 reads per million revisions. A
- * compacted revision counts as earlier than the deletion, and a key that was created again counts as deleted.
- */
+/** Finds the revision at which a key was deleted. A key that was created again counts as deleted. */
 export async function deletionOf(
   context: QueueContext,
   key: string,
-  { from, to }: RevisionRange,
+  span: RevisionRange,
   signal: AbortSignal,
 ): Promise<bigint> {
-  let [before, after] = [from, to];
-  while (after - before > 1n) {
-    const revision = (before + after) / 2n;
+  const { to } = await bisectDeletion(span, async (revision) => {
     const past = await readHistory(context, [get(key, { revision, keysOnly: true })], signal);
-    const isGone = past?.[0].kvs.every(({ createRevision }) => createRevision > from);
-    if (isGone) after = revision;
-    else before = revision;
-  }
-  return after;
+    return past?.[0].kvs.some(({ createRevision }) => createRevision <= span.from);
+  });
+  return to;
 }
 
 /**

@@ -558,13 +558,6 @@ export const coreMutants: readonly Mutant[] = [
     test: 'hold-5',
   },
   {
-    name: 'exactly once: a compacted revision is treated as being after the end of the session',
-    file: 'src/core/session/read-final-value.ts',
-    find: "if (isConclaveError(error, 'COMPACTED')) return true;",
-    replace: "if (isConclaveError(error, 'COMPACTED')) return false;",
-    test: 'hold-4',
-  },
-  {
     name: 'exactly once: a receipt slot is reused after an unknown outcome',
     file: 'src/core/session/receipts.ts',
     find: "if (!isConclaveError(error, 'OUTCOME_UNKNOWN')) this",
