@@ -1,4 +1,4 @@
-import { whenAborted } from '../../base/cancellation.js';
+import { abortOn } from '../../base/cancellation.js';
 import { isConclaveError } from '../../base/errors.js';
 import { mapInTurns } from '../../base/in-turns.js';
 import { sleep } from '../../base/runtime.js';
@@ -59,24 +59,14 @@ export interface MirrorOptions {
   readonly onReadError?: (error: unknown) => void;
 }
 
-/** Aborts a lagging watch. The watch is reopened at its last revision, so no changes are skipped. */
-const watchLagging = new Error('the watch is lagging');
-/** Aborts a watch that has missed a change. The range is then re-read. */
-const watchMissedChange = new Error('the watch missed a change');
-
-/**
- * Aborts a watch that has been idle for many revisions, so that it can restart at a later revision. Without
- * the restart, a reconnect would make etcd scan all writes since the watch's last event.
- */
-class FarBehind extends Error {
-  /** A revision up to which the range is known to be unchanged. */
-  readonly revision: bigint;
-
-  constructor(revision: bigint) {
-    super('the watch should restart at a later revision');
-    this.revision = revision;
-  }
-}
+/** Why a watch must be replaced. */
+type WatchEnd =
+  /** It is reopened at its last revision, so no changes are skipped. If that does not help, the range is re-read. */
+  | { readonly kind: 'lagging' }
+  /** A change was dropped or compacted, so the range is re-read. */
+  | { readonly kind: 'missed a change' }
+  /** It restarts at a later revision. Otherwise, a reconnect would make etcd scan all writes since its last event. */
+  | { readonly kind: 'idle'; readonly unchangedThrough: bigint };
 
 const maxIdleRevisions = 10_000n;
 
@@ -113,20 +103,12 @@ export async function* mirrorChanges(
   if (!options.known) yield changeTo(state, delivered);
   let reopenedAt: bigint | undefined;
   while (true) {
-    try {
-      yield* changesAfter(store, target, delivered, options);
-    } catch (error) {
-      if (error instanceof FarBehind) {
-        delivered.revision = error.revision;
-        continue;
-      }
-      const { revision } = delivered;
-      if (error === watchLagging && revision !== reopenedAt) {
-        reopenedAt = revision;
-        continue;
-      }
-      if (error !== watchLagging && error !== watchMissedChange && !isConclaveError(error, 'COMPACTED'))
-        throw error;
+    const end = yield* changesAfter(store, target, delivered, options);
+    if (end.kind === 'idle') {
+      delivered.revision = end.unchangedThrough;
+    } else if (end.kind === 'lagging' && delivered.revision !== reopenedAt) {
+      reopenedAt = delivered.revision;
+    } else {
       state = await readRange(store, target, options);
       delivered = await deliveredFrom(store, state);
       yield changeTo(state, delivered);
@@ -171,18 +153,24 @@ function changeTo({ revision, readAt }: RangeState, { kvs }: Delivered): RangeCh
   return { revision, readAt, events: undefined, kvs };
 }
 
+/** Yields the changes that one watch reports, until the watch must be replaced. */
 async function* changesAfter(
   store: Store,
   target: RangeLike,
   delivered: Delivered,
   options: MirrorOptions,
-): AsyncGenerator<RangeChange, void, undefined> {
+): AsyncGenerator<RangeChange, WatchEnd, undefined> {
   const { signal } = options;
   const { revision, kvs } = delivered;
   signal.throwIfAborted();
   const controller = new AbortController();
-  const forget = whenAborted(signal, () => controller.abort(signal.reason));
-  void resyncPeriodically(store, target, delivered, controller, options);
+  const forget = abortOn(controller, [signal]);
+  let end: WatchEnd | undefined;
+  const stop = (why: WatchEnd): void => {
+    if (!controller.signal.aborted) end = why;
+    controller.abort();
+  };
+  void resyncPeriodically(store, target, delivered, { ...options, signal: controller.signal, stop });
   try {
     const changes = store.watch(target, { startRevision: revision + 1n, signal: controller.signal });
     for await (const notice of changes) {
@@ -197,6 +185,11 @@ async function* changesAfter(
       await store.runtime.untilLoopTurns?.(); // a backlog of changes needs no I/O
       delivered.isCaughtUp = true;
     }
+    return { kind: 'idle', unchangedThrough: delivered.revision };
+  } catch (error) {
+    if (end && error === controller.signal.reason) return end;
+    if (!isConclaveError(error, 'COMPACTED')) throw error;
+    return { kind: 'missed a change' };
   } finally {
     forget();
     controller.abort();
@@ -204,18 +197,17 @@ async function* changesAfter(
 }
 
 /**
- * Runs the periodic resync. Aborts the watch if it has missed a change, or has not delivered a change between
+ * Runs the periodic resync. Stops the watch if it has missed a change, or has not delivered a change between
  * two consecutive reads. Never rejects.
  */
 async function resyncPeriodically(
   store: Store,
   target: RangeLike,
   delivered: Delivered,
-  controller: AbortController,
-  { latestOnly = false, onConfirmed, onReadError }: MirrorOptions,
+  options: MirrorOptions & { readonly stop: (why: WatchEnd) => void },
 ): Promise<void> {
   const { runtime } = store;
-  const { signal } = controller;
+  const { signal, stop, latestOnly = false, onConfirmed, onReadError } = options;
   let before: Delivered | undefined;
   try {
     while (true) {
@@ -233,10 +225,10 @@ async function resyncPeriodically(
       // change. The watch should, however, have delivered everything that the previous read found.
       const oldFault = before && findMismatch(delivered, before);
       if (now && !fault) onConfirmed?.(readAt);
-      if (fault && latestOnly) controller.abort(watchMissedChange);
-      if (fault && oldFault) controller.abort(oldFault);
+      if (fault && latestOnly) stop({ kind: 'missed a change' });
+      if (fault && oldFault) stop(oldFault);
       if (now && before && !oldFault && before.revision - delivered.revision >= maxIdleRevisions)
-        controller.abort(new FarBehind(before.revision));
+        stop({ kind: 'idle', unchangedThrough: before.revision });
       before = now;
     }
   } catch {
@@ -244,12 +236,9 @@ async function resyncPeriodically(
   }
 }
 
-/**
- * Compares the delivered state with a read, ignoring later changes. Returns the error to abort the
- * watch with if they differ.
- */
-function findMismatch({ revision, kvs }: Delivered, read: Delivered): Error | undefined {
-  const mismatch = revision < read.revision ? watchLagging : watchMissedChange;
+/** Compares the delivered state with a read, ignoring later changes. Returns undefined if they agree. */
+function findMismatch({ revision, kvs }: Delivered, read: Delivered): WatchEnd | undefined {
+  const mismatch: WatchEnd = { kind: revision < read.revision ? 'lagging' : 'missed a change' };
   if (revision <= read.revision && kvs.size !== read.kvs.size) return mismatch;
   for (const [key, { modRevision }] of kvs)
     if (modRevision <= read.revision && modRevision !== read.kvs.get(key)?.modRevision) return mismatch;
