@@ -1,15 +1,10 @@
 import { CompactedError, type ConclaveError } from '../../base/errors.js';
-import type { Runtime, Timer } from '../../base/runtime.js';
+import type { Timer } from '../../base/runtime.js';
 import { raceSignal } from '../../base/wait.js';
 import type { KeyRange } from '../../store/model/operations.js';
 import type { Store } from '../../store/store.js';
+import { resyncIntervalMs } from '../../store/watch/resync.js';
 import type { Watch } from '../../store/watch/watch.js';
-
-/**
- * The interval at which to read again even without an event, because some etcd versions drop watch events
- * (3.4.23 does around compactions).
- */
-const recheckMs = 15_000;
 
 /**
  * Signals when a range should be read again because a key may have been written since the last read.
@@ -20,16 +15,14 @@ const recheckMs = 15_000;
  */
 export class Arrivals {
   readonly #store: Store;
-  readonly #runtime: Runtime;
   readonly #range: KeyRange;
   #watch: Watch | undefined;
   /** The latest revision at which a key may have been written. */
   #latest = 0n;
   #wake: ((error?: ConclaveError) => void) | undefined;
 
-  constructor(store: Store, runtime: Runtime, range: KeyRange) {
+  constructor(store: Store, range: KeyRange) {
     this.#store = store;
-    this.#runtime = runtime;
     this.#range = range;
   }
 
@@ -41,7 +34,7 @@ export class Arrivals {
   async after(revision: bigint, signal: AbortSignal): Promise<void> {
     let recheck: Timer | undefined;
     const woken = new Promise<void>((resolve, reject) => {
-      recheck = this.#runtime.setTimer(recheckMs, resolve, { background: true });
+      recheck = this.#store.runtime.setTimer(resyncIntervalMs, resolve, { background: true });
       this.#wake = (error) => {
         if (error) reject(error);
         else if (this.#latest > revision || this.#watch === undefined) resolve();
@@ -71,7 +64,7 @@ export class Arrivals {
       { exclude: ['delete'] },
       {
         created: (revision) => {
-          this.#runtime.probe('recipe.watching');
+          this.#store.runtime.probe('recipe.watching');
           advanceTo(revision);
         },
         events: advanceTo,

@@ -91,8 +91,7 @@ export class RecipeItems {
   }
 
   async #dequeueFirst(wait: Wait): Promise<Uint8Array> {
-    const { store, runtime } = this.#client;
-    const arrivals = new Arrivals(store, runtime, this.#range);
+    const arrivals = new Arrivals(this.#client.store, this.#range);
     try {
       while (true) {
         const { revision, item } = await this.#retryWhileWaiting(wait, () => this.#finder.find(wait.signal));

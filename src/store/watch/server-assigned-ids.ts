@@ -1,20 +1,9 @@
 import type { StoreContext } from '../request/context.js';
 import type { Stream, StreamListener, WatchCommand, WatchMessage } from '../transport.js';
+import { noWatchId } from './watch.js';
 
-/** The id in a message that refers to no watch, or to a watch whose creation was rejected. */
-const noWatchId = -1n;
 /** Replaces the id of a watch that was canceled. No watch has this id. */
 const canceledId = 0n;
-
-/**
- * The first id that the client assigns. A server that ignores the requested ids counts from 0, and a stream
- * has fewer creations than this in flight, so the first response of such a server gives it away.
- */
-export const firstWatchId = 1_000n;
-
-export function hasServerAssignedId({ watchId }: WatchMessage): boolean {
-  return watchId !== noWatchId && watchId < firstWatchId;
-}
 
 /**
  * A watch stream that translates between the client's ids and the ids that the server assigns, as etcd's gRPC

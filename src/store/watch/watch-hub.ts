@@ -9,9 +9,9 @@ import { outcomeOf, toConclaveError } from '../request/outcome.js';
 import { isAwaitingCredentials } from '../request/rejections.js';
 import { backoffMs, defaultBackoff } from '../request/retry.js';
 import { TriedEndpoints } from '../request/tried-endpoints.js';
-import { firstWatchId, hasServerAssignedId, TranslatedWatchStream } from './server-assigned-ids.js';
+import { TranslatedWatchStream } from './server-assigned-ids.js';
 import { WatchLink } from './watch-link.js';
-import { Watch, type WatchListener, type WatchSpec } from './watch.js';
+import { noWatchId, Watch, type WatchListener, type WatchSpec } from './watch.js';
 import {
   type StreamListener,
   type Transport,
@@ -20,8 +20,11 @@ import {
   type WatchRequest,
 } from '../transport.js';
 
-/** The id in a message that refers to no watch, or to a watch whose creation was rejected. */
-const noWatchId = -1n;
+/**
+ * The first id that the client assigns. A server that ignores the requested ids counts from 0, and a stream
+ * has fewer creations than this in flight, so the first response of such a server gives it away.
+ */
+const firstWatchId = 1_000n;
 /** The upper limit of the idle timeout. etcd may need a long time to catch a watch up on missed events. */
 const maxProbeTimeoutMs = 60_000;
 
@@ -223,7 +226,8 @@ export class WatchHub {
   }
 
   #message(link: WatchLink, message: WatchMessage): void {
-    if (!this.#translatesIds && hasServerAssignedId(message)) return this.#startTranslatingIds(link);
+    const hasServerAssignedId = message.watchId !== noWatchId && message.watchId < firstWatchId;
+    if (hasServerAssignedId && !this.#translatesIds) return this.#startTranslatingIds(link);
     const { revision } = message.header;
     // A creation response does not count as activity, because etcd sends it before it looks up the missed
     // events.

@@ -4,10 +4,8 @@ import type { StoreContext } from '../request/context.js';
 import { isDenied } from '../request/rejections.js';
 import type { Header } from '../model/results.js';
 import type { Stream, WatchCommand, WatchMessage, WatchRequest } from '../transport.js';
-import type { Watch } from './watch.js';
+import { noWatchId, type Watch } from './watch.js';
 
-/** The id in the response to a rejected creation. */
-const noWatchId = -1n;
 /**
  * Limits the creations in flight. A reconnect may re-create thousands of watches, and lease renewals must not
  * queue behind all of them.

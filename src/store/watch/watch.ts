@@ -3,6 +3,9 @@ import { includesKey } from '../model/key-text.js';
 import type { StoreEvent } from '../model/results.js';
 import type { WatchRequest } from '../transport.js';
 
+/** The id in a message that refers to no watch, or to a watch whose creation was rejected. */
+export const noWatchId = -1n;
+
 /** The range and options of a watch. */
 export type WatchSpec = Omit<WatchRequest, 'kind' | 'watchId'>;
 
