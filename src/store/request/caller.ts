@@ -14,7 +14,7 @@ import { Failover } from './failover.js';
 import { type HighWater, type Proof, proofOf } from './high-water.js';
 import { blamesEndpoint, isSpaceExceeded, outcomeOf, toConclaveError } from './outcome.js';
 import { defaultBackoff, fastBackoff, retry, type RetryLoopOptions } from './retry.js';
-import { timerWithoutStalls } from './stall-timer.js';
+import { clockWithoutStalls } from './stall-timer.js';
 import { TriedEndpoints } from './tried-endpoints.js';
 
 export interface CallOptions {
@@ -287,7 +287,7 @@ export class Caller {
 
   #limit(call: Call<unknown>, timeoutMs: number, onDue: () => void): Timer {
     if (!call.skipsStalls) return this.#runtime.setTimer(timeoutMs, onDue, { isLimit: true });
-    return timerWithoutStalls(this.#runtime, timeoutMs, { onSkipped: (ms) => (call.until += ms), onDue });
+    return clockWithoutStalls(this.#runtime, (ms) => (call.until += ms)).setTimer(timeoutMs, onDue);
   }
 
   /**

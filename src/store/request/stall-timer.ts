@@ -6,36 +6,27 @@ import type { Clock, Runtime, Timer } from '../../base/runtime.js';
  */
 const stepMs = 100;
 
-export interface StallTimerListener {
-  /** Called with elapsed time that was not counted toward the timeout. */
-  readonly onSkipped: (ms: number) => void;
-  readonly onDue: () => void;
-}
-
 /**
- * Starts a timeout that pauses while the event loop is blocked, because a request made just before a stall
- * may not even have been sent.
+ * Returns a clock whose timers pause while the event loop is blocked, because a request made just before a
+ * stall may not even have been sent.
+ *
+ * @param onSkipped called with elapsed time that a timer did not count
  */
-export function timerWithoutStalls(runtime: Runtime, limitMs: number, listener: StallTimerListener): Timer {
-  let timer = step(limitMs);
-  return { cancel: () => timer.cancel() };
+export function clockWithoutStalls(runtime: Runtime, onSkipped?: (ms: number) => void): Clock {
+  return { now: () => runtime.now(), setTimer };
 
-  function step(leftMs: number): Timer {
-    const delayMs = Math.min(leftMs, stepMs);
-    const dueAt = runtime.now() + delayMs;
-    const tick = (): void => {
-      listener.onSkipped(runtime.now() - dueAt);
-      if (leftMs > delayMs) timer = step(leftMs - delayMs);
-      else listener.onDue();
+  function setTimer(limitMs: number, onDue: () => void): Timer {
+    const step = (leftMs: number): Timer => {
+      const delayMs = Math.min(leftMs, stepMs);
+      const dueAt = runtime.now() + delayMs;
+      const tick = (): void => {
+        onSkipped?.(runtime.now() - dueAt);
+        if (leftMs > delayMs) timer = step(leftMs - delayMs);
+        else onDue();
+      };
+      return runtime.setTimer(delayMs, tick, { isLimit: true });
     };
-    return runtime.setTimer(delayMs, tick, { isLimit: true });
+    let timer = step(limitMs);
+    return { cancel: () => timer.cancel() };
   }
-}
-
-/** Returns a clock whose timers pause while the event loop is blocked. */
-export function clockWithoutStalls(runtime: Runtime): Clock {
-  return {
-    now: () => runtime.now(),
-    setTimer: (limitMs, onDue) => timerWithoutStalls(runtime, limitMs, { onSkipped: () => {}, onDue }),
-  };
 }
