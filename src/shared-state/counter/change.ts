@@ -1,5 +1,4 @@
-import { isInRange, maxInt64, minInt64 } from './number-value.js';
-import type { Update } from './update.js';
+import { isInRange, maxInt64, minInt64, type Update } from './number-value.js';
 
 /** One call that changes a counter. */
 export type CounterChange =

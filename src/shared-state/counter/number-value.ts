@@ -9,6 +9,13 @@ import type { KeyValue } from '../../store/model/results.js';
 export const maxInt64: bigint = 2n ** 63n - 1n;
 export const minInt64: bigint = -(2n ** 63n);
 
+/** A change of a stored number that any process can apply: add `amount` if the value is from `min` to `max`. */
+export interface Update {
+  readonly amount: bigint;
+  readonly min: bigint;
+  readonly max: bigint;
+}
+
 export function isInRange(value: bigint): boolean {
   return minInt64 <= value && value <= maxInt64;
 }

@@ -1,7 +1,7 @@
 import { toText } from '../../base/bytes.js';
 import { receiptPrefix } from '../../base/keys.js';
 import type { KeyValue } from '../../store/model/results.js';
-import type { Update } from './update.js';
+import type { Update } from './number-value.js';
 
 /** An update that waits in etcd for any process to apply it. */
 export interface ProposalValue extends Update {

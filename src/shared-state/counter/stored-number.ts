@@ -2,17 +2,16 @@ import { isConclaveError } from '../../base/errors.js';
 import { proposalPrefix } from '../../base/keys.js';
 import { serializable } from '../../base/serializable.js';
 import { raceSignal, type Wait } from '../../base/wait.js';
-import type { ClientContext } from '../../core/context/client-context.js';
 import { commitExactlyOnceAcrossSessions } from '../../core/commit/exactly-once.js';
+import type { ClientContext } from '../../core/context/client-context.js';
 import { withLeaseCapacity } from '../../core/session/lease-pool.js';
 import type { Session } from '../../core/session/session.js';
 import { compare, get, type GetOp, prefix, put } from '../../store/model/operations.js';
 import { type KeyValue, kvsOf } from '../../store/model/results.js';
 import { retry, tryAgain } from '../../store/request/retry.js';
 import type { NumberKeys } from './combine.js';
-import { parseNumber, readNumber } from './number-value.js';
+import { parseNumber, readNumber, type Update } from './number-value.js';
 import { type ProposalResult, Proposal, updateBackoff } from './proposal.js';
-import type { Plan, Update } from './update.js';
 
 /** Proposals reuse a few key names, because etcd walks deleted keys too. Fewer names collide more often. */
 const minSlots = 8;
@@ -28,6 +27,9 @@ interface CachedValue {
 }
 
 const absent: CachedValue = { value: 0n, modRevision: 0n };
+
+/** Returns an update that applies to `value`, or undefined to leave that value unchanged. */
+export type Plan = (value: bigint) => Update | undefined;
 
 /** @returns the value to which the update was applied, or undefined if it was not applied */
 type Write = (update: Update, seen: CachedValue) => Promise<bigint | undefined>;

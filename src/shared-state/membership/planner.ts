@@ -1,21 +1,24 @@
+import { toText } from '../../base/bytes.js';
 import { ConflictError, isConclaveError } from '../../base/errors.js';
 import { sleep } from '../../base/runtime.js';
 import { withOwnSignal } from '../../base/wait.js';
 import { weakMemo } from '../../base/weak-memo.js';
 import type { ClientContext } from '../../core/context/client-context.js';
-import { type TicketSpec, ticketSpec } from '../../core/wait-queue/ticket-spec.js';
 import type { Hold } from '../../core/hold/hold.js';
-import { type WaitQueueState, unread } from '../../core/wait-queue/wait-queue.js';
 import { noOlderTicket, type Rule } from '../../core/wait-queue/rules.js';
+import { type TicketSpec, ticketSpec } from '../../core/wait-queue/ticket-spec.js';
 import { contentOf } from '../../core/wait-queue/ticket-value.js';
-import { compare, put } from '../../store/model/operations.js';
+import { type WaitQueueState, unread } from '../../core/wait-queue/wait-queue.js';
+import { type KeyText, keyText } from '../../store/model/key-text.js';
+import { compare, type Compare, prefix, put } from '../../store/model/operations.js';
 import type { KeyValue } from '../../store/model/results.js';
+import { mirrorChanges } from '../../store/read/mirror.js';
 import { readAtLeast } from '../../store/read/read-at-least.js';
 import { fastBackoff, retry, tryAgain } from '../../store/request/retry.js';
+import type { Store } from '../../store/store.js';
 import { assign, type Assignment } from './assignment.js';
-import { encodePlan, readPlan, shardCountOf } from './plan.js';
 import { PlanWatch } from './plan-watch.js';
-import { untilOtherCountsRelease } from './recount.js';
+import { encodePlan, readPlan, shardCountOf } from './plan.js';
 import type { ShardsLayout } from './shards-layout.js';
 
 /** The minimum interval between plans, because a deploy changes many members in quick succession. */
@@ -171,6 +174,36 @@ async function writePlan(
   if (!succeeded) throw tryAgain;
   runtime.probe('shards.planned');
   return { assignment, modRevision: header.revision, state };
+}
+
+/**
+ * Waits until no shard is held or requested under a count other than the layout's. The same item belongs to
+ * different shards under different counts, so their mutexes do not exclude each other. A ticket that
+ * records no count has the `planned` count, which comes from the stored plan.
+ *
+ * @returns a condition that is true as long as no shard has a newer ticket
+ * @throws the signal's reason; ClosedError; AuthError
+ */
+async function untilOtherCountsRelease(
+  store: Store,
+  layout: ShardsLayout,
+  { planned = layout.shards, signal }: { readonly planned: number | undefined; readonly signal: AbortSignal },
+): Promise<Compare> {
+  const tickets = prefix(layout.waitQueuesPrefix);
+  const isOther = (ticket: KeyValue): boolean =>
+    layout.shardIn(toText(ticket.key)) !== undefined &&
+    (contentOf(ticket)?.parties ?? planned) !== layout.shards;
+  const others = new Set<KeyText>();
+  for await (const { revision, events, kvs } of mirrorChanges(store, tickets, { signal })) {
+    if (!events) others.clear();
+    for (const key of events?.map(({ kv }) => keyText(kv.key)) ?? kvs.keys()) {
+      const ticket = kvs.get(key);
+      if (ticket && isOther(ticket)) others.add(key);
+      else others.delete(key);
+    }
+    if (others.size === 0) return compare.createRevision(tickets, '<', revision + 1n);
+  }
+  throw signal.reason;
 }
 
 function isRetryable(error: unknown): boolean {

@@ -106,14 +106,14 @@ export const sharedStateMutants: readonly Mutant[] = [
   },
   {
     name: 'shards: a new count does not wait for the old shards',
-    file: 'src/shared-state/membership/recount.ts',
+    file: 'src/shared-state/membership/planner.ts',
     find: 'if (others.size === 0) return',
     replace: 'if (others.size >= 0) return',
     test: 'recount-waits',
   },
   {
     name: 'shards: a ticket without a count does not delay a new count',
-    file: 'src/shared-state/membership/recount.ts',
+    file: 'src/shared-state/membership/planner.ts',
     find: '?.parties ?? planned)',
     replace: '?.parties ?? layout.shards)',
     test: 'recount-unrecorded',
