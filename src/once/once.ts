@@ -5,10 +5,15 @@ import { checkOptions, type Wait, type WaitOptions } from '../base/wait.js';
 import type { ClientContext } from '../core/context/client-context.js';
 import { perClient } from '../core/context/per-client.js';
 import { withWait } from '../core/context/with-wait.js';
-import type { Hold } from '../core/hold/hold.js';
+import { Acquirer } from '../core/hold/acquirer.js';
+import { Hold } from '../core/hold/hold.js';
+import { lockObservers } from '../core/hold/lock-observer.js';
 import { noResponse } from '../core/hold/wait-messages.js';
+import { waitQueueOf } from '../core/wait-queue/kinds.js';
+import { exclusive } from '../core/wait-queue/ticket-spec.js';
+import type { WaitQueue } from '../core/wait-queue/wait-queue.js';
 import { retry } from '../store/request/retry.js';
-import { OnceMutex } from './once-mutex.js';
+import type { Watch } from '../store/watch/watch.js';
 import { Result, type WrittenResult } from './result.js';
 import { ResultKey } from './result-key.js';
 import { removeResult, storeResult } from './write-result.js';
@@ -32,6 +37,11 @@ interface Call {
   readonly keepMs: number | undefined;
   readonly wait: Wait;
   readonly resultKey: ResultKey;
+}
+
+interface HoldingOptions extends WaitOptions {
+  /** Runs under the hold before the callback, which does not start if this rejects. */
+  readonly precondition?: () => Promise<void>;
 }
 
 /** Ten years. A larger value was probably given in the wrong unit. */
@@ -65,7 +75,9 @@ export class Once {
     checkOptions(options, ['keepMs', 'timeoutMs', 'signal'], this.#title);
     const { keepMs: givenMs = Infinity, ...waitOptions } = options;
     const keepMs = checkKeepMs(givenMs, `${this.#title}: keepMs`);
-    if (options.timeoutMs !== 0) OnceMutex.mayWait(client, this.#lockName);
+    // This call would wait for the mutex if it came before the result was stored.
+    if (options.timeoutMs !== 0)
+      lockObservers.get(client.runtime)?.mayWait([this.#waitQueue()], exclusive, client.runtime);
     const create = (): ResultKey => new ResultKey(client, this.#key);
     const result = await withWait(client, waitOptions, this.#title, (wait) =>
       resultKeys(client).use(this.#key, create, (resultKey) => this.#get({ work, keepMs, wait, resultKey })),
@@ -76,7 +88,7 @@ export class Once {
   /** See `Conclave.resetOnce`. */
   async reset(options: WaitOptions): Promise<void> {
     checkOptions(options, ['timeoutMs', 'signal'], `${this.#title}: reset`);
-    await this.#mutex().run((hold) => removeResult(hold, this.#key), options);
+    await runHolding(this.#mutex(), (hold) => removeResult(hold, this.#key), options);
   }
 
   async #get(call: Call): Promise<Result> {
@@ -135,7 +147,7 @@ export class Once {
     const runAndStore = async (hold: Hold): Promise<WrittenResult> => {
       hasStarted = true;
       // The revision proves to a waiter whose clock is ahead that it called before the function returned.
-      const arrivals = keepMs === undefined ? undefined : this.#mutex().watchArrivals((at) => (reached = at));
+      const arrivals = keepMs === undefined ? undefined : this.#watchArrivals((at) => (reached = at));
       try {
         const result = await work(hold);
         const completion = { at: runtime.wallNow(), keepMs, ...(arrivals && { revision: Number(reached) }) };
@@ -149,7 +161,7 @@ export class Once {
     const options = { precondition, signal: wait.signal, timeoutMs: wait.immediate ? 0 : Infinity };
     const reason = `; no result yet, waiting for mutex ${JSON.stringify(this.#lockName)}`;
     const mutex = this.#mutex((step) => wait.explainBy(step, reason));
-    return retry(runtime, () => mutex.run(runAndStore, options), {
+    return retry(runtime, () => runHolding(mutex, runAndStore, options), {
       signal: wait.ended,
       // A waiter that loses its session has done nothing yet, so it queues again under a new session.
       shouldRetry: (error) =>
@@ -157,8 +169,54 @@ export class Once {
     });
   }
 
-  #mutex(onWait?: (wait: Wait) => void): OnceMutex {
-    return new OnceMutex(this.#client, this.#lockName, { title: this.#title, onWait });
+  /** Reports the current revision, and the revision of each later ticket. Best effort. */
+  #watchArrivals(onRevision: (revision: bigint) => void): Watch {
+    const listener = { created: onRevision, events: onRevision, ended: (): void => {} };
+    return this.#client.store.listen(this.#waitQueue().range, { exclude: ['delete'] }, listener);
+  }
+
+  #mutex(onWait?: (wait: Wait) => void): Acquirer {
+    return new Acquirer(this.#client, {
+      title: this.#title,
+      onWait,
+      waitQueues: [this.#waitQueue()],
+      queuesLocally: 'until released',
+      isApplicationLock: true,
+    });
+  }
+
+  /** In etcd, the mutex is an ordinary mutex. */
+  #waitQueue(): WaitQueue {
+    return waitQueueOf(this.#client.namespace, 'mutex', this.#lockName);
+  }
+}
+
+/**
+ * Like `Mutex.run`, for a callback that ends with a guarded write. That write proves that the hold lasted,
+ * so a failed release does not fail the call.
+ */
+async function runHolding<T>(
+  mutex: Acquirer,
+  callback: (hold: Hold) => Promise<T>,
+  { precondition, ...options }: HoldingOptions,
+): Promise<T> {
+  const acquire = async (): Promise<Hold> => {
+    const hold = await mutex.acquire(exclusive, options, (grant) => new Hold(grant));
+    try {
+      await precondition?.();
+      return hold;
+    } catch (error) {
+      // The caller may have timed out, so it does not wait for the release.
+      void mutex.client.track(hold[Symbol.asyncDispose]());
+      throw error;
+    }
+  };
+  let running: Promise<T> | undefined;
+  try {
+    return await mutex.run(acquire, (hold) => (running = callback(hold)), options);
+  } catch (error) {
+    if (running) return running;
+    throw error;
   }
 }
 

@@ -3,7 +3,7 @@ import type { Mutant } from './mutant.js';
 export const onceMutants: readonly Mutant[] = [
   {
     name: 'once: the runner does not read the result under the hold',
-    file: 'src/once/once-mutex.ts',
+    file: 'src/once/once.ts',
     find: 'await precondition?.();',
     replace: '',
     test: 'once-read-under-hold',
