@@ -2,7 +2,7 @@ import { checkJson } from '../../base/json.js';
 import type { Runtime } from '../../base/runtime.js';
 import { backoffMs } from '../../store/request/retry.js';
 import type { PauseRequest } from '../limits/pause.js';
-import { failureText, type StoredFailure, storedFailure, withFailure } from '../model/attempts.js';
+import { type StoredFailure, storedFailure } from '../model/attempts.js';
 import type { Move } from '../model/batch.js';
 import type { DeadReason, JobBody, JobRecord } from '../model/records.js';
 
@@ -74,26 +74,4 @@ export function afterFailure(
   if (isLastAttempt({ body, record })) return { kind: 'dead', reason, counted };
   const backoff = { ...body.backoff, jitter: 'half' } as const;
   return { kind: 'requeue', counted, delayMs: delayMs ?? backoffMs(runtime, record.failures, backoff) };
-}
-
-/** How long a job may wait for a worker that knows its type, which is enough for a rolling deploy. */
-const unknownTypeMs = 3_600_000;
-
-/** Delays a job of an unknown type without using an attempt. @returns undefined if it has waited long enough */
-export function afterUnknownType(
-  runtime: Runtime,
-  record: JobRecord,
-  cause: unknown,
-): Disposition | undefined {
-  const at = runtime.wallNow();
-  const first = record.errors?.find((each) => each.isUnknownType);
-  // A clock that was far ahead at the first rejection must not extend the wait indefinitely.
-  const waitedMs = Math.abs(at - (first?.at ?? at));
-  if (waitedMs >= unknownTypeMs) return undefined;
-  // This worker is always free, so it rejects a backlog many times. Doubling would leave the others idle.
-  const delayMs = backoffMs(runtime, 0, { minMs: 1_000 + waitedMs / 4, maxMs: 60_000, jitter: 'half' });
-  const error = failureText(cause);
-  if (first) return { kind: 'requeue', delayMs, unknownType: { error } };
-  const errors = withFailure(record, { at, error, isUnknownType: true });
-  return { kind: 'requeue', delayMs, unknownType: { error, errors } };
 }

@@ -15,8 +15,7 @@ import type { QueueContext } from '../model/context.js';
 import type { JobsLeft } from './consumer.js';
 import { permitLost, permitSpare } from './pending-receives.js';
 import { noteRetry, type ReceiveCall } from './receive-call.js';
-import type { ProfileOptions } from './worker-stats.js';
-import { workerTicketSpec } from './worker-ticket.js';
+import { type ProfileOptions, workerTicketSpec } from './worker-stats.js';
 
 /**
  * Limits the number of running jobs across all processes: each call needs a permit before it claims a job.

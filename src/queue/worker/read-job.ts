@@ -1,17 +1,29 @@
 import { toText } from '../../base/bytes.js';
-import { isConclaveError } from '../../base/errors.js';
+import { Cancellation, whenAborted } from '../../base/cancellation.js';
+import { isConclaveError, WaitTimeoutError } from '../../base/errors.js';
+import type { Runtime, Timer } from '../../base/runtime.js';
 import { type StandardSchema, validateMaybeSync } from '../../base/schema.js';
+import { defaultDrainTimeoutMs } from '../../core/context/client-context.js';
+import { get } from '../../store/model/operations.js';
+import type { KeyValue } from '../../store/model/results.js';
+import { type ReadItem, ReadPacer } from '../../store/read/read-pacer.js';
+import { backoffMs, retry } from '../../store/request/retry.js';
+import { failureText, withFailure } from '../model/attempts.js';
 import type { QueueContext } from '../model/context.js';
 import { hasUndeclaredType } from '../model/job-types.js';
 import type { CheckedQueueOptions } from '../model/options.js';
-import { bodyIn, type JobBody, placeholderBody } from '../model/records.js';
-import type { BodyReader } from './body-reader.js';
+import { bodyIn, type JobBody, type JobRecord, placeholderBody } from '../model/records.js';
 import type { ClaimedJob } from './claim.js';
-import { afterFailure, afterUnknownType, type JobVerdict } from './disposition.js';
-import { interruptible, type InterruptionContext } from './interruptible.js';
+import { afterFailure, type JobVerdict } from './disposition.js';
+import type { PendingReceives } from './pending-receives.js';
 import type { ReceiveCall } from './receive-call.js';
 import { type OwnedJob, settle } from './settle.js';
 import { beginProcessing } from './tracing.js';
+
+/** How long a job may wait for a worker that knows its type, which is enough for a rolling deploy. */
+const unknownTypeMs = 3_600_000;
+/** Ends a canceled job, and has no effect on a lost one. */
+const returned: JobVerdict = { kind: 'returned' };
 
 /** A claimed job and the value for its handler. */
 export interface ReadJob {
@@ -20,7 +32,8 @@ export interface ReadJob {
   readonly value: unknown;
 }
 
-export interface ReadContext extends QueueContext, InterruptionContext {
+export interface ReadContext extends QueueContext {
+  readonly pending: PendingReceives;
   readonly options: Pick<CheckedQueueOptions, 'schema' | 'types' | 'timeoutMs'>;
   readonly bodies: BodyReader;
   /** Called with the group of a job that was settled instead of delivered. */
@@ -44,10 +57,8 @@ export async function readJob(
   let kv = claimed.body;
   if (kv === 'unread') {
     // A cancellation has to wait for the body, which names the group whose slot it frees.
-    const read = await interruptible(
-      context,
-      { id: claimed.id, ticket: claimed.ticket, call },
-      (interrupted) => bodies.read(claimed, interrupted),
+    const read = await interruptible(context, { job: claimed, call }, (interrupted) =>
+      bodies.read(claimed, interrupted),
     );
     if (!read) return drop(context, withoutBody(claimed), returned);
     kv = read.result;
@@ -77,12 +88,12 @@ async function validateJob(
   call: ReceiveCall | undefined,
 ): Promise<ReadJob | undefined> {
   const { client, options } = context;
-  const { id, ticket, body } = job;
+  const { ticket, body } = job;
   try {
     const output = validateMaybeSync(schema, value, ticket.title);
     if (!(output instanceof Promise)) return { job, value: output };
     const limits = { timeoutMs: body.timeoutMs ?? options.timeoutMs, signal: ticket.messages.releaseRequest };
-    const valid = await interruptible<unknown>(context, { id, ticket, call, ...limits }, () => output);
+    const valid = await interruptible<unknown>(context, { job, call, ...limits }, () => output);
     if (valid) return { job, value: valid.result };
   } catch (error) {
     beginProcessing(context, job)?.fail(error).end();
@@ -98,11 +109,23 @@ async function validateJob(
   return drop(context, job, returned);
 }
 
-/** Ends a canceled job, and has no effect on a lost one. */
-const returned: JobVerdict = { kind: 'returned' };
+/** Delays a job of an unknown type without using an attempt. @returns undefined if it has waited long enough */
+function afterUnknownType(runtime: Runtime, record: JobRecord, cause: unknown): JobVerdict | undefined {
+  const at = runtime.wallNow();
+  const first = record.errors?.find((each) => each.isUnknownType);
+  // A clock that was far ahead at the first rejection must not extend the wait indefinitely.
+  const waitedMs = Math.abs(at - (first?.at ?? at));
+  if (waitedMs >= unknownTypeMs) return undefined;
+  // This worker is always free, so it rejects a backlog many times. Doubling would leave the others idle.
+  const delayMs = backoffMs(runtime, 0, { minMs: 1_000 + waitedMs / 4, maxMs: 60_000, jitter: 'half' });
+  const error = failureText(cause);
+  if (first) return { kind: 'requeue', delayMs, unknownType: { error } };
+  const errors = withFailure(record, { at, error, isUnknownType: true });
+  return { kind: 'requeue', delayMs, unknownType: { error, errors } };
+}
 
-async function drop(context: ReadContext, job: OwnedJob, disposition: JobVerdict): Promise<undefined> {
-  await settle(context, job, disposition);
+async function drop(context: ReadContext, job: OwnedJob, verdict: JobVerdict): Promise<undefined> {
+  await settle(context, job, verdict);
   context.onGroup(job.body.group);
 }
 
@@ -116,4 +139,136 @@ function withBody(
   body: JobBody,
 ): OwnedJob {
   return { id, body, record, ticket, readyKey, isUntouched, keepsSlot };
+}
+
+interface UndeliveredJob {
+  readonly job: ClaimedJob | OwnedJob;
+  /** The call for which the job was claimed. */
+  readonly call: ReceiveCall | undefined;
+  /** @default Infinity */
+  readonly timeoutMs?: number;
+  /** Also interrupts the step. @default never */
+  readonly signal?: Cancellation;
+}
+
+/**
+ * Runs a step between the claim of a job and its delivery, when no `Delivery` watches the claim yet.
+ *
+ * @returns undefined as soon as the job is lost, its caller stops, or the client closes
+ * @throws WaitTimeoutError after `timeoutMs`; the error of the step
+ */
+async function interruptible<T>(
+  { client: { runtime, closing }, pending }: ReadContext,
+  { job: { id, ticket }, call, timeoutMs = Infinity, signal }: UndeliveredJob,
+  step: (interrupted: Cancellation) => Promise<T>,
+): Promise<{ readonly result: T } | undefined> {
+  const { session, messages, key, createRevision } = ticket;
+  const interrupted = new Cancellation();
+  const interrupt = (): void => interrupted.abort(undefined);
+  let timer: Timer | undefined;
+  const dependent = session.remember({
+    key,
+    createRevision,
+    stop: () => Promise.resolve(), // `closing` interrupts, and the job is returned as background work
+    sessionLost: interrupt,
+    keyGone: interrupt,
+    note: undefined,
+  });
+  if (messages.forced || !session.isAlive()) interrupt();
+  const forget = [whenAborted(closing, interrupt)];
+  if (signal) forget.push(whenAborted(signal, interrupt));
+  const stop = call?.worker?.stop ?? call?.wait.ended;
+  const onStop = (): void => {
+    // A later call inherits the job, or a caller that polls with a short timeout would never get one.
+    const mayBeInherited =
+      !call?.worker?.stop && (isConclaveError(stop?.reason, 'WAIT_TIMEOUT') || pending.all.length > 0);
+    if (!mayBeInherited) interrupt();
+    else if (timeoutMs === Infinity)
+      timer = runtime.setTimer(defaultDrainTimeoutMs, interrupt, { background: true });
+  };
+  if (stop) forget.push(whenAborted(stop, onStop));
+  try {
+    return await new Promise((resolve, reject) => {
+      const onTimeout = (): void => {
+        const text = `the schema did not validate ${ticket.title} within its timeoutMs of ${timeoutMs}`;
+        reject(new WaitTimeoutError(text, timeoutMs, { jobId: id }));
+      };
+      if (timeoutMs < Infinity) timer = runtime.setTimer(timeoutMs, onTimeout, { isLimit: true });
+      whenAborted(interrupted, () => resolve(undefined));
+      step(interrupted).then((result) => resolve({ result }), reject);
+    });
+  } finally {
+    timer?.cancel();
+    session.forget(dependent);
+    for (const each of forget) each();
+  }
+}
+
+interface WantedBody {
+  readonly job: ClaimedJob;
+  readonly interrupted: Cancellation;
+  readonly resolve: (body: KeyValue | undefined) => void;
+}
+
+/** Limits claims to the bodies that can arrive in time, and reads the bodies of a claim whose response was lost. */
+export class BodyReader {
+  /** Set while bodies are being read. Never rejects. */
+  reading: Promise<void> | undefined;
+  readonly #context: QueueContext;
+  readonly #pacer: ReadPacer;
+  #wanted: WantedBody[] = [];
+
+  constructor(context: QueueContext) {
+    this.#context = context;
+    this.#pacer = new ReadPacer(context.client.store);
+  }
+
+  /** The number of jobs that the next claim may take. */
+  get limit(): number {
+    return this.#pacer.limit;
+  }
+
+  recordClaim(jobs: readonly ClaimedJob[], tookMs: number): void {
+    const bodies = jobs.map(({ body }) => body).filter((body) => body !== 'unread');
+    if (bodies.length < jobs.length) this.#pacer.lost();
+    else this.#pacer.arrived(jobs.length, bodies, tookMs);
+  }
+
+  /**
+   * Reads bodies in the order of the calls, and retries after any error.
+   *
+   * @param interrupted is aborted if the claim is gone. Once it has aborted, the promise may stay pending.
+   */
+  read(job: ClaimedJob, interrupted: Cancellation): Promise<KeyValue | undefined> {
+    return new Promise((resolve) => {
+      this.#wanted.push({ job, interrupted, resolve });
+      this.reading ??= this.#readWanted();
+    });
+  }
+
+  async #readWanted(): Promise<void> {
+    for (let [first] = this.#wanted; first; [first] = this.#wanted) {
+      const found = await this.#readSome(first.interrupted.signal).catch(() => []);
+      this.#wanted.splice(0, found.length).forEach(({ interrupted, resolve }, i) => {
+        const [claim, body] = found[i]?.kvs ?? [];
+        // Without the claim, the body may belong to a later job with this id.
+        if (claim) resolve(body);
+        else interrupted.abort(undefined);
+      });
+      this.#wanted = this.#wanted.filter(({ interrupted }) => !interrupted.aborted);
+    }
+    this.reading = undefined;
+  }
+
+  #readSome(signal: AbortSignal): Promise<readonly ReadItem[]> {
+    const { client, layout } = this.#context;
+    const items = this.#wanted.map(({ job }) => [
+      get(job.ticket.key, { keysOnly: true }),
+      get(layout.job(job.id)),
+    ]);
+    // Without a timeout, the attempts get longer until even a very slow link delivers one body.
+    const attempt = (): Promise<readonly ReadItem[]> =>
+      this.#pacer.readSome(items, { signal, timeoutMs: Infinity });
+    return retry(client.runtime, attempt, { signal, shouldRetry: () => !signal.aborted });
+  }
 }

@@ -2,6 +2,9 @@ import { weakMemo } from '../../base/weak-memo.js';
 import type { ClientContext } from '../../core/context/client-context.js';
 import { keepRecent } from '../../core/context/per-client.js';
 import type { Rate } from '../../core/rate-tokens/rate.js';
+import type { Rule } from '../../core/wait-queue/rules.js';
+import { type TicketSpec, ticketSpec } from '../../core/wait-queue/ticket-spec.js';
+import { encodeTicket, type TicketFields } from '../../core/wait-queue/ticket-value.js';
 import type { QueueContext } from '../model/context.js';
 import type { CheckedQueueOptions } from '../model/options.js';
 import type { WorkerProfile } from '../model/worker-profile.js';
@@ -9,6 +12,8 @@ import type { WorkerProfile } from '../model/worker-profile.js';
 /** Durations are summed in windows of this many jobs. A profile covers the current and previous window. */
 const attemptsPerWindow = 100;
 export const maxErrorLength = 120;
+/** An upper bound on what the `worker` field adds to a ticket. JSON needs up to six bytes per character. */
+export const maxProfileBytes: number = 490 + 6 * maxErrorLength;
 
 /** What one `work` or `workBatches` call can run. */
 export interface Capacity {
@@ -32,6 +37,23 @@ export type ProfileOptions = Pick<
 >;
 
 const statsOf = weakMemo<ClientContext, ClientStats>(() => ({ working: new Map(), recent: new Map() }));
+
+/** Returns the spec of a ticket that contains this client's `WorkerProfile` as of the time it is written. */
+export function workerTicketSpec(
+  context: QueueContext,
+  rule: Rule,
+  limits: ProfileOptions,
+  fields?: TicketFields,
+): TicketSpec {
+  return {
+    ...ticketSpec(rule),
+    ticketValue: ({ options: { holder, runtime } }) =>
+      encodeTicket(holder, runtime.wallNow(), {
+        ...fields,
+        worker: WorkerStats.of(context).profile(limits),
+      }),
+  };
+}
 
 /** The capacity and recent attempts of one client on one queue, shared by all its `Queue` objects. */
 export class WorkerStats {

@@ -626,7 +626,7 @@ export const queueMutants: readonly Mutant[] = [
   },
   {
     name: 'queue: a body is delivered although its claim is gone',
-    file: 'src/queue/worker/body-reader.ts',
+    file: 'src/queue/worker/read-job.ts',
     find: 'if (claim)',
     replace: 'if (true)',
     test: 'slow-link-lost',

@@ -2,8 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { type Conclave, type Delivery, FailJob, prefix, type Queue, toText } from '../../../src/index.js';
 import { contentOf } from '../../../src/core/wait-queue/ticket-value.js';
 import { type WorkerProfile, workerProfileIn } from '../../../src/queue/model/worker-profile.js';
-import { maxErrorLength } from '../../../src/queue/worker/worker-stats.js';
-import { maxProfileBytes } from '../../../src/queue/worker/worker-ticket.js';
+import { maxErrorLength, maxProfileBytes } from '../../../src/queue/worker/worker-stats.js';
 import type { KeyValue } from '../../../src/store/model/results.js';
 import { World } from '../../../src/testing/index.js';
 
