@@ -14,10 +14,9 @@ import { hasUndeclaredType } from '../model/job-types.js';
 import type { CheckedQueueOptions } from '../model/options.js';
 import { bodyIn, type JobBody, type JobRecord, placeholderBody } from '../model/records.js';
 import type { ClaimedJob } from './claim.js';
-import { afterFailure, type JobVerdict } from './disposition.js';
 import type { PendingReceives } from './pending-receives.js';
 import type { ReceiveCall } from './receive-call.js';
-import { type OwnedJob, settle } from './settle.js';
+import { afterFailure, type JobVerdict, type OwnedJob, settle } from './settle.js';
 import { beginProcessing } from './tracing.js';
 
 /** How long a job may wait for a worker that knows its type, which is enough for a rolling deploy. */
@@ -100,10 +99,7 @@ async function validateJob(
     const reason = isConclaveError(error, 'WAIT_TIMEOUT') ? 'failed' : 'unreadable';
     const isUnknown = options.types && hasUndeclaredType(body.value, options.types);
     const deferral = isUnknown ? afterUnknownType(client.runtime, job.record, error) : undefined;
-    const verdict = {
-      ...(deferral ?? afterFailure(client.runtime, job, { error, reason })),
-      failure: { error },
-    };
+    const verdict = deferral ?? afterFailure(client.runtime, job, { error, reason });
     return drop(context, job, verdict).finally(() => call?.worker?.onError(error));
   }
   return drop(context, job, returned);
@@ -119,9 +115,10 @@ function afterUnknownType(runtime: Runtime, record: JobRecord, cause: unknown): 
   // This worker is always free, so it rejects a backlog many times. Doubling would leave the others idle.
   const delayMs = backoffMs(runtime, 0, { minMs: 1_000 + waitedMs / 4, maxMs: 60_000, jitter: 'half' });
   const error = failureText(cause);
-  if (first) return { kind: 'requeue', delayMs, unknownType: { error } };
+  const requeue = { kind: 'requeue', delayMs, failure: { error: cause } } as const;
+  if (first) return { ...requeue, unknownType: { error } };
   const errors = withFailure(record, { at, error, isUnknownType: true });
-  return { kind: 'requeue', delayMs, unknownType: { error, errors } };
+  return { ...requeue, unknownType: { error, errors } };
 }
 
 async function drop(context: ReadContext, job: OwnedJob, verdict: JobVerdict): Promise<undefined> {

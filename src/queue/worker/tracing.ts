@@ -1,9 +1,8 @@
 import { type Activities, TracedActivity, type QueueFacts, within } from '../../base/activity.js';
 import { HoldLostError, isConclaveError } from '../../base/errors.js';
-import { attemptOf } from '../model/records.js';
-import type { JobVerdict } from './disposition.js';
-import type { OwnedJob } from './settle.js';
 import type { QueueContext } from '../model/context.js';
+import { attemptOf } from '../model/records.js';
+import type { JobVerdict, OwnedJob } from './settle.js';
 
 export type Processing = TracedActivity<Activities['delivery']>;
 

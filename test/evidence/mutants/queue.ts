@@ -808,7 +808,7 @@ export const queueMutants: readonly Mutant[] = [
   },
   {
     name: 'queue: a shared settlement does not compare the claims',
-    file: 'src/queue/worker/settle-together.ts',
+    file: 'src/queue/worker/settle.ts',
     find: 'batch.compares.push(...move.if);',
     replace: '',
     test: 'settle-together',
@@ -830,8 +830,8 @@ export const queueMutants: readonly Mutant[] = [
   {
     name: 'queue: a permit is released while the settlement of its job waits for space',
     file: 'src/queue/worker/settle.ts',
-    find: 'if (!isPostponed) onEnd();',
-    replace: 'onEnd();',
+    find: 'if (!isPostponed) end();',
+    replace: 'end();',
     test: 'queue-permit-settling',
   },
   {
