@@ -3,6 +3,7 @@ import { compare, get, prefix, txn } from '../../store/model/operations.js';
 import type { KeyValue } from '../../store/model/results.js';
 import { readInBatches, readTogether } from '../../store/read/read-together.js';
 import { maxBatchOps } from '../../store/request/txn-limit.js';
+import type { Store } from '../../store/store.js';
 import {
   type GroupLimitState,
   groupLimitStateIn,
@@ -26,10 +27,9 @@ import { combineMoves, type Move, noMove, packed } from '../model/batch.js';
 import type { QueueContext } from '../model/context.js';
 import { readFloors } from '../model/floors.js';
 import { ifReadable } from '../model/if-readable.js';
-import type { WaitingLocation } from '../model/location.js';
+import { delayIn, runningAt, type WaitingLocation } from '../model/location.js';
 import { maxGroupFloorLag, Search, type WaitingJob } from '../model/search.js';
 import { transition } from '../model/transition.js';
-import { optionsOfWorkers } from './options-of-workers.js';
 
 /** The maximum number of jobs that one transaction moves. */
 const maxMoved = 16;
@@ -147,15 +147,11 @@ export class GroupFill {
   async #readReady({ slots, revision }: GroupSnapshot): Promise<readonly WaitingJob[]> {
     const { client, layout } = this.#context;
     const { recheck = [], signal } = this.#request;
-    const read = async (keys: readonly string[]): Promise<readonly KeyValue[]> => {
-      const reads = keys.map((key) => get(key, { revision }));
-      return (await readInBatches(client.store, reads, signal)).flatMap(({ kvs }) => kvs);
-    };
-    const pointers = await read(
-      [...slots.values()].flatMap(({ id }) => ifReadable(() => layout.placeOf(id)) ?? []),
-    );
+    const places = [...slots.values()].flatMap(({ id }) => ifReadable(() => layout.placeOf(id)) ?? []);
+    const pointers = await readKeys(client.store, places, { revision, signal });
     const keys = new Set([...pointers.map(({ value }) => toText(value)), ...recheck]);
-    const kvs = await read([...keys].filter((key) => key.startsWith(layout.ready.prefix)).sort());
+    const ready = [...keys].filter((key) => key.startsWith(layout.ready.prefix)).sort();
+    const kvs = await readKeys(client.store, ready, { revision, signal });
     const lanes = new Search(client.store, layout.ready);
     return kvs.map((kv) => lanes.decode(kv)).filter(({ record }) => record.slot !== undefined);
   }
@@ -241,4 +237,40 @@ export class GroupFill {
     const then = packed(move.then, store.txnLimit.scale(4 * maxMoved));
     return (await store.commit(txn({ if: move.if, then }), { timeoutMs })).succeeded;
   }
+}
+
+/**
+ * Returns the most permissive options that the workers of these slot holders recorded, or undefined if there
+ * are none. A ready holder needs none, because the worker that claims it fills the other slots.
+ */
+export async function optionsOfWorkers(
+  { client, layout }: QueueContext,
+  holders: readonly string[],
+  signal: AbortSignal,
+): Promise<Omit<GroupDefaults, 'groupRate'> | undefined> {
+  const keys = holders.flatMap((id) => ifReadable(() => [layout.activeOf(id), layout.placeOf(id)]) ?? []);
+  const kvs = await readKeys(client.store, keys, { signal });
+  const runs = kvs
+    .filter(({ key }) => toText(key).startsWith(layout.active))
+    .map((kv) => ifReadable(() => runningAt(kv, undefined))?.record);
+  const groupConcurrency = Math.max(0, ...runs.map((run) => run?.groupConcurrency ?? 0));
+  if (groupConcurrency > 0)
+    return { groupConcurrency, strictGroupOrder: runs.every((run) => run?.strictGroupOrder) };
+
+  // A job keeps its slot while it is delayed after a crash.
+  const delayedKeys = kvs.map(({ value }) => toText(value)).filter((key) => key.startsWith(layout.delayed));
+  const delayed = await readKeys(client.store, delayedKeys, { signal });
+  const ofDelayed = delayed.flatMap((kv) => delayIn(layout, kv)?.groupConcurrency ?? []);
+  if (ofDelayed.length === 0) return undefined;
+  return { groupConcurrency: Math.max(...ofDelayed), strictGroupOrder: false };
+}
+
+/** Returns the keys that exist. */
+async function readKeys(
+  store: Store,
+  keys: readonly string[],
+  { signal, ...options }: { readonly signal: AbortSignal; readonly revision?: bigint },
+): Promise<readonly KeyValue[]> {
+  const reads = keys.map((key) => get(key, options));
+  return (await readInBatches(store, reads, signal)).flatMap(({ kvs }) => kvs);
 }

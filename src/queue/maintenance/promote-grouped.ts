@@ -14,8 +14,7 @@ import { countOf, type GroupLimitState, groupLimitStateIn } from '../limits/grou
 import { type GroupDefaults, groupLimitsOf } from '../limits/limits.js';
 import type { QueueContext } from '../model/context.js';
 import { Search } from '../model/search.js';
-import { type FillRequest, GroupFill } from './fill-group.js';
-import { optionsOfWorkers } from './options-of-workers.js';
+import { type FillRequest, GroupFill, optionsOfWorkers } from './fill-group.js';
 
 /** Each check sends its own requests. Thousands together block the event loop, time out, and are all resent. */
 const maxRunning = 100;

@@ -14,8 +14,7 @@ import { checkChoice, checkName } from '../model/options.js';
 import type { JobState } from '../model/state.js';
 import { type DeadLetterOf, letterIn } from './dead-letter.js';
 import { infoOf, type JobInfo, nextRunInfo } from './job-info.js';
-import { listGroupKeys } from './list-group-keys.js';
-import { listKeys, parseCursor } from './list-keys.js';
+import { listGroupKeys, listKeys, parseCursor } from './list-keys.js';
 
 /** What `Queue.jobs` lists for each state. `waiting` stands for `ready`, `grouped`, `delayed` and `held`. */
 export interface JobsByState<Value = unknown, Result = unknown> extends Readonly<
