@@ -94,7 +94,7 @@ export type {
 export type { Enqueued } from './queue/enqueue/producer.js';
 export type { KnownJobState } from './queue/model/locate.js';
 export type { FailedAttempt } from './queue/model/attempts.js';
-export type { GroupFilter } from './queue/read/group-filter.js';
+export type { GroupFilter } from './queue/model/group-filter.js';
 export type {
   DetailedJob,
   FinishedJob,

@@ -1,13 +1,25 @@
 import { abortableRead, type AbortOptions, signalOf } from '../base/abort-options.js';
-import { keepProcessAlive, type Timer } from '../base/runtime.js';
 import type { Json, NotJson } from '../base/json.js';
+import { keepProcessAlive, type Timer } from '../base/runtime.js';
 import type { InputOf, OutputOf } from '../base/schema.js';
 import { checkOptions, checkSignal, raceSignal, Wait, type WaitOptions } from '../base/wait.js';
 import type { ClientContext } from '../core/context/client-context.js';
 import { handledOnClose } from '../core/context/handled-on-close.js';
-import type { Hold } from '../core/hold/hold.js';
 import { perClient } from '../core/context/per-client.js';
+import type { Hold } from '../core/hold/hold.js';
+import { EnqueueAbort } from './enqueue/enqueue-abort.js';
+import type { FlowOptions } from './enqueue/flow.js';
+import { NextJob } from './enqueue/next-job.js';
+import { withEnqueued } from './enqueue/partial-failure.js';
+import { type Enqueued, Producer } from './enqueue/producer.js';
 import { limitsChanged, QueueLimits } from './limits/queue-limits.js';
+import { QueueMaintenance } from './maintenance/maintenance.js';
+import { GroupPromotion } from './maintenance/promote-grouped.js';
+import { cancel } from './manage/cancel.js';
+import { changeJob, type JobChange } from './manage/change.js';
+import { clear, type ClearOptions } from './manage/clear.js';
+import { DeadLetters } from './manage/dead-letters.js';
+import { forceReleaseJob } from './manage/force-release.js';
 import {
   type GroupScope,
   type LimitChanges,
@@ -16,26 +28,26 @@ import {
   type StoredGroupLimits,
   type StoredLimits,
 } from './manage/limits.js';
-import type { Timing } from './schedule/calendar.js';
-import { cancel } from './manage/cancel.js';
-import { changeJob, type JobChange } from './manage/change.js';
-import { clear, type ClearOptions } from './manage/clear.js';
-import type { BatchHandler } from './worker/batches/run-batch.js';
-import { type BatchWorkOptions, workBatches } from './worker/batches/work-batches.js';
-import { Consumer, type JobsLeft } from './worker/consumer.js';
-import { DeadLetters } from './manage/dead-letters.js';
-import type { Delivery } from './worker/delivery.js';
-import { EnqueueAbort } from './enqueue/enqueue-abort.js';
-import { withEnqueued } from './enqueue/partial-failure.js';
-import { type Enqueued, Producer } from './enqueue/producer.js';
+import type { QueueContext } from './model/context.js';
+import { checkGroupFilter, type GroupFilter } from './model/group-filter.js';
+import { type JobId, toJobId } from './model/job-id.js';
+import { QueueLayout } from './model/keys.js';
+import {
+  type AnyQueueOptions,
+  type CheckedQueueOptions,
+  checkQueueOptions,
+  type EnqueueOptions,
+} from './model/options.js';
+import { prepareJob } from './model/prepare-job.js';
+import { Retention } from './model/retention.js';
+import { Search } from './model/search.js';
 import {
   type JobStreamOptions,
   type QueueEvent,
   queueEvents,
   type QueueEventsOptions,
 } from './read/events.js';
-import type { JobStreamEvent } from './read/watch-job.js';
-import type { FlowOptions } from './enqueue/flow.js';
+import { inspectGroup, inspectQueue, type QueueState } from './read/inspect.js';
 import {
   type DetailedJob,
   type FinishedJob,
@@ -45,26 +57,9 @@ import {
   type JobInfo,
 } from './read/job-info.js';
 import { type JobPage, type JobsByState, type JobsOptions, listJobs } from './read/jobs.js';
-import { forceReleaseJob } from './manage/force-release.js';
-import { GroupPromotion } from './maintenance/promote-grouped.js';
-import { checkGroupFilter, type GroupFilter } from './read/group-filter.js';
-import { inspectGroup, inspectQueue, type QueueState } from './read/inspect.js';
-import { type JobId, toJobId } from './model/job-id.js';
-import { QueueLayout } from './model/keys.js';
-import { NextJob } from './enqueue/next-job.js';
-import { type JobHandler, toHandler } from './worker/job-handlers.js';
-import { Permits } from './worker/permits.js';
-import type { ReceiveCall, WorkerSlot } from './worker/receive-call.js';
-import { prepareJob } from './model/prepare-job.js';
-import type { ProcessWorkOptions } from './worker/processes/process-handler.js';
-import { workInProcesses } from './worker/processes/work-in-processes.js';
-import {
-  type AnyQueueOptions,
-  type CheckedQueueOptions,
-  checkQueueOptions,
-  type EnqueueOptions,
-} from './model/options.js';
-import { Retention } from './model/retention.js';
+import { waitFor } from './read/wait-for.js';
+import type { JobStreamEvent } from './read/watch-job.js';
+import type { Timing } from './schedule/calendar.js';
 import type { Schedule } from './schedule/schedule.js';
 import {
   type NewSchedule,
@@ -72,10 +67,15 @@ import {
   type ScheduleOptions,
   Schedules,
 } from './schedule/schedules.js';
-import { Search } from './model/search.js';
-import type { QueueContext } from './model/context.js';
-import { waitFor } from './read/wait-for.js';
-import { QueueMaintenance } from './maintenance/maintenance.js';
+import type { BatchHandler } from './worker/batches/run-batch.js';
+import { type BatchWorkOptions, workBatches } from './worker/batches/work-batches.js';
+import { Consumer, type JobsLeft } from './worker/consumer.js';
+import type { Delivery } from './worker/delivery.js';
+import { type JobHandler, toHandler } from './worker/job-handlers.js';
+import { Permits } from './worker/permits.js';
+import type { ProcessWorkOptions } from './worker/processes/process-handler.js';
+import { workInProcesses } from './worker/processes/work-in-processes.js';
+import type { ReceiveCall, WorkerSlot } from './worker/receive-call.js';
 import { StartToken } from './worker/start-token.js';
 import { reportReceiving } from './worker/tracing.js';
 import { type Receive, work, type WorkOptions } from './worker/work.js';

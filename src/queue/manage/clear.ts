@@ -11,12 +11,12 @@ import { scan } from '../../store/read/scan.js';
 import { fastBackoff, isUnavailableOrUnknown, retry } from '../../store/request/retry.js';
 import { jobsPerTransaction, type Move } from '../model/batch.js';
 import type { QueueContext } from '../model/context.js';
+import type { GroupFilter } from '../model/group-filter.js';
 import { idIn } from '../model/lane.js';
 import { locate } from '../model/locate.js';
 import { isWaiting, type JobLocation, nextRunIn, waitingAt, withBody } from '../model/location.js';
 import { groupToChange } from '../model/options.js';
 import { transition } from '../model/transition.js';
-import type { GroupFilter } from '../read/group-filter.js';
 import { GroupReader } from '../read/group-reader.js';
 import type { GroupScope } from './limits.js';
 

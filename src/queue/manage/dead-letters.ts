@@ -20,6 +20,7 @@ import { hasTooManyOps } from '../../store/request/rejections.js';
 import { combineMoves, splitForTransactions } from '../model/batch.js';
 import type { QueueContext } from '../model/context.js';
 import { lanesOf, readFloors } from '../model/floors.js';
+import { checkGroupFilter, type GroupFilter, lenientScope } from '../model/group-filter.js';
 import { type JobId, toJobId } from '../model/job-id.js';
 import { idIn } from '../model/lane.js';
 import { deadAt, type DeadLocation } from '../model/location.js';
@@ -29,8 +30,6 @@ import { type Dependency, freshRecord, type JobRecord } from '../model/records.j
 import type { JobTarget } from '../model/target.js';
 import { transition } from '../model/transition.js';
 import { type DeadLetter, type DeadLetterOf, letterIn } from '../read/dead-letter.js';
-import { checkGroupFilter, type GroupFilter } from '../read/group-filter.js';
-import { lenientScope } from './lenient-scope.js';
 import type { GroupScope } from './limits.js';
 
 export interface DropOptions extends GroupScope {

@@ -20,11 +20,10 @@ import { retry } from '../../store/request/retry.js';
 import { enableLimits, type LimitOverrides, overridesIn } from '../limits/limits.js';
 import { type PauseInfo, pauseInfoIn, pauseOps, type PauseRequest } from '../limits/pause.js';
 import type { QueueContext } from '../model/context.js';
+import { type GroupFilter, lenientScope } from '../model/group-filter.js';
 import { checkName, checkTime, groupToChange } from '../model/options.js';
 import { decode, encode } from '../model/records.js';
-import type { GroupFilter } from '../read/group-filter.js';
 import { announceLimits } from '../worker/idle/wake-up.js';
-import { lenientScope } from './lenient-scope.js';
 
 /** Selects one group of a queue. */
 export interface GroupScope extends AbortOptions {

@@ -2,8 +2,20 @@ import { type AbortOptions, signalOf } from '../../base/abort-options.js';
 import { didYouMeanOption } from '../../base/did-you-mean.js';
 import { checkOptions, checkSignal } from '../../base/wait.js';
 import { warnOnce } from '../../base/warnings.js';
-import { groupToChange } from '../model/options.js';
-import type { GroupFilter } from '../read/group-filter.js';
+import { checkName, groupToChange } from './options.js';
+
+/** Restricts a read to one group of a queue. */
+export interface GroupFilter extends AbortOptions {
+  /** Includes only the jobs of this group. @default all jobs */
+  readonly group?: string | undefined;
+}
+
+/** Checks the options of a read to which released programs may pass anything. See `signalOf`. */
+export function checkGroupFilter(options: GroupFilter | undefined, what: string): GroupFilter {
+  const group = options?.group;
+  if (group !== undefined) checkName(group, `${what}: group`);
+  return { group, signal: signalOf(options, what, ['group', 'signal']) };
+}
 
 /**
  * Checks the options of a call that changes a queue or one group, and to which released programs may pass anything
