@@ -1,6 +1,29 @@
-import type { Op } from '../../store/model/operations.js';
-import type { LanePosition } from './floors.js';
-import type { SlotAdmission, DeadReason, Dependency, JobRun } from './records.js';
+import { isDeepStrictEqual } from 'node:util';
+import { weakMemo } from '../../base/weak-memo.js';
+import { compare, type Op, prefix, put, remove, txn } from '../../store/model/operations.js';
+import { bytesPerTransaction, type Move } from './batch.js';
+import { firstLaneOf, type LanePosition } from './floors.js';
+import type { QueueLayout } from './keys.js';
+import { type Lane, revisionIn } from './lane.js';
+import { isUnfinished, isWaiting, type JobLocation } from './location.js';
+import {
+  attemptOf,
+  type DeadReason,
+  type DeadRecord,
+  type DelayRecord,
+  type Dependency,
+  encode,
+  type EndRecord,
+  freshRecord,
+  type HeldRecord,
+  type JobBody,
+  type JobRecord,
+  type JobRun,
+  placeholderBody,
+  type Routing,
+  type SlotAdmission,
+} from './records.js';
+import type { State } from './state.js';
 
 /** Where a transition takes a job. Times are wall-clock milliseconds since the Unix epoch. */
 export type JobTarget =
@@ -105,4 +128,313 @@ export function whenDue(
   return runAt !== undefined && runAt > now
     ? { kind: 'delayed', runAt, delayMs, index: position.index }
     : { kind: 'lane', position };
+}
+
+/** A job in transit: where it comes from, and the data that it will have. */
+interface MovingJob {
+  readonly from: JobLocation;
+  readonly body: JobBody | undefined;
+  readonly isBodyChanged: boolean;
+  readonly record: JobRecord;
+}
+
+/** The writes that store a job at its target. */
+interface Placement extends Move {
+  /** The job's new state. There are two if the transaction decides whether the job has a group slot. */
+  readonly states: readonly State[];
+  /** The key of the job's record, unless the job finishes. */
+  readonly key: string | undefined;
+}
+
+/** The largest body that steps may produce. The rest of a request is reserved for the dead letter's errors. */
+export const maxBodyBytes: number = bytesPerTransaction;
+
+/** Builds the half of a transition that stores the job at its target. */
+export function enter(layout: QueueLayout, job: MovingJob, to: JobTarget): Placement {
+  const mover = new Mover(layout, job);
+  switch (to.kind) {
+    case 'lane':
+      return mover.toLane(to);
+    case 'front':
+      return mover.toFront(to);
+    case 'group front':
+      return mover.toGroupFront(to);
+    case 'delayed':
+      return mover.toDelayed(to);
+    case 'held':
+      return mover.toHeld(to);
+    case 'running':
+      return mover.toRunning(to.run, to.claim);
+    case 'dead':
+    case 'completed':
+    case 'cancelled':
+    case 'absent':
+      return mover.finish(to);
+  }
+}
+
+class Mover {
+  readonly #layout: QueueLayout;
+  readonly #job: MovingJob;
+  readonly #id: string;
+  readonly #routing: Routing;
+  /** The slot that the job occupies and may keep. A job that changes its group cannot keep its slot. */
+  readonly #slot: number | undefined;
+
+  constructor(layout: QueueLayout, job: MovingJob) {
+    const { from, body } = job;
+    const before = isUnfinished(from) ? from.routing : undefined;
+    this.#layout = layout;
+    this.#job = job;
+    this.#id = from.id;
+    this.#routing = (job.isBodyChanged ? body : before) ?? body ?? placeholderBody;
+    this.#slot = before?.group === this.#routing.group ? slotAt(from) : undefined;
+  }
+
+  toLane({ position, slot: wanted, admission }: LaneTarget): Placement {
+    const layout = this.#layout;
+    const { from } = this.#job;
+    const { priority, group } = this.#routing;
+    const { revision, index = 0, isFloorChecked } = position;
+    const ready = layout.ready.lane(priority);
+    const keyIn = (lane: Lane): string =>
+      isWaiting(from) && from.modRevision > 0n && from.key.startsWith(lane.prefix)
+        ? from.key
+        : lane.keyOf(revision, index, this.#id);
+    const front = this.#frontAfterLoss(ready, position);
+    const floors = (...lanes: Lane[]): Move['if'] =>
+      isFloorChecked ? (front?.if ?? []) : lanes.map((lane) => lane.isAbove(revision));
+    const readyKey = front?.key ?? keyIn(ready);
+    const hasSlot = from.state === 'running' || (from.state === 'ready' && this.#slot !== undefined);
+    if (group === undefined || hasSlot) {
+      const record = this.#record(
+        this.#slot,
+        admission ?? (from.state === 'ready' ? from.record.admission : undefined),
+      );
+      const then = [...this.#store(readyKey, record), ...this.#freeSlotUnless(this.#slot)];
+      return { states: ['ready'], key: readyKey, if: floors(ready), then };
+    }
+    if (typeof wanted === 'number') {
+      const slot = layout.slot(group, wanted);
+      return {
+        states: ['ready'],
+        key: readyKey,
+        if: [compare.createRevision(slot, '=', 0n), ...floors(ready)],
+        then: [put(slot, this.#id), ...this.#store(readyKey, this.#record(wanted, admission))],
+      };
+    }
+    const grouped = firstLaneOf(layout, this.#routing);
+    const key = keyIn(grouped);
+    const slot = this.#slot ?? (wanted && 0);
+    if (slot === undefined) {
+      const then = [...this.#store(key, this.#record()), ...this.#freeSlotUnless(undefined)];
+      return { states: ['grouped'], key, if: floors(grouped), then };
+    }
+    const slotKey = layout.slot(group, slot);
+    const canHaveSlot =
+      this.#slot === undefined
+        ? [
+            // The slots come first: while one is occupied, etcd does not need to load the waiting jobs.
+            compare.createRevision(prefix(layout.slotsOf(group)), '=', 0n),
+            compare.createRevision(prefix(layout.limitsOf(group)), '=', 0n),
+            compare.createRevision(prefix(layout.group(group).prefix), '=', 0n),
+          ]
+        : [compare.value(slotKey, '=', this.#id)];
+    const admitted = this.#record(slot, this.#slot === undefined ? { group, slots: 1 } : undefined);
+    const choice = txn({
+      if: canHaveSlot,
+      then: [put(slotKey, this.#id), put(readyKey, encode(admitted)), this.#pointTo(readyKey)],
+      else: [put(key, encode(this.#record())), this.#pointTo(key)],
+    });
+    const then = [choice, ...this.#storeBody(readyKey)];
+    return { states: ['ready', 'grouped'], key, if: floors(grouped, ready), then };
+  }
+
+  /** A job that has lost its worker has already waited for its turn. */
+  #frontAfterLoss(lane: Lane, { floorOf }: LanePosition): Front | undefined {
+    const { from, body, record } = this.#job;
+    if (record.losses?.at === undefined || from.state === 'ready' || from.state === 'grouped')
+      return undefined;
+    const floor = floorOf?.(lane);
+    const original = body?.place.startsWith(lane.prefix) ? body.place : lane.keyOf(0n, 0, this.#id);
+    return floor === undefined ? undefined : frontOf(lane, original, floor);
+  }
+
+  toFront({ key, floor }: FrontTarget): Placement {
+    const front = frontOf(this.#layout.ready.lane(this.#routing.priority), key, floor);
+    return { states: ['ready'], ...front, then: this.#store(front.key, this.#record(this.#slot)) };
+  }
+
+  toGroupFront({ position }: GroupFrontTarget): Placement {
+    const lane = firstLaneOf(this.#layout, this.#routing);
+    const floor = position.floorOf?.(lane);
+    const key = lane.keyAheadOfAll(floor ?? position.revision - 1n, position, this.#id);
+    const slot = this.#layout.slot(this.#routing.group ?? '', this.#slot ?? 0);
+    const then = [...this.#store(key, this.#record()), this.#removeIfOwned(slot)];
+    return { states: ['grouped'], key, if: floor === undefined ? [] : [lane.isAbove(floor + 1n)], then };
+  }
+
+  toDelayed(to: DelayedTarget): Placement {
+    const { runAt, delayMs = Infinity, keepsSlot, index: given } = to;
+    const { from } = this.#job;
+    const key = this.#layout.delayedAt(runAt, this.#id);
+    const { priority, group } = this.#routing;
+    const index = isWaiting(from) && from.key === key ? from.record.delay?.index : given;
+    // A job that kept its slot only because of a crash must not block its group for a delay of the caller's choice.
+    const isKept = from.state === 'delayed' && (runAt === from.runAt || from.record.losses?.at === undefined);
+    const slot = keepsSlot || isKept ? this.#slot : undefined;
+    const groupConcurrency = to.groupConcurrency ?? (isKept ? from.record.delay?.groupConcurrency : 1) ?? 1;
+    const delay: DelayRecord = {
+      until: this.#layout.dueIn(key),
+      priority,
+      ...(delayMs !== Infinity && { ms: delayMs }),
+      ...(index && { index }),
+      ...(group !== undefined && { group }),
+      ...(slot !== undefined && { slot, ...(groupConcurrency > 1 && { groupConcurrency }) }),
+    };
+    const then = [...this.#store(key, { ...this.#record(), delay }), ...this.#freeSlotUnless(slot)];
+    return { states: ['delayed'], key, if: [], then };
+  }
+
+  toHeld({ after, runAt, index }: HeldTarget): Placement {
+    const layout = this.#layout;
+    const key = layout.heldOf(this.#id);
+    const { priority, group } = this.#routing;
+    const record: HeldRecord = {
+      ...this.#record(),
+      ...{ priority, after, index },
+      ...(group !== undefined && { group }),
+      ...(runAt !== undefined && { runAt }),
+    };
+    const then = this.#store(key, record);
+    if (this.#job.from.state === 'held') return { states: ['held'], key, if: [], then };
+    // An older release may have left the finished dependencies of an earlier job with this id.
+    return { states: ['held'], key, if: [], then: [...then, remove(prefix(layout.endedFor(this.#id)))] };
+  }
+
+  toRunning(run: object, claim: Op): Placement {
+    const key = this.#layout.activeOf(this.#id);
+    const { group } = this.#routing;
+    // An older release may free the slot of a delayed job.
+    const slot = this.#job.from.state === 'delayed' ? this.#slot : undefined;
+    const mayLoseSlot = slot !== undefined && group !== undefined;
+    return {
+      states: ['running'],
+      key,
+      if: mayLoseSlot ? [compare.value(this.#layout.slot(group, slot), '=', this.#id)] : [],
+      then: [put(key, encodeRunning(this.#record(this.#slot), run)), claim],
+    };
+  }
+
+  finish(to: FinalTarget): Placement {
+    const layout = this.#layout;
+    const id = this.#id;
+    const { from } = this.#job;
+    const then: Op[] = [];
+    if (isUnfinished(from)) {
+      const running = from.state === 'running' ? from : undefined;
+      if (to.kind !== 'absent' || !to.keepsBody) then.push(remove(layout.job(id)));
+      if (!running?.hasNoPointer) then.push(remove(layout.placeOf(id)));
+      if (running?.cancelRevision !== 0n) then.push(remove(layout.cancelOf(id)));
+    }
+    then.push(...this.#freeSlotUnless(undefined), ...this.#outcome(to));
+    return { states: [to.kind], key: undefined, if: [], then };
+  }
+
+  #outcome(to: FinalTarget): readonly Op[] {
+    const layout = this.#layout;
+    const { from, body = placeholderBody, record } = this.#job;
+    if (to.kind === 'absent') return [];
+    if (to.kind === 'dead') {
+      const { after, satisfied } = from.state === 'held' ? from.record : freshRecord;
+      const dependencies = { ...(after && { after }), ...(satisfied && { satisfied }) };
+      const letter = { body, record: { ...record, ...dependencies }, reason: to.reason, at: to.at };
+      const { keepDeadMs, lease = 0n, hasTombstone = lease !== 0n } = to.expiry ?? {};
+      const tombstone = hasTombstone ? [put(layout.tombstoneOf(this.#id), String(keepDeadMs))] : [];
+      return [put(layout.deadOf(this.#id), encodeDead({ ...letter, keepDeadMs }), { lease }), ...tombstone];
+    }
+    const { kind, result, at, lease } = to;
+    if (lease === undefined) return [];
+    const { group, enqueuedAt } = this.#job.body ?? {};
+    const attempts = attemptOf(record);
+    if (from.state !== 'running') {
+      const cancelled = { at, group, attempts: attempts - 1, enqueuedAt };
+      return [put(layout.cancelledOf(this.#id), encode(cancelled), { lease })];
+    }
+    const outcome: EndRecord = { state: kind, at, group, attempts, enqueuedAt, result };
+    return [put(layout.result(this.#id), encode(outcome), { lease })];
+  }
+
+  #record(slot?: number, admission?: SlotAdmission): JobRecord {
+    return slot === undefined
+      ? this.#job.record
+      : { ...this.#job.record, slot, ...(admission && { admission }) };
+  }
+
+  /** Stores a waiting job at a key, where `locate` can find it. */
+  #store(key: string, record: JobRecord): readonly Op[] {
+    const { from } = this.#job;
+    const hasMoved = isUnfinished(from) && from.key !== key;
+    // Claims and promotions compare the record, so frequent replacements that rewrote it would starve them.
+    if (isWaiting(from) && !hasMoved && isDeepStrictEqual(record, from.record)) return this.#storeBody(key);
+    return [...this.#storeBody(key), put(key, encode(record)), ...(hasMoved ? [this.#pointTo(key)] : [])];
+  }
+
+  #storeBody(key: string): readonly Op[] {
+    const { from, body, isBodyChanged } = this.#job;
+    if (!body || !isBodyChanged) return [];
+    return [
+      put(
+        this.#layout.job(this.#id),
+        encode(isUnfinished(from) && from.body ? body : { ...body, place: key }),
+      ),
+    ];
+  }
+
+  #pointTo(key: string): Op {
+    return put(this.#layout.placeOf(this.#id), key);
+  }
+
+  /** Frees the slot that the job occupied, unless it keeps one. */
+  #freeSlotUnless(kept: number | undefined): readonly Op[] {
+    const { from } = this.#job;
+    const slot = slotAt(from);
+    if (kept !== undefined || slot === undefined || !isUnfinished(from) || from.routing.group === undefined)
+      return [];
+    const key = this.#layout.slot(from.routing.group, slot);
+    if (from.state !== 'delayed') return [remove(key)];
+    return [this.#removeIfOwned(key)];
+  }
+
+  #removeIfOwned(key: string): Op {
+    return txn({ if: [compare.value(key, '=', this.#id)], then: [remove(key)] });
+  }
+}
+
+/** A key at the front of a lane, and the comparison that the floor has not passed it. */
+type Front = Pick<Move, 'if'> & { readonly key: string };
+
+function frontOf(lane: Lane, original: string, floor: bigint): Front {
+  const before = revisionIn(lane, original);
+  if (before > floor) return { key: original, if: [lane.isAbove(before)] };
+  return { key: lane.keyAtFrontOf(floor + 1n, original), if: [lane.isAbove(floor + 1n)] };
+}
+
+/** The jobs of one claim share a `run`, and most of them have a fresh record. */
+const encodeFreshRun = weakMemo((run: object) => encode({ ...freshRecord, ...run }));
+
+function encodeRunning(record: JobRecord, run: object): string {
+  return record === freshRecord ? encodeFreshRun(run) : encode({ ...record, ...run });
+}
+
+function slotAt(location: JobLocation): number | undefined {
+  if (location.state === 'delayed') return location.record.delay?.slot;
+  return location.state === 'ready' || location.state === 'running' ? location.record.slot : undefined;
+}
+
+/** Drops the steps of a body that an older release let grow until no dead letter would fit in a request. */
+function encodeDead(letter: DeadRecord): string {
+  const { steps, ...body } = letter.body;
+  const isTooLarge = steps !== undefined && Buffer.byteLength(encode(letter.body)) > maxBodyBytes;
+  return encode(isTooLarge ? { ...letter, body } : letter);
 }

@@ -3,8 +3,8 @@ import { checkJson } from '../../base/json.js';
 import { weakMemo } from '../../base/weak-memo.js';
 import type { ClientContext } from '../../core/context/client-context.js';
 import type { QueueContext } from '../model/context.js';
-import { maxBodyBytes } from '../model/enter.js';
 import { encode, type JobBody, type Step } from '../model/records.js';
+import { maxBodyBytes } from '../model/target.js';
 
 type StoredSteps = Readonly<Record<string, Step>>;
 
