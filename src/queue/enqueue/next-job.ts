@@ -7,8 +7,8 @@ import type { QueueContext } from '../model/context.js';
 import { distinctLanes, type Floors, floorsIn, lanesOf, readFloors } from '../model/floors.js';
 import type { Lane } from '../model/lane.js';
 import { maxTraceBytes, overheadBytes, type PreparedJob } from '../model/prepare-job.js';
-import { enqueueMove, firstTarget } from './enqueue-op.js';
 import { beginSending, withTrace } from './tracing.js';
+import { enqueueMove, firstTarget } from './transaction.js';
 
 /**
  * A follow-up job that is enqueued in the same transaction that acknowledges another job. See

@@ -1,24 +1,79 @@
+/*
+ * An enqueue, from the call to its result. The methods of `Producer` follow these steps:
+ *
+ * 1. Prepare: validate the jobs and copy their values.
+ * 2. Batch: split the jobs of the call into batches, and queue each behind the batches of earlier calls.
+ * 3. Commit: create the jobs of the first batches exactly once, in one transaction. A job whose id is taken
+ *    is skipped, which is a result and not an error.
+ * 4. Replace: if such a job has `replace`, edit the existing job in further requests.
+ * 5. Report: return for each job whether it was created.
+ *
+ * These layers retry, outermost first. None resends a job unless it is known not to have been written.
+ *
+ * | Layer                  | What it retries                                  | What bounds it                 |
+ * |------------------------|--------------------------------------------------|--------------------------------|
+ * | Replacement, `editJob` | Step 4 only, if the job changed after its read   | A store timeout of its own     |
+ * | Isolation, `#create`   | Each batch alone, if etcd rejected a transaction | Once, with a new store timeout |
+ * |                        | of several as invalid or denied                  | for each batch                 |
+ * | Transaction,           | After a conflict, a withdrawn batch, a lost      | The store timeout of `#create` |
+ * | `#commitWithRetries`   | session, or a lower estimate of `--max-txn-ops`  |                                |
+ * | Receipt slot,          | With another receipt key, if another client      | The same timeout               |
+ * | `Receipts.with`        | changed or deleted this one                      |                                |
+ * | Epoch,                 | With the same receipt, if the epoch advanced, or | The same timeout. A fence is   |
+ * | `commitExactlyOnce`    | if the response was lost and the receipt, read   | retried, and awaited for one   |
+ * |                        | after a fence, shows that nothing was applied    | more request timeout           |
+ * | Request, `Caller`      | The same request, with failover, if etcd was     | The request timeout, or for a  |
+ * |                        | unavailable                                      | read the store timeout         |
+ * | Send, `GroupCommit`,   | A rejected request in another form: apart from   | Once each, per send            |
+ * | `TxnLimit`, transport  | other transactions, nested, or with a new token  |                                |
+ *
+ * The last four are shared with other primitives. A receipt is a key that the transaction also writes, to prove
+ * that it was applied. Every transaction compares the session's epoch, and a fence advances it, so that no request
+ * in flight can be applied later. If the outcome stays unknown, the call fails with `OutcomeUnknownError`.
+ *
+ * The store timeout is `dialTimeoutMs`, and the request timeout is `Session.requestTimeoutMs`. Each batch also has
+ * a timeout of `dialTimeoutMs`, which includes its wait and restarts whenever `enqueueBacklog` advances. That
+ * timeout, or the call's signal, withdraws the batch: the call rejects and the batch is omitted from later
+ * attempts, but a transaction in flight is not interrupted. A timed-out call waits briefly for its outcome.
+ */
 import { CallOrder } from '../../base/call-order.js';
+import type { Signal } from '../../base/cancellation.js';
 import { mapLazily } from '../../base/collections.js';
 import { isConclaveError } from '../../base/errors.js';
 import { mapInTurns } from '../../base/in-turns.js';
-import { toWallMs } from '../../base/runtime.js';
+import { sleep } from '../../base/runtime.js';
+import type { Wait } from '../../base/wait.js';
 import { weakMemo } from '../../base/weak-memo.js';
+import { commitInCurrentSession, type ExactlyOnceRequest } from '../../core/commit/exactly-once.js';
 import type { ClientContext } from '../../core/context/client-context.js';
+import { withStoreTimeout } from '../../core/context/with-store-timeout.js';
+import { hasTooManyOps } from '../../store/request/rejections.js';
+import { backoffMs, conflictBackoff, isUnavailableOrUnknown } from '../../store/request/retry.js';
+import { mergeBatches, splitForTransactions } from '../model/batch.js';
 import type { QueueContext } from '../model/context.js';
 import type { JobId } from '../model/job-id.js';
 import type { KnownJobState } from '../model/locate.js';
 import type { CheckedQueueOptions, EnqueueOptions } from '../model/options.js';
 import {
+  areDuplicates,
   checkAgainstSchema,
+  copiesOf,
+  type JobInput,
   type PreparedJob,
   prepareWithoutSchema,
-  SerializedValue,
 } from '../model/prepare-job.js';
-import { EnqueueTimeout } from './enqueue-timeout.js';
-import { type CallLimits, Enqueuer, type JobResult } from './enqueuer.js';
 import { type FlowJob, prepareFlow } from './flow.js';
+import {
+  Batch,
+  type CallLimits,
+  enqueueBacklog,
+  EnqueueTimeout,
+  PendingBatches,
+  rejectWithdrawn,
+} from './pending-batches.js';
+import { orderReplacements, replaceJob } from './replace.js';
 import { beginSending, withTrace } from './tracing.js';
+import { EnqueueStrategy, EnqueueTransaction, type JobOutcome } from './transaction.js';
 
 export interface Enqueued {
   readonly id: string;
@@ -43,33 +98,34 @@ export interface ProducerListener {
 interface SendOptions extends CallLimits {
   /** Collects the result of each job in order, or undefined for one that failed, for the report of a failure. */
   readonly results?: (Enqueued | undefined)[];
-  /** Called when the enqueuer has the last batch. */
+  /** Called when the last batch of the call is queued. */
   readonly onSubmitted?: (() => void) | undefined;
 }
 
-type JobInput = EnqueueOptions<JobId> & Pick<FlowJob<JobId>, 'value' | 'after'>;
+/** How an attempt to commit ended. Unless it is `applied`, nothing was written. */
+type Attempt = 'applied' | 'conflict' | 'withdrawn' | 'session lost' | 'too many operations' | 'rejected';
 
 /** A call up to this size takes a few milliseconds to prepare, so it needs no copy and delays no other call. */
 const maxJobsAtOnce = 250;
 
 /** The calls that are being prepared in turns, and those that wait for them, by the prefix of the queue. */
 const deferredOf = weakMemo<ClientContext, CallOrder>(() => new CallOrder());
-/** For each job key, the progress of the calls that replace the job. */
-const replacementsOf = weakMemo<ClientContext, Map<string, Submission>>(() => new Map());
 
-/** Validates, traces and enqueues the jobs of `Queue.enqueue` and its variants. */
+/** Enqueues the jobs of one `Queue` object. */
 export class Producer {
   readonly #context: QueueContext;
   readonly #options: CheckedQueueOptions;
   readonly #listener: ProducerListener;
-  readonly #enqueuer: Enqueuer;
+  readonly #strategy: EnqueueStrategy;
 
   constructor(context: QueueContext, options: CheckedQueueOptions, listener: ProducerListener) {
     this.#context = context;
     this.#options = options;
     this.#listener = listener;
-    this.#enqueuer = new Enqueuer(context, options.maxSize);
+    this.#strategy = new EnqueueStrategy(context, options.maxSize);
   }
+
+  // 1. Prepare
 
   /**
    * Without a schema or a replacement there is nothing to wait for. That path avoids `async`, because the
@@ -108,7 +164,10 @@ export class Producer {
     return this.#submit(jobs, this.#options.schema && jobs.map(this.#validate), call);
   }
 
-  /** Later calls wait until this one is prepared, but not for its schema or for etcd. */
+  /**
+   * Prepares a call over several turns of the event loop. Later calls wait until it is prepared, but not for its
+   * schema or for etcd.
+   */
   async #enqueueInTurns(
     steps: Iterable<PreparedJob | undefined>,
     call: SendOptions,
@@ -130,101 +189,229 @@ export class Producer {
     return validation;
   };
 
+  // 2. Batch
+
   #submit(
     jobs: readonly PreparedJob[],
     validations: readonly Promise<void>[] | undefined,
     call: SendOptions,
   ): Promise<readonly Enqueued[]> {
-    const validated = validations && Promise.all(validations).then(() => jobs);
-    const ordered = this.#orderReplacements(jobs, validated);
-    return ordered || validated
-      ? this.#sendInOrder(validated ?? jobs, ordered, call)
-      : this.#send(jobs, call);
+    if (!validations && !jobs.some(({ replaces }) => replaces)) return this.#send(jobs, call);
+    return this.#sendInOrder(jobs, validations && Promise.all(validations).then(() => {}), call);
   }
 
-  /** Replacements reach the enqueuer in call order, even if an asynchronous schema validates them out of order. */
+  /**
+   * Waits for the schema. Replacements of one job are queued in call order, even if an asynchronous schema
+   * validates them out of order. Other calls may overtake each other here.
+   */
   async #sendInOrder(
-    preparing: readonly PreparedJob[] | Promise<readonly PreparedJob[]>,
-    ordered: OrderedCall | undefined,
+    jobs: readonly PreparedJob[],
+    validated: Promise<void> | undefined,
     call: SendOptions,
   ): Promise<readonly Enqueued[]> {
+    const ordered = orderReplacements(this.#context, jobs, validated);
     let timeout: EnqueueTimeout | undefined;
     try {
-      const prepared = preparing instanceof Promise ? await preparing : preparing;
+      if (validated) await validated;
       if (ordered?.earlier) {
         await ordered.earlier.validated; // a slow schema is not an outage
         timeout = new EnqueueTimeout(this.#context);
         await ordered.earlier.submitted;
         if (timeout.error) throw timeout.error;
       }
-      return await this.#send(prepared, { ...call, timeout, onSubmitted: ordered?.end });
+      return await this.#send(jobs, { ...call, timeout, onSubmitted: ordered?.end });
     } finally {
       timeout?.cancel();
       ordered?.end();
     }
   }
 
-  /** Sends one transaction at a time. */
   #send(jobs: readonly PreparedJob[], call: SendOptions): Promise<readonly Enqueued[]> {
     return jobs.length === 1 ? this.#sendBatch(jobs, call) : this.#sendEach(jobs, call);
   }
 
+  /**
+   * Sends one batch at a time, and stops at the first that fails. Batches of `jobsPerTransaction` jobs are merged
+   * where more jobs fit, and never divided, so that each of them is atomic.
+   */
   async #sendEach(jobs: readonly PreparedJob[], call: SendOptions): Promise<Enqueued[]> {
     const notLast = { ...call, onSubmitted: undefined };
     const enqueued: (readonly Enqueued[])[] = [];
-    for (const batch of this.#enqueuer.split(jobs))
+    const atomic = splitForTransactions(jobs, areDuplicates);
+    for (const batch of mergeBatches(atomic, areDuplicates, (each) => this.#strategy.capacityFor(each)))
       enqueued.push(await this.#sendBatch(batch, batch.at(-1) === jobs.at(-1) ? call : notLast));
     return enqueued.flat();
   }
 
+  /** Queues a batch, which `#drain` settles. A replacement may instead overwrite a queued one of the same job. */
   #sendBatch(jobs: readonly PreparedJob[], call: SendOptions): Promise<readonly Enqueued[]> {
     const sending = beginSending(this.#context, jobs);
     const traced = jobs.map((job) => withTrace(job, sending));
-    const enqueueing = this.#enqueuer
-      .enqueue(traced, call)
-      .then((outcomes) => this.#report(jobs, outcomes, call));
+    const pending = PendingBatches.of(this.#context);
+    let outcomes = pending.coalesce(traced, this.#strategy, call);
+    if (!outcomes) {
+      outcomes = pending.add(traced, this.#strategy, call);
+      if (!pending.isDraining) void this.#drain(pending);
+    }
+    const enqueueing = outcomes.then((all) => this.#report(jobs, all, call));
     sending?.endWith(enqueueing);
     call.onSubmitted?.();
     return enqueueing;
   }
 
+  // 3. Commit
+
+  /**
+   * Sends one transaction at a time, so that jobs keep their order. It serves all of the client's `Queue` objects
+   * for this queue, because their transactions would otherwise conflict. Never rejects.
+   */
+  async #drain(pending: PendingBatches): Promise<void> {
+    pending.isDraining = true;
+    while (!pending.isEmpty) {
+      await this.#context.client.store.untilNextBatch(); // lets the calls until then join the transaction
+      const batches = pending.takeForTransaction();
+      if (batches.length === 0) break; // the rest wait for a replacement, which drains again
+      await this.#create(batches);
+    }
+    pending.endDrain();
+  }
+
+  /** Creates the jobs of batches that fit in one transaction. Settles every batch, and never rejects. */
+  async #create(all: readonly Batch[]): Promise<void> {
+    const { client, layout } = this.#context;
+    const batches = rejectWithdrawn(all);
+    if (!batches[0]) return;
+    try {
+      const txn = new EnqueueTransaction(this.#context, batches[0].strategy, batches);
+      const what = `${layout.title}: enqueue`;
+      const rejected = await withStoreTimeout(client, what, (wait) => this.#commitWithRetries(txn, wait));
+      enqueueBacklog(client).advance();
+      // One batch may be the cause, for example with a job that exceeds etcd's `--max-request-bytes`.
+      for (const batch of rejected) await this.#create([batch]);
+    } catch (error) {
+      for (const batch of batches) batch.reject(error);
+      if (!isUnavailableOrUnknown(error)) enqueueBacklog(client).advance();
+    }
+  }
+
+  /**
+   * The key of a job contains a revision, which orders it in the queue. A revision that this process already
+   * knows is usually recent enough, so the transaction takes one round trip. If a later job is already waiting,
+   * it conflicts, and the response supplies the current revision. A draft is the choice of jobs to send.
+   *
+   * @returns the batches that etcd rejected together, which are not settled
+   */
+  async #commitWithRetries(txn: EnqueueTransaction<Batch>, wait: Wait): Promise<readonly Batch[]> {
+    const { client } = this.#context;
+    const { runtime } = client;
+    if (txn.readsFirst) await txn.read(wait.signal); // to count the jobs for `maxSize`, or after many conflicts
+    txn.draft(rejectWithdrawn(txn.batches)); // also rejects the batches that would exceed `maxSize`
+    while (txn.batches.length > 0) {
+      const attempt = await this.#commit(txn, wait.ended);
+      if (attempt === 'applied') break;
+      if (attempt === 'rejected') return txn.batches;
+      // The same draft is built again, under a new session or in a form that suits the lower limit.
+      if (attempt === 'session lost' || attempt === 'too many operations') continue;
+      // The first draft may only have had a stale revision, so its conflict needs no backoff.
+      if (attempt === 'conflict' && txn.drafts > 1) {
+        enqueueBacklog(client).advance(); // contention fails only this transaction
+        wait.waitReason =
+          ': concurrent enqueues from other processes kept conflicting with this one. Nothing was enqueued. Retry later.';
+        await sleep(runtime, backoffMs(runtime, txn.drafts, conflictBackoff), { signal: wait.ended });
+        await txn.read(wait.signal);
+      }
+      txn.draft(rejectWithdrawn(txn.batches));
+    }
+    return [];
+  }
+
+  /** Commits the current draft at most once, and resolves its batches if it was applied. */
+  async #commit(txn: EnqueueTransaction<Batch>, signal: Signal): Promise<Attempt> {
+    const { client } = this.#context;
+    const { batches } = txn;
+    const { maxOps } = client.store.txnLimit;
+    // Runs for each receipt and epoch, because their revisions are the ones that this process knows.
+    const build: ExactlyOnceRequest = (reached, latest) => {
+      if (batches.some((batch) => batch.isWithdrawn)) return undefined;
+      for (const batch of batches) batch.mayBeApplied = true; // an abort now has an unknown outcome
+      return txn.build(reached, latest);
+    };
+    const result = await client
+      .track(commitInCurrentSession(client, build, signal))
+      .catch((error: unknown) => {
+        if (hasTooManyOps(error) && client.store.txnLimit.maxOps < maxOps)
+          return 'too many operations' as const;
+        if (batches.length > 1 && isConclaveError(error, 'INVALID_REQUEST', 'AUTH'))
+          return 'rejected' as const;
+        throw error;
+      });
+    if (result === 'session lost' || result === 'too many operations') return result;
+    if (result === 'rejected' || !result.isDone) {
+      for (const batch of batches) batch.mayBeApplied = false;
+      if (result === 'rejected') return result;
+      if (result.isWithdrawn) return 'withdrawn';
+      txn.recordConflict(result);
+      return 'conflict';
+    }
+    for (const [batch, outcomes] of await txn.outcomes(result))
+      batch.resolve(batch.mayReplace ? this.#replaceExisting(batch, outcomes, result.revision) : outcomes);
+    return 'applied';
+  }
+
+  // 4. Replace
+
+  /** Runs concurrently with later transactions. Only batches with one of the same ids wait for it. */
+  #replaceExisting(
+    { jobs, strategy }: Batch,
+    outcomes: readonly JobOutcome[],
+    arrival: bigint,
+  ): Promise<readonly JobOutcome[]> {
+    const replacing = outcomes.map(async (outcome, i) => {
+      const job = jobs[i];
+      return job?.replaces && outcome.existing ? this.#replace(job, arrival, strategy) : outcome;
+    });
+    return Promise.all(replacing);
+  }
+
+  /** Rewrites a waiting job, stores the next run of a running job, or repeats step 3 if the job has finished. */
+  async #replace(job: PreparedJob, arrival: bigint, strategy: EnqueueStrategy): Promise<JobOutcome> {
+    const pending = PendingBatches.of(this.#context);
+    pending.replacing.add(job.id);
+    try {
+      const outcome = await replaceJob(this.#context, job, arrival, (again) => {
+        const batch = new Batch([again], strategy, { mayReplace: false });
+        void this.#create([batch]);
+        return batch.outcomes;
+      });
+      enqueueBacklog(this.#context.client).advance();
+      return outcome;
+    } catch (error) {
+      return { existing: undefined, groups: [], failure: { error } };
+    } finally {
+      pending.replacing.delete(job.id);
+      if (!pending.isDraining) void this.#drain(pending);
+    }
+  }
+
+  // 5. Report
+
   /** @throws the error of a failed replacement, after reporting the other jobs */
   #report(
     jobs: readonly PreparedJob[],
-    all: readonly JobResult[],
+    outcomes: readonly JobOutcome[],
     { results }: SendOptions,
   ): readonly Enqueued[] {
-    const outcomes = all.map((result) => ('error' in result ? undefined : result));
-    if (outcomes.some((outcome) => outcome?.groups.length))
-      for (const group of new Set(outcomes.flatMap((outcome) => outcome?.groups ?? [])))
-        this.#listener.onGroup(group);
-    if (outcomes.some((outcome) => outcome?.isNextRun)) this.#listener.onNextRun();
+    if (outcomes.some(({ groups }) => groups.length > 0))
+      for (const group of new Set(outcomes.flatMap(({ groups }) => groups))) this.#listener.onGroup(group);
+    if (outcomes.some(({ isNextRun }) => isNextRun)) this.#listener.onNextRun();
     const enqueued = jobs.map(({ id }, i) => {
       const reason = outcomes[i]?.existing;
       return reason ? { id, created: false, reason } : { id, created: true };
     });
-    if (results) enqueued.forEach((each, i) => results.push(outcomes[i] && each));
-    if (!outcomes.includes(undefined)) return enqueued;
-    const errors = all.flatMap((result) => ('error' in result ? [result.error] : []));
+    if (results) enqueued.forEach((each, i) => results.push(outcomes[i]?.failure ? undefined : each));
+    if (!outcomes.some(({ failure }) => failure)) return enqueued;
+    const errors = outcomes.flatMap(({ failure }) => (failure ? [failure.error] : []));
     throw errors.find((error) => isConclaveError(error, 'OUTCOME_UNKNOWN')) ?? errors[0];
-  }
-
-  /** @returns undefined if the call replaces no job */
-  #orderReplacements(jobs: readonly PreparedJob[], preparing: unknown): OrderedCall | undefined {
-    if (!jobs.some(({ replaces }) => replaces)) return undefined;
-    const { client, layout } = this.#context;
-    const keys = jobs.flatMap(({ id, replaces }) => (replaces ? layout.prefix + id : []));
-    const latest = replacementsOf(client);
-    const pending = [...new Set(keys.flatMap((key) => latest.get(key) ?? []))];
-    const earlier = pending.length > 0 ? allOf(pending) : undefined;
-    let end = (): void => {};
-    const submitted = new Promise<void>((resolve) => (end = resolve));
-    const submission = allOf([...pending, { validated: Promise.resolve(preparing), submitted }]);
-    for (const key of keys) latest.set(key, submission);
-    void submission.submitted.then(() => {
-      for (const key of keys) if (latest.get(key) === submission) latest.delete(key);
-    });
-    return { earlier, end };
   }
 }
 
@@ -232,39 +419,4 @@ export class Producer {
 function reusingId(options: EnqueueOptions<JobId>): EnqueueOptions<JobId> {
   const applies = (options as typeof options | null)?.id !== undefined && options.reuseId === undefined;
   return applies ? { ...options, reuseId: true } : options;
-}
-
-/** Copies all that the caller could change in jobs that are not validated yet. */
-function copiesOf<Job extends JobInput>(jobs: readonly Job[], kind?: 'flow'): readonly Job[] {
-  return jobs.map((job) => {
-    const copy: { -readonly [Name in keyof JobInput]: JobInput[Name] } & Job = { ...job };
-    const { runAt, expiresAt, backoff } = copy;
-    copy.value = new SerializedValue(job.value);
-    if (typeof runAt === 'object') copy.runAt = toWallMs(runAt) ?? runAt;
-    if (typeof expiresAt === 'object') copy.expiresAt = toWallMs(expiresAt) ?? expiresAt;
-    if (backoff && typeof backoff === 'object')
-      copy.backoff = { ...backoff, minMs: backoff.minMs, maxMs: backoff.maxMs };
-    if (kind !== 'flow') return copy;
-    const { id, after } = job; // may be getters of a class, which a spread omits
-    return Object.assign(copy, { id, after: Array.isArray(after) ? after.slice() : after });
-  });
-}
-
-interface Submission {
-  readonly validated: Promise<unknown>;
-  /** Resolves when the calls have reached the enqueuer, or failed. */
-  readonly submitted: Promise<unknown>;
-}
-
-function allOf(calls: readonly Submission[]): Submission {
-  return {
-    validated: Promise.allSettled(calls.map(({ validated }) => validated)).then(() => {}), // retains no jobs
-    submitted: Promise.all(calls.map(({ submitted }) => submitted)),
-  };
-}
-
-interface OrderedCall {
-  /** Undefined if there is no earlier call, because even a needless `await` would let later calls overtake. */
-  readonly earlier: Submission | undefined;
-  readonly end: () => void;
 }

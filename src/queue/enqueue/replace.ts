@@ -1,4 +1,6 @@
+import { weakMemo } from '../../base/weak-memo.js';
 import { commitExactlyOnceAcrossSessions } from '../../core/commit/exactly-once.js';
+import type { ClientContext } from '../../core/context/client-context.js';
 import { withStoreTimeout } from '../../core/context/with-store-timeout.js';
 import { combineMoves } from '../model/batch.js';
 import type { QueueContext } from '../model/context.js';
@@ -17,7 +19,7 @@ import type { NewBody } from '../model/records.js';
 import { rewriteWaiting } from '../model/rewrite.js';
 import { whenDue } from '../model/target.js';
 import { transition } from '../model/transition.js';
-import type { JobOutcome } from './create-request.js';
+import { type JobOutcome, withArrival } from './transaction.js';
 
 /**
  * Implements `EnqueueOptions.replace` for a job whose id was taken.
@@ -48,12 +50,6 @@ export function replaceJob(
       return outcome ?? conflict;
     }),
   );
-}
-
-/** Marks the job of a `replace` call for `isSuperseded`. @param arrival a revision that precedes the job's write */
-export function withArrival(job: PreparedJob, arrival: bigint): PreparedJob {
-  const replacement = { arrival: String(arrival), hasDueTime: job.runAt !== undefined };
-  return { ...job, body: { ...job.body, replacement } };
 }
 
 /**
@@ -137,4 +133,47 @@ function debounced(job: PreparedJob, replaced: NewBody | undefined): PreparedJob
   const body = { ...job.body, debouncedAt };
   const deadline = debouncedAt + maxWaitMs;
   return runAt <= deadline ? { ...job, body } : { ...job, body, runAt: deadline, delayMs: undefined };
+}
+
+interface Submission {
+  readonly validated: Promise<unknown>;
+  /** Resolves when the calls have queued their last batch, or failed. */
+  readonly submitted: Promise<unknown>;
+}
+
+interface OrderedCall {
+  /** Undefined if there is no earlier call, because even a needless `await` would let later calls overtake. */
+  readonly earlier: Submission | undefined;
+  readonly end: () => void;
+}
+
+/** For each job key, the progress of the calls that replace the job. */
+const replacementsOf = weakMemo<ClientContext, Map<string, Submission>>(() => new Map());
+
+/** Puts a call behind the earlier calls that replace the same jobs. @returns undefined if it replaces no job */
+export function orderReplacements(
+  { client, layout }: QueueContext,
+  jobs: readonly PreparedJob[],
+  validated: Promise<void> | undefined,
+): OrderedCall | undefined {
+  if (!jobs.some(({ replaces }) => replaces)) return undefined;
+  const keys = jobs.flatMap(({ id, replaces }) => (replaces ? layout.prefix + id : []));
+  const latest = replacementsOf(client);
+  const pending = [...new Set(keys.flatMap((key) => latest.get(key) ?? []))];
+  const earlier = pending.length > 0 ? allOf(pending) : undefined;
+  let end = (): void => {};
+  const submitted = new Promise<void>((resolve) => (end = resolve));
+  const submission = allOf([...pending, { validated: Promise.resolve(validated), submitted }]);
+  for (const key of keys) latest.set(key, submission);
+  void submission.submitted.then(() => {
+    for (const key of keys) if (latest.get(key) === submission) latest.delete(key);
+  });
+  return { earlier, end };
+}
+
+function allOf(calls: readonly Submission[]): Submission {
+  return {
+    validated: Promise.allSettled(calls.map(({ validated }) => validated)).then(() => {}), // retains no results
+    submitted: Promise.all(calls.map(({ submitted }) => submitted)),
+  };
 }

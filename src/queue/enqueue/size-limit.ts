@@ -2,12 +2,10 @@ import { toText } from '../../base/bytes.js';
 import { ResourceExhaustedError } from '../../base/errors.js';
 import { compare, get, type GetOp, prefix, put } from '../../store/model/operations.js';
 import type { GetResult } from '../../store/model/results.js';
-import { idIn } from '../model/lane.js';
-import type { QueueLayout } from '../model/keys.js';
 import { jobsPerTransaction, type Move } from '../model/batch.js';
-import type { PreparedJob } from '../model/prepare-job.js';
-import { type CreateRequest, jobsOf } from './create-request.js';
-import { withoutDuplicates } from './duplicates.js';
+import type { QueueLayout } from '../model/keys.js';
+import { idIn } from '../model/lane.js';
+import { type JobBatch, jobsOf, type PreparedJob, withoutDuplicates } from '../model/prepare-job.js';
 
 /** The size of a queue at one revision. */
 export interface QueueSize {
@@ -59,22 +57,22 @@ export class SizeLimit {
   }
 
   /**
-   * Rejects the requests for which the queue has no room, and returns the others with their `guard`.
+   * Rejects the batches for which the queue has no room, and returns the others with their `guard`.
    *
    * @param results the responses to `readsFor`
    */
-  admit(requests: readonly CreateRequest[], results: readonly GetResult[]): [CreateRequest[], Move] {
+  admit<Batch extends JobBatch>(batches: readonly Batch[], results: readonly GetResult[]): [Batch[], Move] {
     const size = this.sizeIn(results);
     const existing = new Set(size.existing);
     let free = size.free;
-    const admitted = requests.filter(({ jobs, reject }) => {
-      const more = newAmong(jobs, existing);
+    const admitted = batches.filter((batch) => {
+      const more = newAmong(batch.jobs, existing);
       if (more <= free) {
         free -= more;
-        for (const { id } of jobs) existing.add(id);
+        for (const { id } of batch.jobs) existing.add(id);
         return true;
       }
-      reject(
+      batch.reject(
         new ResourceExhaustedError(
           `${this.#layout.title} is full: ${size.jobs} jobs are waiting or running, and ${more} more would exceed its maxSize of ${this.maxSize}. ` +
             'Nothing was enqueued. Retry after some jobs have finished.',

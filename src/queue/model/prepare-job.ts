@@ -1,6 +1,7 @@
-import { toJsonText } from '../../base/json.js';
 import { warnOfJsonLoss } from '../../base/json-loss.js';
+import { toJsonText } from '../../base/json.js';
 import { encodeName } from '../../base/keys.js';
+import { toWallMs } from '../../base/runtime.js';
 import { validate } from '../../base/schema.js';
 import type { Sized } from './batch.js';
 import type { QueueContext } from './context.js';
@@ -97,8 +98,29 @@ export function overheadBytes(layout: QueueLayout, id: string, group: string | u
   return keys * keyBytes + maxTraceBytes;
 }
 
+export interface JobInput extends EnqueueOptions<JobId> {
+  readonly value: unknown;
+  readonly after?: readonly JobId[] | undefined;
+}
+
+/** Copies all that the caller could change in jobs that are not validated yet. */
+export function copiesOf<Job extends JobInput>(jobs: readonly Job[], kind?: 'flow'): readonly Job[] {
+  return jobs.map((job) => {
+    const copy: { -readonly [Name in keyof JobInput]: JobInput[Name] } & Job = { ...job };
+    const { runAt, expiresAt, backoff } = copy;
+    copy.value = new SerializedValue(job.value);
+    if (typeof runAt === 'object') copy.runAt = toWallMs(runAt) ?? runAt;
+    if (typeof expiresAt === 'object') copy.expiresAt = toWallMs(expiresAt) ?? expiresAt;
+    if (backoff && typeof backoff === 'object')
+      copy.backoff = { ...backoff, minMs: backoff.minMs, maxMs: backoff.maxMs };
+    if (kind !== 'flow') return copy;
+    const { id, after } = job; // may be getters of a class, which a spread omits
+    return Object.assign(copy, { id, after: Array.isArray(after) ? after.slice() : after });
+  });
+}
+
 /** Stands for a value as it was at the time of a call, in a job that is prepared later. */
-export class SerializedValue {
+class SerializedValue {
   readonly original: unknown;
   readonly text: string;
 
@@ -151,4 +173,33 @@ export async function checkAgainstSchema(
   what: string,
 ): Promise<void> {
   if (schema) await validate(schema, JSON.parse(JSON.stringify(snapshot)), what);
+}
+
+/**
+ * Checks whether, of two jobs with the same id, the second has no effect directly after the first. They can then
+ * share a transaction, which contains only the first. It reads the floors for both, in case the first is withdrawn,
+ * so the second must not add the lane of a group.
+ */
+export function areDuplicates(a: PreparedJob, b: PreparedJob): boolean {
+  const { group, priority } = b.body;
+  const addsLane = group !== a.body.group || (group !== undefined && priority !== a.body.priority);
+  return !a.replaces && !b.replaces && a.reusesId === b.reusesId && !addsLane;
+}
+
+/** Returns the first job with each id. */
+export function withoutDuplicates(jobs: readonly PreparedJob[]): readonly PreparedJob[] {
+  const ids = new Set<string>();
+  return jobs.filter(({ id }) => !ids.has(id) && ids.add(id));
+}
+
+/** Jobs that are enqueued or rejected together. */
+export interface JobBatch {
+  readonly jobs: readonly PreparedJob[];
+  reject(error: unknown): void;
+}
+
+export function jobsOf(batches: readonly JobBatch[]): readonly PreparedJob[] {
+  const all: PreparedJob[] = [];
+  for (const { jobs } of batches) for (const job of jobs) all.push(job);
+  return all;
 }

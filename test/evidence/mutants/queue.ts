@@ -24,14 +24,14 @@ export const queueMutants: readonly Mutant[] = [
   },
   {
     name: 'queue: a flat enqueue overwrites the job that has its id',
-    file: 'src/queue/enqueue/enqueue-op.ts',
+    file: 'src/queue/enqueue/transaction.ts',
     find: 'return { if: compares, then: packed(',
     replace: 'return { if: combineMoves(guards).if, then: packed(',
     test: 'enqueue-flat-taken',
   },
   {
     name: 'queue: a job is enqueued even though its id already exists',
-    file: 'src/queue/enqueue/enqueue-op.ts',
+    file: 'src/queue/enqueue/transaction.ts',
     find: 'txn({ if: enqueue.if,',
     replace: 'txn({ if: [],',
     simulation: { workload: 'queue', size: 'micro', rule: 'I5' },
@@ -59,9 +59,9 @@ export const queueMutants: readonly Mutant[] = [
   },
   {
     name: 'queue: a producer trusts a revision that a restored etcd has not reached',
-    file: 'src/queue/enqueue/enqueue-planner.ts',
-    find: '[floors, sizeGuard, proofBy(witness)]',
-    replace: '[floors, sizeGuard]',
+    file: 'src/queue/enqueue/transaction.ts',
+    find: '[floors, this.#sizeGuard, proofBy(witness)]',
+    replace: '[floors, this.#sizeGuard]',
     test: 'enqueue-witness',
   },
   {
