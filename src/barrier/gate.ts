@@ -2,21 +2,21 @@ import { type AbortOptions, signalOf } from '../base/abort-options.js';
 import { AlreadyExistsError, isConclaveError } from '../base/errors.js';
 import { gateKey, type Place, placeText } from '../base/keys.js';
 import { checkOptions, checkSignal, type Wait, type WaitOptions } from '../base/wait.js';
-import { perClient } from '../core/context/per-client.js';
-import { writeInOrder } from '../core/commit/write-in-order.js';
-import { withWait } from '../core/context/with-wait.js';
-import type { ClientContext } from '../core/context/client-context.js';
+import { commitIdempotent } from '../core/commit/commit-idempotent.js';
 import {
   commitExactlyOnce,
   commitExactlyOnceAcrossSessions,
   type ExactlyOnceResult,
 } from '../core/commit/exactly-once.js';
+import { writeInOrder } from '../core/commit/write-in-order.js';
+import type { ClientContext } from '../core/context/client-context.js';
+import { perClient } from '../core/context/per-client.js';
+import { withWait } from '../core/context/with-wait.js';
 import { describeTicket, encodeTicket } from '../core/wait-queue/ticket-value.js';
 import { compare, get, type Op, put, remove } from '../store/model/operations.js';
-import { isSpaceExceeded } from '../store/request/outcome.js';
 import type { KeyValue, OpResult } from '../store/model/results.js';
+import { isSpaceExceeded } from '../store/request/outcome.js';
 import type { KeySnapshot } from '../store/watch/key-source.js';
-import { commitIdempotent } from './commit-idempotent.js';
 import { SharedWaits } from './shared-waits.js';
 
 export interface CloseGateOptions extends AbortOptions {

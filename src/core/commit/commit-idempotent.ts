@@ -1,8 +1,8 @@
-import { isConclaveError, type OutcomeUnknownError } from '../base/errors.js';
-import type { Wait } from '../base/wait.js';
-import type { ClientContext } from '../core/context/client-context.js';
-import type { Compare, Op } from '../store/model/operations.js';
-import { isUnavailableOrUnknown, retry } from '../store/request/retry.js';
+import { isConclaveError, type OutcomeUnknownError } from '../../base/errors.js';
+import type { Wait } from '../../base/wait.js';
+import type { Compare, Op } from '../../store/model/operations.js';
+import { isUnavailableOrUnknown, retry } from '../../store/request/retry.js';
+import type { ClientContext } from '../context/client-context.js';
 
 /**
  * Retries a transaction until etcd responds. Use only for transactions that are safe to apply twice or late.
