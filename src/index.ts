@@ -136,10 +136,9 @@ export type { Config, ConfigProblem, LiveValue } from './shared-state/config/liv
 export type { ConfigOptions, ReadOptions, SettingsOptions } from './shared-state/config/options.js';
 export type { SetOptions } from './shared-state/config/writer.js';
 export type { BarrierRound, CyclicBarrier } from './barrier/cyclic-barrier.js';
-export type { DoubleBarrier } from './barrier/double-barrier.js';
-export type { BarrierProgress } from './barrier/arrival.js';
-export type { ArrivalOptions, BarrierOptions } from './barrier/options.js';
-export type { BarrierEntry } from './barrier/barrier-entry.js';
+export type { BarrierEntry, DoubleBarrier } from './barrier/double-barrier.js';
+export type { BarrierProgress } from './barrier/round/progress.js';
+export type { ArrivalOptions, BarrierOptions } from './barrier/round/options.js';
 export type { CloseGateOptions, Gate } from './barrier/gate.js';
 export type { CountDownLatch, Latch, LatchOptions, LatchProgress } from './barrier/latch.js';
 export type { OnceOptions } from './once/once.js';

@@ -1,8 +1,9 @@
 import type { Place } from '../base/keys.js';
 import { serializable } from '../base/serializable.js';
 import type { ClientContext } from '../core/context/client-context.js';
-import { type BarrierProgress, Arrival } from './arrival.js';
-import { type ArrivalOptions, type BarrierOptions, checkParties } from './options.js';
+import type { ArrivalOptions, BarrierOptions } from './round/options.js';
+import { type BarrierProgress, observeProgress } from './round/progress.js';
+import { type Barrier, defineBarrier, joinRound, leaveAlone } from './round/round.js';
 
 /** A round in which all parties have arrived, as seen by one of those parties. */
 export interface BarrierRound {
@@ -34,17 +35,14 @@ export interface BarrierRound {
  * at the time, the round does not break and waits for one more party.
  */
 export class CyclicBarrier {
-  readonly #arrival: Arrival;
+  readonly #barrier: Barrier;
 
   /**
    * @internal Performs no I/O.
    * @throws TypeError, RangeError for an invalid name or number of parties
    */
   constructor(client: ClientContext, place: Place, options: BarrierOptions) {
-    this.#arrival = new Arrival(client, place, {
-      kind: 'cyclic barrier',
-      parties: checkParties(options),
-    });
+    this.#barrier = defineBarrier(client, place, { kind: 'cyclic barrier', options });
   }
 
   /**
@@ -61,10 +59,9 @@ export class CyclicBarrier {
    *   RangeError for invalid options, before any request is sent
    */
   async wait(options: ArrivalOptions = {}): Promise<BarrierRound> {
-    return this.#arrival.enter(options, ({ waitQueue, ticket, id, result: { round, index } }) => {
-      const removal = waitQueue.remove(ticket);
-      ticket.session.runInBackground(removal);
-      id?.ignoreDuring(ticket, removal);
+    return joinRound(this.#barrier, options, (party) => {
+      leaveAlone(party);
+      const { round, index } = party.result;
       return serializable({ round, index });
     });
   }
@@ -78,6 +75,6 @@ export class CyclicBarrier {
   async *observe(
     options: { readonly signal?: AbortSignal | undefined } = {},
   ): AsyncGenerator<BarrierProgress, void, undefined> {
-    yield* this.#arrival.progress(options);
+    yield* observeProgress(this.#barrier, options);
   }
 }

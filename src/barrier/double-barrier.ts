@@ -1,8 +1,15 @@
+import { boundMethod } from '../base/bound-method.js';
+import { Cancellation, untilAborted } from '../base/cancellation.js';
 import type { Place } from '../base/keys.js';
+import type { Link } from '../base/linked-list.js';
+import { serializable } from '../base/serializable.js';
+import { Wait, type WaitOptions } from '../base/wait.js';
 import type { ClientContext } from '../core/context/client-context.js';
-import { type BarrierProgress, Arrival } from './arrival.js';
-import { type ArrivalOptions, type BarrierOptions, checkParties } from './options.js';
-import { BarrierEntry } from './barrier-entry.js';
+import type { Dependent } from '../core/session/session-monitor.js';
+import { enclosingCallbacks } from '../core/session/tasks.js';
+import type { ArrivalOptions, BarrierOptions } from './round/options.js';
+import { type BarrierProgress, observeProgress } from './round/progress.js';
+import { type Barrier, defineBarrier, joinRound, leaveTogether, type TrippedParty } from './round/round.js';
 
 /**
  * A barrier that `parties` processes or tasks enter together and leave together. No party enters until all
@@ -27,17 +34,14 @@ import { BarrierEntry } from './barrier-entry.js';
  * them were disconnected at the time, the round does not break and waits for one more party.
  */
 export class DoubleBarrier {
-  readonly #arrival: Arrival;
+  readonly #barrier: Barrier;
 
   /**
    * @internal Performs no I/O.
    * @throws TypeError, RangeError for an invalid name or number of parties
    */
   constructor(client: ClientContext, place: Place, options: BarrierOptions) {
-    this.#arrival = new Arrival(client, place, {
-      kind: 'double barrier',
-      parties: checkParties(options),
-    });
+    this.#barrier = defineBarrier(client, place, { kind: 'double barrier', options });
   }
 
   /**
@@ -56,7 +60,7 @@ export class DoubleBarrier {
    *   RangeError for invalid options, before any request is sent
    */
   async enter(options: ArrivalOptions = {}): Promise<BarrierEntry> {
-    return this.#arrival.enter(options, (entered) => new BarrierEntry(this.#arrival, entered));
+    return joinRound(this.#barrier, options, (party) => new BarrierEntry(this.#barrier, party));
   }
 
   /**
@@ -69,12 +73,12 @@ export class DoubleBarrier {
    */
   async run<T>(work: (entry: BarrierEntry) => T | Promise<T>, options: ArrivalOptions = {}): Promise<T> {
     if (typeof work !== 'function') throw new TypeError('run requires a function');
-    const { client } = this.#arrival;
+    const { client } = this.#barrier;
     // Start the callback in the same turn in which the party enters, so that `close` knows about it.
-    const { running } = await this.#arrival.enter(options, (entered) => ({
+    const { running } = await joinRound(this.#barrier, options, (party) => ({
       running: client.runCallback(
-        () => new BarrierEntry(this.#arrival, entered).during(work, options.signal),
-        this.#arrival.keys.title,
+        () => new BarrierEntry(this.#barrier, party).during(work, options.signal),
+        this.#barrier.keys.title,
       ),
     }));
     return running;
@@ -89,6 +93,148 @@ export class DoubleBarrier {
   async *observe(
     options: { readonly signal?: AbortSignal | undefined } = {},
   ): AsyncGenerator<BarrierProgress, void, undefined> {
-    yield* this.#arrival.progress(options);
+    yield* observeProgress(this.#barrier, options);
+  }
+}
+
+/** A handle for a party that is inside a double barrier with the other parties of its round. */
+export class BarrierEntry implements AsyncDisposable {
+  static {
+    serializable(this.prototype);
+  }
+
+  /** An own property, so that a spread copies it, with a getter, so that it is created on first use. */
+  static readonly #signalProperty: PropertyDescriptor = {
+    enumerable: true,
+    configurable: true,
+    get(this: BarrierEntry): AbortSignal {
+      return this.#stopped.signal;
+    },
+  };
+
+  /** The key of this party's ticket. */
+  readonly key: string;
+  /**
+   * The round number, which is an etcd revision. It is the same for all parties of the round, and greater
+   * than in every earlier round.
+   */
+  readonly round: bigint;
+  /** The zero-based position of this party in arrival order. */
+  readonly index: number;
+  /**
+   * Aborts when this party has lost, or may have lost, its place in the barrier. The reason is
+   * `SessionLostError`, or `ConflictError` if another client deleted the ticket. Also aborts with
+   * `ClosedError` when the Conclave is closing, and is already aborted if the round tripped just before that.
+   * Leaving does not abort it.
+   */
+  declare readonly signal: AbortSignal;
+
+  readonly #barrier: Barrier;
+  readonly #party: TrippedParty;
+  readonly #stopped = new Cancellation();
+  readonly #dependent: Link<Dependent>;
+  readonly #owners = enclosingCallbacks();
+  /** Aborts when `leave` is called. */
+  readonly #left = new Cancellation();
+  #leaving: Promise<void> | undefined;
+
+  /** @internal Entries are created by the barrier. */
+  constructor(barrier: Barrier, party: TrippedParty) {
+    const { ticket, result } = party;
+    this.#barrier = barrier;
+    this.#party = party;
+    this.key = ticket.key;
+    this.round = result.round;
+    this.index = result.index;
+    Object.defineProperty(this, 'signal', BarrierEntry.#signalProperty);
+    // Not enumerable, because `structuredClone` rejects functions.
+    Object.defineProperty(this, 'leave', {
+      value: boundMethod(this, 'leave'),
+      writable: true,
+      configurable: true,
+    });
+    this.#dependent = ticket.session.remember({
+      key: ticket.key,
+      createRevision: ticket.createRevision,
+      owners: () => this.#owners,
+      stop: (reason) => this.#stop(reason),
+      sessionLost: (error) => this.#stopped.abort(error),
+      keyGone: () => this.#stopped.abort(ticket.messages.goneError(ticket.key)),
+      note: undefined,
+    });
+    // The round tripped just before `close`, which may have stopped the session's dependents already.
+    const closeReason: unknown = barrier.client.closing.reason;
+    if (closeReason instanceof Error) ticket.session.stopDependent(this.#dependent.value, closeReason);
+  }
+
+  /**
+   * Leaves the barrier and waits until all other parties have left. Costs one round trip and a watch, or two
+   * round trips and no watch for the last party. Idempotent: only the options of the first call apply.
+   *
+   * The party has left whether the call resolves or rejects. A party that stops waiting (timeout, signal or
+   * close) first checks with etcd whether all parties have left. If they have, the call still resolves.
+   * Otherwise it rejects, and the other parties get `BrokenBarrierError`. If etcd does not complete that
+   * check within one request timeout, the call rejects, and the other parties may get either result.
+   *
+   * @throws BrokenBarrierError if another party died inside the barrier, or stopped waiting for the others to
+   *   leave
+   * @throws SessionLostError if the session was already lost; ConflictError if another client deleted the
+   *   ticket; WaitTimeoutError; the signal's reason; ClosedError; AuthError
+   * @throws ResourceExhaustedError if etcd is already over quota; the other parties then see this party as dead
+   * @throws TypeError, RangeError for invalid options, before any request is sent; the party is then still
+   *   inside
+   */
+  async leave(options: WaitOptions = {}): Promise<void> {
+    if (!this.#leaving) {
+      const wait = this.#startWait(options);
+      this.#left.abort(undefined);
+      this.#party.ticket.session.forget(this.#dependent);
+      this.#leaving = leaveTogether(this.#barrier, this.#party, wait).finally(() => wait.end());
+    }
+    return this.#leaving;
+  }
+
+  /** Leaves like `leave`, but never rejects, so it cannot mask an error thrown in the `await using` block. */
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.leave().catch(() => {});
+  }
+
+  /**
+   * @internal Runs `work` inside the barrier, then leaves.
+   * @param signal aborts the wait for the other parties
+   */
+  async during<T>(
+    work: (entry: BarrierEntry) => T | Promise<T>,
+    signal: AbortSignal | undefined,
+  ): Promise<T> {
+    let result: T;
+    try {
+      result = await work(this);
+    } catch (error) {
+      await this.leave({ signal }).catch(() => {}); // Report the callback's error instead.
+      throw error;
+    }
+    await this.leave({ signal });
+    return result;
+  }
+
+  /** @throws TypeError, RangeError */
+  #startWait(options: WaitOptions): Wait {
+    const { keys, client } = this.#barrier;
+    const { runtime, store, closing } = client;
+    const { signal } = options;
+    // If the signal has already aborted, the party still leaves, but does not wait for the others.
+    const hasAborted = signal?.aborted === true;
+    const waitOptions = hasAborted ? { ...options, signal: undefined } : options;
+    const wait = Wait.start(runtime, waitOptions, `${keys.title}: leave`, store.timeoutMs);
+    if (hasAborted) wait.abortOn(signal);
+    wait.abortOn(closing);
+    return wait;
+  }
+
+  async #stop(reason: Error): Promise<void> {
+    this.#stopped.abort(reason);
+    await Promise.race([this.#barrier.client.tasks.untilUnused(this.#owners), untilAborted(this.#left)]);
+    await this[Symbol.asyncDispose]();
   }
 }

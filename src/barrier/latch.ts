@@ -1,6 +1,6 @@
 import { type AbortOptions, signalOf } from '../base/abort-options.js';
 import { toText } from '../base/bytes.js';
-import { ConflictError } from '../base/errors.js';
+import { ConflictError, isConclaveError } from '../base/errors.js';
 import { encodeName, waitQueuePrefix, type Place, placeText } from '../base/keys.js';
 import { checkIntegerRange } from '../base/numbers.js';
 import { serializable } from '../base/serializable.js';
@@ -14,10 +14,12 @@ import { keepRecent, perClient } from '../core/context/per-client.js';
 import { withBacklogTimeout } from '../core/context/with-store-timeout.js';
 import { withWait } from '../core/context/with-wait.js';
 import { encodeTicket } from '../core/wait-queue/ticket-value.js';
-import { WaitQueue } from '../core/wait-queue/wait-queue.js';
+import { maxShortQueueKeys, unread, WaitQueue, type WaitQueueState } from '../core/wait-queue/wait-queue.js';
 import { compare, get, prefix, put, remove } from '../store/model/operations.js';
 import { type KeyValue, kvsOf } from '../store/model/results.js';
-import { generationOf, LatchReader, type LatchState } from './latch-reader.js';
+import { mirror, type RangeState } from '../store/read/mirror.js';
+import { readTogether } from '../store/read/read-together.js';
+import { retry, whileUnavailable } from '../store/request/retry.js';
 import { type SharedWait, SharedWaits } from './shared-waits.js';
 
 export interface LatchOptions {
@@ -37,6 +39,16 @@ export interface LatchProgress {
 
 /** The type returned by `conclave.latch()`. */
 export type Latch = CountDownLatch;
+
+/** A latch at one revision. */
+interface LatchState {
+  readonly revision: bigint;
+  /** The key that stores the count, or undefined if the latch does not exist. */
+  readonly latch: KeyValue | undefined;
+  readonly arrived: number;
+  /** All keys of the latch, or `unread` if they were not listed. */
+  readonly keys: WaitQueueState;
+}
 
 /** The last observed create revision of a latch, or 0n. Each arrival compares it. */
 interface Generation {
@@ -67,7 +79,6 @@ export class CountDownLatch {
   readonly #count: number;
   readonly #waitQueue: WaitQueue;
   readonly #countKey: string;
-  readonly #reader: LatchReader;
 
   /**
    * @internal Performs no I/O.
@@ -81,7 +92,6 @@ export class CountDownLatch {
     this.#count = checkIntegerRange(options.count, 'count');
     this.#countKey = `${start}count`;
     this.#waitQueue = new WaitQueue({ prefix: start, ticketPrefix: `${start}arrived/`, title });
-    this.#reader = new LatchReader(client, this.#waitQueue, this.#countKey);
   }
 
   /**
@@ -166,7 +176,7 @@ export class CountDownLatch {
     const { range, title } = this.#waitQueue;
     let last = -1;
     for await (const { revision, kvs } of observe(this.#client, range, options, `${title}: observe`)) {
-      const { latch, arrived } = this.#reader.stateOf(this.#waitQueue.stateOf(revision, kvs));
+      const { latch, arrived } = this.#stateOf(this.#waitQueue.stateOf(revision, kvs));
       this.#checkCount(latch);
       if (arrived === last) continue;
       last = arrived;
@@ -261,7 +271,7 @@ export class CountDownLatch {
   }
 
   async #wait(waits: SharedWaits<LatchState>, wait: Wait): Promise<void> {
-    let state = await waits.read(() => this.#reader.read(), wait);
+    let state = await waits.read(() => this.#read(), wait);
     while (!this.#isOpen(state)) {
       const next = await waits.next(this.#changeAfter(state), wait);
       if (state.latch && generationOf(next) !== generationOf(state)) throw this.#resetError();
@@ -274,9 +284,81 @@ export class CountDownLatch {
     return {
       id: `${generationOf(known)} ${this.#count}`,
       known,
-      watch: (signal, onProgress) => this.#reader.watch(known, this.#count, signal, onProgress),
+      watch: (signal, onProgress) => this.#watch(known, signal, onProgress),
       describe: ({ arrived }) => `; ${arrived} of ${this.#count} have arrived`,
     };
+  }
+
+  #stateOf(keys: WaitQueueState): LatchState {
+    const latch = keys.settings.find(({ key }) => toText(key) === this.#countKey);
+    return { revision: keys.revision, latch, arrived: latch ? keys.tickets.length : 0, keys };
+  }
+
+  /** Counts the arrivals, and lists them only if there are few. @param at a past revision, or 0n for now */
+  async #read(at = 0n): Promise<LatchState> {
+    const { revision: current, results } = await readTogether(this.#client.store, [
+      get(this.#countKey, { revision: at }),
+      get(prefix(this.#waitQueue.keyOf('')), { revision: at, limit: maxShortQueueKeys, keysOnly: true }),
+    ]);
+    const [, { count, kvs }] = results;
+    const state = this.#stateOf(this.#waitQueue.stateOf(at || current, kvsOf(results)));
+    return count === kvs.length ? state : { ...state, arrived: state.latch ? count : 0, keys: unread };
+  }
+
+  /**
+   * Waits for the first state after `known` in which the latch has `count` arrivals or another generation.
+   *
+   * The view reports an opening without delay, but may skip revisions. Arrivals only accumulate, so a skip
+   * can hide an opening only together with a reset, and the last revision before that reset reveals it.
+   */
+  async #watch(
+    known: LatchState,
+    signal: AbortSignal,
+    onProgress: (state: LatchState) => void,
+  ): Promise<LatchState> {
+    if (!known.latch) return this.#nextGeneration(known, signal).then(({ next }) => next);
+    let [last, now] = [known, known];
+    const isDecided = (keys: WaitQueueState): boolean => {
+      if (known.keys === unread && keys.revision < known.revision) return false;
+      now = this.#stateOf(keys);
+      if (generationOf(now) !== generationOf(known)) return true;
+      onProgress((last = now));
+      return now.arrived >= this.#count;
+    };
+    await this.#client.views.view(this.#waitQueue).until(known.keys, isDecided, signal);
+    if (now === last) return now;
+    const { next, isExact } = await this.#nextGeneration(last, signal);
+    const final = isExact ? await this.#readPast(next.revision - 1n, signal) : undefined;
+    return final && generationOf(final) === generationOf(known) && final.arrived >= this.#count
+      ? final
+      : next;
+  }
+
+  /**
+   * Finds the first revision after `known` at which the latch was created or deleted. `isExact` is false if
+   * that revision was compacted, in which case `next` is a later state.
+   */
+  async #nextGeneration(
+    known: LatchState,
+    signal: AbortSignal,
+  ): Promise<{ readonly next: LatchState; readonly isExact: boolean }> {
+    const start: RangeState = { revision: known.revision, kvs: known.latch ? [known.latch] : [] };
+    const states = mirror(this.#client.store, this.#countKey, { signal, known: start });
+    for await (const { revision, kvs, readAt } of states) {
+      const next = { revision, latch: kvs[0], arrived: 0, keys: unread };
+      if (generationOf(next) !== generationOf(known)) return { next, isExact: readAt === undefined };
+    }
+    throw new TypeError('the watch ended without an error');
+  }
+
+  /** @returns undefined if etcd does not have that revision */
+  async #readPast(revision: bigint, signal: AbortSignal): Promise<LatchState | undefined> {
+    try {
+      return await retry(this.#client.runtime, () => this.#read(revision), whileUnavailable(signal));
+    } catch (error) {
+      if (isConclaveError(error, 'COMPACTED', 'FUTURE_REVISION')) return undefined;
+      throw error;
+    }
   }
 
   /** @throws ConflictError if the latch was created with a different count */
@@ -296,4 +378,9 @@ export class CountDownLatch {
   #resetError(): ConflictError {
     return new ConflictError(`${this.#waitQueue.title} was reset while this client was waiting for it`);
   }
+}
+
+/** Returns the create revision of the latch, or 0n if it does not exist. */
+function generationOf({ latch }: Pick<LatchState, 'latch'>): bigint {
+  return latch?.createRevision ?? 0n;
 }

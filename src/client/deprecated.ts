@@ -1,7 +1,7 @@
-import type { BarrierEntry } from '../barrier/barrier-entry.js';
 import type { BarrierRound } from '../barrier/cyclic-barrier.js';
-import type { MemberList } from '../shared-state/membership/member-list.js';
+import type { BarrierEntry } from '../barrier/double-barrier.js';
 import type { JobEvent, QueueChange } from '../queue/read/job-events.js';
+import type { MemberList } from '../shared-state/membership/member-list.js';
 
 /** Deprecated aliases, kept for backward compatibility. */
 

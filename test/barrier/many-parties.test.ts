@@ -1,7 +1,5 @@
-import { afterEach, describe, expect, it, vi } from 'vitest';
-import { ArrivalDecision } from '../../src/barrier/arrival-decision.js';
-import { BarrierState } from '../../src/barrier/barrier-state.js';
-import { DepartureDecision } from '../../src/barrier/departure-decision.js';
+import { createRequire } from 'node:module';
+import { describe, expect, it } from 'vitest';
 import type { Conclave } from '../../src/index.js';
 import type { OpResult } from '../../src/store/model/results.js';
 import { World } from '../../src/testing/index.js';
@@ -11,13 +9,22 @@ import { cyclicAt, doubleAt, isProposal, keysBelow } from './parties.js';
 
 const ttlMs = 60_000;
 
+const instrument = createRequire(import.meta.url).resolve('../../bench/size/instrument.js');
+const { loadInstrumented } = (await import(instrument)) as {
+  loadInstrumented: (
+    count: (file: number, steps?: number) => void,
+  ) => Promise<{ library: { World: typeof World }; files: string[] }>;
+};
+const stepsByFile: number[] = [];
+const counted = await loadInstrumented((file, steps = 1) => {
+  stepsByFile[file] = (stepsByFile[file] ?? 0) + steps;
+});
+
 interface Cost {
   /** The number of key-value pairs that transactions returned. */
   readonly read: number;
-  /** How often the result of a party was evaluated. */
-  readonly evaluated: number;
-  /** The number of keys in the snapshots that the barrier's state was compared with. */
-  readonly scanned: number;
+  /** The function calls, loop iterations and copied items in `src/barrier`. */
+  readonly steps: number;
   readonly requests: number;
 }
 
@@ -37,7 +44,7 @@ async function costOf(
   count: number,
   meet: (client: Conclave, count: number, world: World) => Promise<unknown>,
 ): Promise<Cost> {
-  await using world = await World.open();
+  await using world = await counted.library.World.open();
   const client = await opened(world, ttlMs);
   let read = 0;
   const execute = world.engine.execute.bind(world.engine);
@@ -46,20 +53,14 @@ async function costOf(
     if (method === 'txn') read += keysIn((response as { responses: readonly OpResult[] }).responses);
     return response;
   }) satisfies typeof execute;
-  const arrivals = vi.spyOn(ArrivalDecision.prototype, 'resultIn').mock;
-  const departures = vi.spyOn(DepartureDecision.prototype, 'resultIn').mock;
-  const snapshots = vi.spyOn(BarrierState.prototype, 'replace').mock;
+  stepsByFile.fill(0);
   const before = world.calls(client).length;
   await meet(client, count, world);
   await world.settle();
-  const cost = {
-    read,
-    evaluated: arrivals.calls.length + departures.calls.length,
-    scanned: snapshots.calls.reduce((sum, [, kvs]) => sum + kvs.length, 0),
-    requests: world.calls(client).length - before,
-  };
-  vi.restoreAllMocks();
-  return cost;
+  const steps = stepsByFile
+    .filter((_, file) => counted.files[file]!.startsWith('barrier'))
+    .reduce((sum, each) => sum + each, 0);
+  return { read, steps, requests: world.calls(client).length - before };
 }
 
 /** Starts each party after the previous party's request and events have been processed. */
@@ -71,8 +72,6 @@ async function sequentially<T>(world: World, count: number, start: (i: number) =
   }
   return world.run(Promise.all(started));
 }
-
-afterEach(() => void vi.restoreAllMocks());
 
 describe('parties in a single process', () => {
   it.each<[string, Parameters<typeof costOf>[1]]>([
@@ -102,11 +101,13 @@ describe('parties in a single process', () => {
   ])('have a constant cost per party at %s', async (_, meet) => {
     const count = 60;
 
-    const { read, evaluated, scanned, requests } = await costOf(count, meet);
+    const { read, steps, requests } = await costOf(count, meet);
+    const larger = await costOf(4 * count, meet);
 
-    expect(evaluated).toBeGreaterThanOrEqual(count);
-    expect(evaluated).toBeLessThanOrEqual(8 * count);
-    expect(scanned).toBeLessThanOrEqual(8 * count);
+    expect(steps).toBeGreaterThanOrEqual(count);
+    expect(steps).toBeLessThanOrEqual(500 * count);
+    // Binary searches add up to 30% per party. A pass over all keys or parties per change adds at least 80%.
+    expect(larger.steps / 4).toBeLessThan(1.5 * steps);
     expect(read).toBeLessThanOrEqual(4 * count);
     expect(requests).toBeLessThanOrEqual(3 * count);
   });

@@ -20,8 +20,7 @@ import {
   sessionKey,
   ticketName,
 } from '../../src/base/keys.js';
-import { BarrierKeys } from '../../src/barrier/barrier-keys.js';
-import { encodeOutcome } from '../../src/barrier/outcome-value.js';
+import { BarrierKeys, encodeOutcome } from '../../src/barrier/round/layout.js';
 import { type Conclave, connect, type Delivery, prefix, toText } from '../../src/index.js';
 import { GroupLayout } from '../../src/shared-state/membership/group-layout.js';
 import { ShardsLayout } from '../../src/shared-state/membership/shards-layout.js';

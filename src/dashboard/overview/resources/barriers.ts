@@ -1,10 +1,10 @@
+import { BarrierState } from '../../../barrier/round/barrier-state.js';
+import { BarrierKeys } from '../../../barrier/round/layout.js';
 import { toText } from '../../../base/bytes.js';
 import { decodeName } from '../../../base/keys.js';
 import { isoTime } from '../../../base/runtime.js';
-import { BarrierKeys } from '../../../barrier/barrier-keys.js';
-import { BarrierState } from '../../../barrier/barrier-state.js';
-import { compareTickets } from '../../../core/wait-queue/wait-queue.js';
 import { contentOf } from '../../../core/wait-queue/ticket-value.js';
+import { compareTickets } from '../../../core/wait-queue/wait-queue.js';
 import type { KeyValue } from '../../../store/model/results.js';
 import type { NamespaceCache } from '../cache/namespace-cache.js';
 import type { BarrierViewKind, BarrierView, ResourceId } from '../views.js';

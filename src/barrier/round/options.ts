@@ -1,5 +1,4 @@
-import { checkOptions, type WaitOptions } from '../base/wait.js';
-import { checkIntegerRange } from '../base/numbers.js';
+import type { WaitOptions } from '../../base/wait.js';
 
 export interface BarrierOptions {
   /** The number of parties that must arrive, from 1 to 1000. All clients must specify the same number. */
@@ -19,10 +18,4 @@ export interface ArrivalOptions extends WaitOptions {
 }
 
 /** The number of parties is limited because every waiting process is notified of every arrival. */
-const maxParties = 1_000;
-
-/** @throws TypeError, RangeError */
-export function checkParties(options: BarrierOptions): number {
-  checkOptions(options, ['parties'], 'barrier');
-  return checkIntegerRange(options.parties, 'parties', { max: maxParties });
-}
+export const maxParties = 1_000;

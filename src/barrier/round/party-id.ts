@@ -1,15 +1,15 @@
-import { toText } from '../base/bytes.js';
-import { ticketNameIn } from '../base/keys.js';
-import type { Wait } from '../base/wait.js';
-import { weakMemo } from '../base/weak-memo.js';
-import { createTicketIf } from '../core/wait-queue/create-ticket.js';
-import { Ticket, type TicketRequest } from '../core/wait-queue/ticket.js';
-import type { Session } from '../core/session/session.js';
-import { compare, type Op, prefix, put, type PutOp, remove, txn } from '../store/model/operations.js';
-import type { Store } from '../store/store.js';
-import type { BarrierKeys } from './barrier-keys.js';
-import { evict, sendBeforeArrival } from './eviction.js';
-import type { TicketId } from './ticket-list.js';
+import { toText } from '../../base/bytes.js';
+import { ticketNameIn } from '../../base/keys.js';
+import type { Wait } from '../../base/wait.js';
+import { weakMemo } from '../../base/weak-memo.js';
+import type { Session } from '../../core/session/session.js';
+import { createTicketIf } from '../../core/wait-queue/create-ticket.js';
+import { Ticket, type TicketRequest } from '../../core/wait-queue/ticket.js';
+import { compare, type Op, prefix, put, type PutOp, remove, txn } from '../../store/model/operations.js';
+import type { Store } from '../../store/store.js';
+import type { TicketId } from './barrier-state.js';
+import type { BarrierKeys } from './layout.js';
+import { evict, sendBeforeArrival } from './withdrawal.js';
 
 /** The tickets that have passed a cyclic barrier and are being removed, by the prefix of their id. */
 const passedTicketsOf = weakMemo<Store, Map<string, Ticket>>(() => new Map());
@@ -84,9 +84,4 @@ export class PartyId {
       await store.commitAlone({ then }, { timeoutMs, signal });
     }
   }
-}
-
-/** Returns the operations to commit with the deletion of a ticket that may have an id. */
-export function unmarkIfAny(id: PartyId | undefined, ticketKey: string): readonly Op[] {
-  return id ? [id.unmark(ticketKey)] : [];
 }

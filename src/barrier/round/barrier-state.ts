@@ -1,11 +1,15 @@
-import { toText } from '../base/bytes.js';
-import { countWhile } from '../base/collections.js';
-import { contentOf } from '../core/wait-queue/ticket-value.js';
-import { compareTickets } from '../core/wait-queue/wait-queue.js';
-import type { KeyValue, StoreEvent } from '../store/model/results.js';
-import type { BarrierKeys } from './barrier-keys.js';
-import { type BarrierParty, type Outcome, readOutcome } from './outcome-value.js';
-import { type TicketId, TicketList } from './ticket-list.js';
+import { toText } from '../../base/bytes.js';
+import { countWhile } from '../../base/collections.js';
+import { contentOf } from '../../core/wait-queue/ticket-value.js';
+import { compareTickets } from '../../core/wait-queue/wait-queue.js';
+import type { KeyValue, StoreEvent } from '../../store/model/results.js';
+import {
+  type BarrierKeys,
+  type BarrierParty,
+  type Outcome,
+  readOutcome,
+  type TrippedRound,
+} from './layout.js';
 
 /** The outcome of a round. See `BarrierKeys.outcome`. */
 export type RoundOutcome = Outcome & { readonly round: bigint; readonly writtenAt: bigint };
@@ -16,7 +20,7 @@ export interface StoredKey extends TicketId {
 }
 
 /** The progress of a round's parties in leaving the barrier. */
-export interface Departure {
+interface Departure {
   /** The tickets of parties that have left and are waiting for the others. */
   readonly tickets: TicketList<StoredKey>;
   outcome: Outcome | undefined;
@@ -211,13 +215,58 @@ export class BarrierState {
   }
 }
 
-interface EnteredRound {
-  readonly round: bigint;
-  readonly parties: readonly BarrierParty[];
-}
+type EnteredRound = Pick<TrippedRound, 'round' | 'parties'>;
 
 function writesBetween(before: KeyValue | undefined, now: KeyValue | undefined): number {
   return before && before.createRevision === now?.createRevision
     ? Number(now.version - before.version)
     : Infinity;
+}
+
+/** The identity of a ticket. */
+export interface TicketId {
+  readonly key: string;
+  readonly createRevision: bigint;
+}
+
+/** Tickets in arrival order: by create revision, then by key. Every search takes logarithmic time. */
+export class TicketList<T extends TicketId> {
+  readonly #tickets: T[] = [];
+
+  /** The tickets, oldest first. The array changes with the list. */
+  get all(): readonly T[] {
+    return this.#tickets;
+  }
+
+  add(ticket: T): void {
+    this.#tickets.splice(this.#countBefore(ticket), 0, ticket);
+  }
+
+  /** Has no effect if the ticket is absent. */
+  delete(ticket: TicketId): void {
+    const index = this.indexOf(ticket);
+    if (index >= 0) this.#tickets.splice(index, 1);
+  }
+
+  find(ticket: TicketId): T | undefined {
+    return this.#tickets[this.indexOf(ticket)];
+  }
+
+  /** Returns -1 if the ticket is absent. */
+  indexOf(ticket: TicketId): number {
+    const index = this.#countBefore(ticket);
+    const found = this.#tickets[index];
+    return found?.key === ticket.key && found.createRevision === ticket.createRevision ? index : -1;
+  }
+
+  /** Returns the number of tickets that were created at or before `revision`. */
+  countUpTo(revision: bigint): number {
+    return countWhile(this.#tickets, ({ createRevision }) => createRevision <= revision);
+  }
+
+  #countBefore({ key, createRevision }: TicketId): number {
+    return countWhile(this.#tickets, (other) =>
+      other.createRevision === createRevision ? other.key < key : other.createRevision < createRevision,
+    );
+  }
 }

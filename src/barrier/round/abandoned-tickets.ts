@@ -1,15 +1,15 @@
-import { toText } from '../base/bytes.js';
-import { whenAborted } from '../base/cancellation.js';
-import type { Wait } from '../base/wait.js';
-import { weakMemo } from '../base/weak-memo.js';
-import type { Session } from '../core/session/session.js';
-import { ConcurrencyLimit } from '../core/wait-queue/concurrency-limit.js';
-import { compare, get, type Op, prefix, put, txn } from '../store/model/operations.js';
-import { kvsOf } from '../store/model/results.js';
-import type { Store } from '../store/store.js';
-import type { BarrierKeys } from './barrier-keys.js';
-import { evict, sendBeforeArrival } from './eviction.js';
+import { toText } from '../../base/bytes.js';
+import { whenAborted } from '../../base/cancellation.js';
+import type { Wait } from '../../base/wait.js';
+import { weakMemo } from '../../base/weak-memo.js';
+import type { Session } from '../../core/session/session.js';
+import { ConcurrencyLimit } from '../../core/wait-queue/concurrency-limit.js';
+import { compare, get, type Op, prefix, put, txn } from '../../store/model/operations.js';
+import { kvsOf } from '../../store/model/results.js';
+import type { Store } from '../../store/store.js';
+import type { BarrierKeys } from './layout.js';
 import type { PartyId } from './party-id.js';
+import { evict, sendBeforeArrival } from './withdrawal.js';
 
 /** A call that is responsible for a party's ticket. */
 export interface PartyCall {
