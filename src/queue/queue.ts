@@ -1,18 +1,16 @@
 import { abortableRead, type AbortOptions, signalOf } from '../base/abort-options.js';
 import type { Json, NotJson } from '../base/json.js';
-import { keepProcessAlive, type Timer } from '../base/runtime.js';
+import { keepProcessAlive } from '../base/runtime.js';
 import type { InputOf, OutputOf } from '../base/schema.js';
-import { checkOptions, checkSignal, raceSignal, Wait, type WaitOptions } from '../base/wait.js';
+import { checkOptions, checkSignal, raceSignal, type WaitOptions } from '../base/wait.js';
 import type { ClientContext } from '../core/context/client-context.js';
 import { handledOnClose } from '../core/context/handled-on-close.js';
 import { perClient } from '../core/context/per-client.js';
-import type { Hold } from '../core/hold/hold.js';
 import type { FlowOptions } from './enqueue/flow.js';
 import { NextJob } from './enqueue/next-job.js';
 import { withEnqueued } from './enqueue/partial-failure.js';
 import { EnqueueAbort } from './enqueue/pending-batches.js';
 import { type Enqueued, Producer } from './enqueue/producer.js';
-import { limitsChanged, QueueLimits } from './limits/queue-limits.js';
 import { QueueMaintenance } from './maintenance/maintenance.js';
 import { GroupPromotion } from './maintenance/promote-grouped.js';
 import { cancel } from './manage/cancel.js';
@@ -40,7 +38,6 @@ import {
 } from './model/options.js';
 import { prepareJob } from './model/prepare-job.js';
 import { Retention } from './model/retention.js';
-import { Search } from './model/search.js';
 import {
   type JobStreamOptions,
   type QueueEvent,
@@ -69,16 +66,13 @@ import {
 } from './schedule/schedules.js';
 import type { BatchHandler } from './worker/batches/run-batch.js';
 import { type BatchWorkOptions, workBatches } from './worker/batches/work-batches.js';
-import { Consumer, type JobsLeft } from './worker/consumer.js';
 import type { Delivery } from './worker/delivery.js';
 import { type JobHandler, toHandler } from './worker/job-handlers.js';
-import { Permits } from './worker/permits.js';
 import type { ProcessWorkOptions } from './worker/processes/process-handler.js';
 import { workInProcesses } from './worker/processes/work-in-processes.js';
-import type { ReceiveCall, WorkerSlot } from './worker/receive-call.js';
-import { StartToken } from './worker/start-token.js';
 import { reportReceiving } from './worker/tracing.js';
-import { type Receive, work, type WorkOptions } from './worker/work.js';
+import { work, type WorkOptions } from './worker/work.js';
+import { Consumer } from './worker/worker-loop.js';
 
 /** A job passed to `enqueueAll`. */
 export interface NewJob<Input, Id extends JobId = string> extends EnqueueOptions<Id> {
@@ -128,7 +122,6 @@ export class Queue<T = unknown, Result = unknown> {
   readonly #options: CheckedQueueOptions;
   readonly #producer: Producer;
   readonly #consumer: Consumer;
-  readonly #permits: Permits;
   readonly #schedules: Schedules;
   readonly #limits: LimitControl;
   readonly #groups: GroupPromotion;
@@ -149,15 +142,6 @@ export class Queue<T = unknown, Result = unknown> {
     this.#groups = new GroupPromotion(this.#context, this.#options);
     this.#limits = new LimitControl(this.#context, (group) => this.#groups.promote(group, 'recheck'));
     const onGroup = (group: string | undefined): void => this.#afterWrite(group);
-    const search = new Search(client.store, layout.ready);
-    const permits = new Permits(this.#context, this.#options);
-    const onJobsLeft = (left: JobsLeft): void => permits.adaptTo(left);
-    this.#consumer = new Consumer(this.#context, this.#options, search, {
-      onGroup,
-      onJobsLeft,
-      recheckGroup: (...args) => this.#groups.recheck(...args),
-    });
-    this.#permits = permits;
     const onNextRun = (): void => this.#afterHolding();
     this.#producer = new Producer(this.#context, this.#options, { onGroup, onNextRun });
     this.deadLetters = new DeadLetters(this.#context, onGroup);
@@ -165,6 +149,12 @@ export class Queue<T = unknown, Result = unknown> {
     this.#maintenance = new QueueMaintenance(this.#context, {
       maxCrashes: this.#options.maxCrashes,
       groups: this.#groups,
+    });
+    this.#consumer = new Consumer(this.#context, {
+      options: this.#options,
+      groups: this.#groups,
+      maintenance: this.#maintenance,
+      onGroup,
     });
   }
 
@@ -308,54 +298,12 @@ export class Queue<T = unknown, Result = unknown> {
       () => this as Queue,
       async (shared) => {
         const receiver = shared.#options.schema === schema ? (shared as Queue<T>) : this;
-        const delivery = await receiver.#receive(options, undefined);
+        const delivery = await receiver.#consumer.receive(options);
         this.#groups.isWorker = true;
         delivery.begin();
-        return delivery;
+        return delivery as Delivery<OutputOf<T>>;
       },
     );
-  }
-
-  async #receive(options: WaitOptions, worker: WorkerSlot | undefined): Promise<Delivery<OutputOf<T>>> {
-    const { layout } = this.#context;
-    const wait = Wait.start(this.#client.runtime, options, `${layout.title}: receive`);
-    wait.abortOn(this.#client.closing);
-    const keeper = worker?.keepsProcessAlive ? undefined : keepProcessAlive(this.#client.runtime);
-    const limit = wait.immediate ? this.#limitAttempt(wait) : undefined;
-    const token = worker?.token ?? new StartToken(this.#context);
-    let endUse = (): void => {};
-    try {
-      wait.ended.throwIfAborted();
-      this.#groups.isWorker = true;
-      endUse = this.#maintenance.use();
-      for (;;) {
-        try {
-          const delivery = await this.#claim({ wait, worker, token });
-          if (worker?.token || token.spend() || (await token.spendLate(wait.ended, delivery.signal)))
-            return delivery as Delivery<OutputOf<T>>;
-          await delivery[Symbol.asyncDispose]();
-        } catch (error) {
-          if (error !== limitsChanged || worker?.isPrefetch) throw error;
-          wait.waitReason = '';
-        }
-      }
-    } finally {
-      endUse();
-      limit?.cancel();
-      keeper?.cancel();
-      wait.end();
-    }
-  }
-
-  /** Claims a job under the limits that this process knows. @throws `limitsChanged` */
-  #claim({ wait, worker, token }: Omit<ReceiveCall, 'outdated'>): Promise<Delivery> {
-    const { key, outdated } = QueueLimits.of(this.#context);
-    if (key || this.#options.groupRate) this.#maintenance.keepLimits();
-    const call = { wait, worker, token, outdated };
-    const receive = (permit?: Hold): Promise<Delivery> => this.#consumer.receive(call, permit);
-    const attempt = (): Promise<Delivery> => this.#permits.with(call, receive);
-    const catchUp = wait.immediate ? this.#maintenance.catchUp : undefined;
-    return catchUp ? catchUp.poll(wait, attempt) : attempt();
   }
 
   /**
@@ -401,10 +349,9 @@ export class Queue<T = unknown, Result = unknown> {
       throw new TypeError(
         `${this.#context.layout.title}: work: prefetch cannot be combined with ${limit}, because prefetched jobs would count as running. Remove one of them.`,
       );
-    const receive: Receive<OutputOf<T>> = (wait, slot) => this.#receive(wait, slot);
-    if (handler instanceof URL) return workInProcesses(this.#context, receive, handler, options);
+    if (handler instanceof URL) return workInProcesses(this.#context, this.#consumer, handler, options);
     const checked = toHandler(handler, this.#options.types, this.#title('work'));
-    return work(this.#context, receive, checked, options);
+    return work(this.#context, this.#consumer, checked, options);
   }
 
   /**
@@ -427,11 +374,10 @@ export class Queue<T = unknown, Result = unknown> {
     handler: BatchHandler<OutputOf<T>, Result>,
     options: BatchWorkOptions<OutputOf<T>, Result> = {},
   ): Promise<void> {
-    const receive: Receive<OutputOf<T>> = (wait, slot) => this.#receive(wait, slot);
     const working = workBatches(
       this.#context,
-      receive,
-      handler,
+      this.#consumer,
+      handler as BatchHandler<unknown>,
       options as BatchWorkOptions,
       this.#options.maxRunning,
     );
@@ -825,23 +771,5 @@ export class Queue<T = unknown, Result = unknown> {
 
   #title(method: string): string {
     return `${this.#context.layout.title}: ${method}`;
-  }
-
-  /**
-   * Limits the single attempt of `timeoutMs: 0` to the store's timeout. While etcd is over quota, the outcome of
-   * a claim can stay unknown until there is space.
-   */
-  #limitAttempt(wait: Wait): Timer {
-    const { runtime, store } = this.#client;
-    const over = new AbortController();
-    wait.abortOn(over.signal);
-    return runtime.setTimer(
-      store.timeoutMs,
-      () => {
-        if (wait.waitReason === '') wait.waitReason = '; etcd is not responding';
-        over.abort(wait.timeout());
-      },
-      { isLimit: true },
-    );
   }
 }

@@ -1,4 +1,4 @@
-import { Cancellation, untilAborted, whenAborted } from '../../base/cancellation.js';
+import { abortOn, Cancellation, untilAborted, whenAborted } from '../../base/cancellation.js';
 import { isConclaveError } from '../../base/errors.js';
 import { LinkedList } from '../../base/linked-list.js';
 import { sleep } from '../../base/runtime.js';
@@ -12,8 +12,6 @@ import { WaitQueue } from '../../core/wait-queue/wait-queue.js';
 import { backoffMs, defaultBackoff } from '../../store/request/retry.js';
 import { QueueLimits } from '../limits/queue-limits.js';
 import type { QueueContext } from '../model/context.js';
-import type { JobsLeft } from './consumer.js';
-import { permitLost, permitSpare } from './pending-receives.js';
 import { noteRetry, type ReceiveCall } from './receive-call.js';
 import { type ProfileOptions, workerTicketSpec } from './worker-stats.js';
 
@@ -33,6 +31,8 @@ export class Permits {
   #maxAhead = 1;
   /** Resumes the calls that are waiting locally. */
   readonly #waiting = new LinkedList<() => void>();
+  readonly #uses = new WeakMap<Hold, Promise<void>>();
+  readonly #inherited = new WeakSet<Hold>();
 
   constructor(context: QueueContext, options: ProfileOptions) {
     const { client, layout } = context;
@@ -49,41 +49,14 @@ export class Permits {
     });
   }
 
-  /**
-   * Acquires a permit and calls `receive`, which must release it when the job finishes or no job is claimed.
-   * Without a limit, no permit is needed.
-   *
-   * @throws `limitsChanged`
-   */
-  with<T>(call: ReceiveCall, receive: (permit?: Hold) => Promise<T>): Promise<T> {
-    const limits = QueueLimits.of(this.#context);
-    if (limits.concurrency(this.#options.maxRunning) === Infinity) return receive();
-    limits.watch();
-    return this.#withPermit(call, receive);
-  }
-
-  async #withPermit<T>(call: ReceiveCall, receive: (permit: Hold) => Promise<T>): Promise<T> {
-    while (true) {
-      await this.#enter(call.wait);
-      try {
-        return await receive(await this.#acquireWithRetries(call));
-      } catch (error) {
-        // If the permit was lost with a session that cannot be replaced, the next acquisition reports that.
-        if (error !== permitLost && error !== permitSpare) throw error;
-      } finally {
-        this.#ahead--;
-        this.#admit();
-      }
-    }
-  }
-
   /** Adjusts the number of permits acquired in advance. Call it after a search or a claim. */
-  adaptTo(left: JobsLeft): void {
-    this.#maxAhead = left === 'none' ? 1 : 2 * this.#maxAhead;
+  adaptTo(jobsLeft: 'none' | 'some'): void {
+    this.#maxAhead = jobsLeft === 'none' ? 1 : 2 * this.#maxAhead;
     this.#admit();
   }
 
-  async #enter({ ended, immediate }: Wait): Promise<void> {
+  /** Waits until this process may have another call with a permit and no job. Call `leave` when that has ended. */
+  async enter({ ended, immediate }: Wait): Promise<void> {
     if (immediate || this.#ahead < this.#maxAhead) {
       this.#ahead++;
       return;
@@ -100,15 +73,16 @@ export class Permits {
     });
   }
 
-  #admit(): void {
-    while (this.#ahead < this.#maxAhead && !this.#waiting.isEmpty) this.#waiting.shift()?.();
+  leave(): void {
+    this.#ahead--;
+    this.#admit();
   }
 
   /**
    * Retries after transient errors until the wait is aborted. With `timeoutMs: 0`, retries only after a lost
    * session.
    */
-  async #acquireWithRetries(call: ReceiveCall): Promise<Hold> {
+  async acquire(call: ReceiveCall): Promise<Hold | 'limits changed'> {
     const { wait } = call;
     const { runtime } = this.#context.client;
     for (let failures = 0; ; failures++) {
@@ -117,13 +91,34 @@ export class Permits {
         return await (wait.immediate ? this.#tryAcquire(call) : this.#acquire(call));
       } catch (error) {
         wait.signal.throwIfAborted();
-        call.outdated.throwIfAborted();
+        if (call.outdated.aborted) return 'limits changed';
         if (!isTransient(this.#context.client, error, 'COMPACTED', 'CONFLICT')) throw error;
         noteRetry(call, this.#context.layout.title, error);
         if (wait.immediate && !isConclaveError(error, 'SESSION_LOST')) throw wait.timeout();
         await sleep(runtime, backoffMs(runtime, failures, defaultBackoff), { signal: wait.signal });
       }
     }
+  }
+
+  /** Records that a claim uses the permit, up to the delivery or return of its job. */
+  keepUntil(permit: Hold, delivered: Promise<void>): void {
+    this.#uses.set(permit, delivered);
+  }
+
+  /** Releases the permit of a call that has inherited the job of an aborted call, together with that call's permit. */
+  replace(own: Hold | undefined, inherited: Hold | undefined): void {
+    if (inherited) this.#inherited.add(inherited);
+    void own?.[Symbol.asyncDispose]();
+  }
+
+  /** Releases the permit of a call that got no job, once no job is claimed with it. Never rejects. */
+  async releaseUnused(permit: Hold): Promise<void> {
+    await this.#uses.get(permit);
+    if (!this.#inherited.has(permit)) await permit[Symbol.asyncDispose]();
+  }
+
+  #admit(): void {
+    while (this.#ahead < this.#maxAhead && !this.#waiting.isEmpty) this.#waiting.shift()?.();
   }
 
   async #acquire({ wait, outdated }: ReceiveCall): Promise<Hold> {
@@ -133,16 +128,14 @@ export class Permits {
       wait.waitReason = ''; // the error has passed
     }
     const stop = new Cancellation();
-    const subscriptions = [wait.ended, outdated].map((each) =>
-      whenAborted(each, () => stop.abort(each.reason)),
-    );
+    const unsubscribe = abortOn(stop, [wait.ended, outdated]);
     try {
       if (spec)
         return await this.#acquirer.acquire(spec, { signal: stop.signal }, (grant) => new Hold(grant));
       await untilAborted(stop);
       throw stop.reason;
     } finally {
-      for (const unsubscribe of subscriptions) unsubscribe();
+      unsubscribe();
     }
   }
 

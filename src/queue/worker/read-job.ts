@@ -14,8 +14,7 @@ import { hasUndeclaredType } from '../model/job-types.js';
 import type { CheckedQueueOptions } from '../model/options.js';
 import { bodyIn, type JobBody, type JobRecord, placeholderBody } from '../model/records.js';
 import type { ClaimedJob } from './claim.js';
-import type { PendingReceives } from './pending-receives.js';
-import type { ReceiveCall } from './receive-call.js';
+import type { PendingReceives, ReceiveCall } from './receive-call.js';
 import { afterFailure, type JobVerdict, type OwnedJob, settle } from './settle.js';
 import { beginProcessing } from './tracing.js';
 

@@ -1,8 +1,15 @@
-import type { Cancellation } from '../../base/cancellation.js';
+import type { Cancellation, Signal } from '../../base/cancellation.js';
 import { ResourceExhaustedError } from '../../base/errors.js';
-import type { Wait } from '../../base/wait.js';
+import type { Timer } from '../../base/runtime.js';
+import { Wait } from '../../base/wait.js';
+import type { ClientContext } from '../../core/context/client-context.js';
+import type { Hold } from '../../core/hold/hold.js';
+import type { Reservation } from '../../core/rate-tokens/token-block.js';
+import type { TokenSupply } from '../../core/rate-tokens/token-supply.js';
 import { isSpaceExceeded } from '../../store/request/outcome.js';
-import type { StartToken } from './start-token.js';
+import { QueueLimits } from '../limits/queue-limits.js';
+import type { QueueContext } from '../model/context.js';
+import type { Delivery } from './delivery.js';
 
 /** A request for one job. */
 export interface ReceiveCall {
@@ -18,14 +25,12 @@ export interface ReceiveCall {
 export interface WorkerSlot {
   /** The token that the worker spends when its handler starts. @default a token that the call itself spends */
   readonly token: StartToken | undefined;
-  /** Makes the call reject with `limitsChanged` instead of starting over. @default false */
+  /** Makes the call return undefined instead of starting over under new limits. @default false */
   readonly isPrefetch?: boolean;
-  /** Whether the caller keeps the process alive, so that the call needs no timer for it. @default false */
-  readonly keepsProcessAlive?: boolean;
   /** Called with errors after which the call keeps waiting. */
   readonly onError: (error: unknown) => void;
   /** Aborts when the worker stops. Until then, the job of an aborted call may go to a later call. */
-  readonly stop?: AbortSignal;
+  readonly stop: AbortSignal;
   readonly listener?: ClaimListener;
 }
 
@@ -50,6 +55,256 @@ export interface ClaimReport {
   readonly mayLeaveJobs: boolean;
 }
 
+/** A call that has no job yet. */
+export interface PendingReceive extends ReceiveCall {
+  /** The permit to run a job, if the queue has `maxRunning`. */
+  readonly permit: Hold | undefined;
+  /** Whether a claim may have moved the permit off the role lease, so that it would outlast a stall. */
+  isPermitMoved?: boolean;
+  readonly resolve: (result: ReceiveResult) => void;
+  readonly reject: (error: unknown) => void;
+}
+
+/** Why a call has to start over. It needs another permit if it has lost its own, or cannot use it now. */
+type Restart = 'limits changed' | 'needs another permit';
+
+export type ReceiveResult = Delivery | Restart;
+
+/** The calls of one `Queue` for which no claim is in flight, oldest first. */
+export class PendingReceives {
+  readonly #title: string;
+  #all: PendingReceive[] = [];
+  /** The transient error of the latest search or claim, if it failed. */
+  #failure: unknown;
+
+  constructor(title: string) {
+    this.#title = title;
+  }
+
+  get all(): readonly PendingReceive[] {
+    return this.#all;
+  }
+
+  /** The calls with `timeoutMs: 0`. */
+  get immediate(): readonly PendingReceive[] {
+    return this.#all.filter(({ wait }) => wait.immediate);
+  }
+
+  /** A worker asks for its next job as it settles the previous one. The caller of `receive` may never return. */
+  get worker(): WorkerSlot | undefined {
+    return this.#all.find(({ worker }) => worker)?.worker;
+  }
+
+  add(receive: PendingReceive): void {
+    this.#all.push(receive);
+    if (this.#failure) noteRetry(receive, this.#title, this.#failure);
+  }
+
+  /** Removes and returns the first `count` calls that `accepts` returns true for. */
+  take(count: number, accepts: (receive: PendingReceive) => boolean = () => true): PendingReceive[] {
+    const [taken, kept]: [PendingReceive[], PendingReceive[]] = [[], []];
+    for (const receive of this.#all) (taken.length < count && accepts(receive) ? taken : kept).push(receive);
+    this.#all = kept;
+    return taken;
+  }
+
+  /** Returns calls that got no job to the front, because they have waited longest. */
+  putBack(receives: readonly PendingReceive[]): void {
+    this.#all.unshift(...receives.filter(({ wait }) => !wait.ended.aborted));
+  }
+
+  reject(receive: PendingReceive, error: unknown): void {
+    this.#remove(receive);
+    receive.reject(error);
+  }
+
+  timeOut(receives: readonly PendingReceive[]): void {
+    for (const receive of receives) this.reject(receive, receive.wait.timeout());
+  }
+
+  restartOutdated(): void {
+    for (const receive of this.#all) if (receive.outdated.aborted) this.#restart(receive, 'limits changed');
+  }
+
+  restartLostPermits(): void {
+    for (const receive of this.#all)
+      if (receive.permit?.isHeld() === false || receive.permit?.roleLease?.ended.aborted)
+        this.#restart(receive, 'needs another permit');
+  }
+
+  /** Releases all permits but the first `count` that no claim has moved. */
+  keepPermits(count: number): void {
+    for (const receive of this.#all)
+      if (receive.isPermitMoved) this.#restart(receive, 'needs another permit');
+    const spare = this.#all.filter(({ permit }) => permit).slice(count);
+    for (const receive of spare) this.#restart(receive, 'needs another permit');
+  }
+
+  /** Releases all permits. Their calls get no job and request no new permit until `pause` has settled. */
+  async withoutPermits(pause: Promise<void>): Promise<void> {
+    const paused = this.take(Infinity, ({ permit }) => permit !== undefined);
+    for (const { permit } of paused) void permit?.[Symbol.asyncDispose]();
+    try {
+      await pause;
+    } finally {
+      for (const receive of paused) this.#restart(receive, 'needs another permit');
+    }
+  }
+
+  /** Reserves a free token for a call with `timeoutMs: 0`, or times the call out. */
+  async pollForToken(poll: PendingReceive): Promise<void> {
+    const { token, wait } = poll;
+    const isReserved = await token.reserveIfFree(wait).catch((error: unknown) => {
+      if (!wait.ended.aborted) throw error;
+    });
+    if (isReserved) return;
+    wait.waitReason = "; the queue's rate limit is exhausted";
+    this.timeOut([poll]);
+  }
+
+  refundTokens(): void {
+    for (const { token } of this.#all) token.refund();
+  }
+
+  /** Records a transient error, or its absence, in these calls and in those of a claim in flight. */
+  setFailure(error: unknown, claiming: readonly PendingReceive[] = []): void {
+    if (!error && !this.#failure) return;
+    this.#failure = error;
+    for (const receive of [...claiming, ...this.#all]) {
+      if (error) noteRetry(receive, this.#title, error);
+      else receive.wait.waitReason = '';
+    }
+  }
+
+  #restart(receive: PendingReceive, reason: Restart): void {
+    this.#remove(receive);
+    receive.resolve(reason);
+  }
+
+  #remove(receive: PendingReceive): void {
+    this.#all = this.#all.filter((each) => each !== receive);
+    receive.token.refund();
+  }
+}
+
+/**
+ * The rate limit token for the next job of one worker slot. It is reserved once a job is ready, before the
+ * job is claimed, and spent when the handler starts. A throttled job therefore stays in the queue, and an
+ * idle worker holds no token. While no rate applies, reserving and spending always succeed.
+ */
+export class StartToken {
+  readonly #context: QueueContext;
+  readonly #default: TokenSupply | undefined;
+  #supply: TokenSupply | undefined;
+  #reservation: Reservation | undefined;
+  /** The wait for a reservation, while there is one. */
+  #wait: Wait | undefined;
+  /** The number of consecutive reservations that expired between the claim and the start of the handler. */
+  #expiries = 0;
+
+  /** @param supply the tokens of the worker's own `rate` */
+  constructor(context: QueueContext, supply?: TokenSupply) {
+    this.#context = context;
+    this.#default = this.#supply = supply;
+  }
+
+  /** Returns the tokens of the rate that applies now, and gives up a reservation of an earlier rate. */
+  currentSupply(): TokenSupply | undefined {
+    const supply = QueueLimits.of(this.#context).tokens ?? this.#default;
+    if (supply === this.#supply) return supply;
+    this.refund();
+    this.#supply?.returnUnused();
+    return (this.#supply = supply);
+  }
+
+  get isReserved(): boolean {
+    return this.#reservation !== undefined;
+  }
+
+  /** Checks whether a token is reserved, and reserves one if that needs no request. */
+  tryReserve(): boolean {
+    const supply = this.currentSupply();
+    if (!supply || this.#reservation?.isValid()) return true;
+    this.#reservation?.refund();
+    this.#reservation = supply.tryReserve();
+    return this.#reservation !== undefined;
+  }
+
+  /** Like `tryReserve`, but also requests a token that is free. */
+  async reserveIfFree(wait: Wait): Promise<boolean> {
+    if (this.tryReserve()) return true;
+    const supply = this.#supply;
+    const reservation = await supply?.reserveIfFree(wait);
+    if (wait.ended.aborted || supply !== this.#supply) reservation?.refund();
+    else this.#reservation = reservation;
+    return reservation !== undefined;
+  }
+
+  /**
+   * Waits for a token, unless a wait is already in progress. `refund` cancels the wait.
+   *
+   * @returns true if this call has reserved a token
+   * @throws AuthError, ClosedError
+   */
+  async reserve(onRetry: (error: unknown) => void): Promise<boolean> {
+    const supply = this.currentSupply();
+    if (!supply) return true;
+    if (this.#wait) return false;
+    const wait = (this.#wait = Wait.start(this.#context.client.runtime, {}, 'rate'));
+    wait.abortOn(this.#context.client.closing);
+    try {
+      const reservation = await supply.reserve(wait, onRetry);
+      if (wait.ended.aborted) reservation.refund();
+      else this.#reservation = reservation;
+      return !wait.ended.aborted;
+    } catch (error) {
+      if (this.#wait === wait) throw error;
+      return false; // `refund` has canceled the wait
+    } finally {
+      wait.end();
+      if (this.#wait === wait) this.#wait = undefined;
+    }
+  }
+
+  /** Returns an unspent token, so that other processes can use it. */
+  refund(): void {
+    this.#wait?.ended.abort(undefined);
+    this.#wait = undefined;
+    this.#reservation?.refund();
+    this.#reservation = undefined;
+  }
+
+  /** Spends the token. Returns false if it has expired, in which case no handler may start. */
+  spend(): boolean {
+    const isReserved = this.tryReserve();
+    this.#reservation?.spend();
+    this.#reservation = undefined;
+    this.#expiries = isReserved ? 0 : this.#expiries + 1;
+    return isReserved;
+  }
+
+  /**
+   * Tries to replace an expired token. After a single expiry this fails, so that the job returns to the
+   * queue. If tokens keep expiring, for example because validation is slow, it waits for a new token with the
+   * job claimed, because no job would ever start otherwise.
+   *
+   * @returns true if a token was spent
+   */
+  async spendLate(...signals: readonly Signal[]): Promise<boolean> {
+    if (this.#expiries < 2) return false;
+    const wait = Wait.start(this.#context.client.runtime, {}, 'rate');
+    for (const signal of signals) wait.abortOn(signal);
+    try {
+      await this.currentSupply()?.take(1, wait);
+      return true;
+    } catch {
+      return false; // a permanent error recurs in the next reservation
+    } finally {
+      wait.end();
+    }
+  }
+}
+
 /**
  * Records a transient error for the call's timeout message. A worker is also notified if etcd is over quota,
  * because that lasts until an operator intervenes.
@@ -65,4 +320,21 @@ export function noteRetry({ wait, worker }: ReceiveCall, queue: string, cause: u
     'See "etcd is over quota" in docs/operations/runbooks.md.';
   wait.waitReason = `; ${text}`;
   worker?.onError(new ResourceExhaustedError(`${queue}: ${text}`, { cause }));
+}
+
+/**
+ * Limits the single attempt of `timeoutMs: 0` to the store's timeout. While etcd is over quota, the outcome of
+ * a claim can stay unknown until there is space.
+ */
+export function limitAttempt({ runtime, store }: ClientContext, wait: Wait): Timer {
+  const over = new AbortController();
+  wait.abortOn(over.signal);
+  return runtime.setTimer(
+    store.timeoutMs,
+    () => {
+      if (wait.waitReason === '') wait.waitReason = '; etcd is not responding';
+      over.abort(wait.timeout());
+    },
+    { isLimit: true },
+  );
 }

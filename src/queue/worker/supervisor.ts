@@ -1,6 +1,8 @@
 import type { CallMonitor } from '../../base/call-failures.js';
 import { outsideCallbacks } from '../../base/callback-context.js';
+import { report } from '../../base/diagnostics.js';
 import { isConclaveError } from '../../base/errors.js';
+import { counted } from '../../base/format.js';
 import { keepProcessAlive } from '../../base/runtime.js';
 import { abortWith, raceSignal, Wait } from '../../base/wait.js';
 import { defaultDrainTimeoutMs } from '../../core/context/client-context.js';
@@ -15,8 +17,9 @@ import { queueTokens } from '../limits/queue-limits.js';
 import type { QueueContext } from '../model/context.js';
 import { observeQueue, remaining } from '../read/observe.js';
 import type { Delivery } from './delivery.js';
-import { ErrorWarnings } from './error-warnings.js';
 import { WorkerStats } from './worker-stats.js';
+
+const warningIntervalMs = 60_000;
 
 /** See `WorkOptions`. */
 interface SupervisorOptions extends DrainOptions {
@@ -48,7 +51,8 @@ export class WorkerSupervisor {
   readonly #context: QueueContext;
   readonly #options: SupervisorOptions;
   readonly #onError: SupervisorOptions['onError'];
-  readonly #warnings: ErrorWarnings;
+  /** One limit for each result of `hasLogged`, so that logged errors cannot hide the others. */
+  readonly #warnings = new Map<string, { readonly at: number; omitted: number }>();
   readonly #rate: Rate | undefined;
   #monitor: CallMonitor | undefined;
   #quotaReportedAt = -Infinity;
@@ -59,7 +63,6 @@ export class WorkerSupervisor {
     const { rate, drainTimeoutMs = defaultDrainTimeoutMs, untilEmpty = false, onError } = options;
     this.#context = context;
     this.#options = options;
-    this.#warnings = new ErrorWarnings(client, title);
     this.title = title;
     checkDrainOptions(options, title);
     if (typeof untilEmpty !== 'boolean')
@@ -157,7 +160,7 @@ export class WorkerSupervisor {
 
   /** Calls `onError`, and stops the worker if that throws. Without `onError`, emits a warning. */
   report(error: unknown, delivery?: Delivery): void {
-    if (!this.#onError) return this.#warnings.report(error, delivery);
+    if (!this.#onError) return this.#warn(error, delivery);
     try {
       this.#onError(error, delivery);
     } catch (thrown) {
@@ -168,6 +171,22 @@ export class WorkerSupervisor {
         });
       else this.#draining.abort(thrown);
     }
+  }
+
+  #warn(error: unknown, job: Delivery | undefined): void {
+    const { reporter, runtime } = this.#context.client;
+    const logged = reporter.hasLogged(error);
+    const latest = this.#warnings.get(logged);
+    if (latest && runtime.now() - latest.at < warningIntervalMs) {
+      latest.omitted++;
+      return;
+    }
+    this.#warnings.set(logged, { at: runtime.now(), omitted: 0 });
+    const where = job ? ` in attempt ${job.attempt} of job ${JSON.stringify(job.id)}` : '';
+    const omitted = latest?.omitted ? `, after ${counted(latest.omitted, 'error')} not shown` : '';
+    const message = `${this.title}: error${where}${omitted}. Pass onError to receive every error; without it, at most one per minute is shown.`;
+    if (logged === 'yes') report('conclave:warning', () => ({ message, error }));
+    else reporter.warn(message, { error });
   }
 
   /** Checks whether an error stops the worker. An error that concerns only one delivery never does. */

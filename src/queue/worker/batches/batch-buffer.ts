@@ -6,30 +6,30 @@ import type { QueueContext } from '../../model/context.js';
 import { crashCount } from '../../model/crashes.js';
 import type { Delivery } from '../delivery.js';
 import { Preemption } from '../prefetch/preemption.js';
-import { StartToken } from '../start-token.js';
+import { StartToken } from '../receive-call.js';
 import type { WorkerSupervisor } from '../supervisor.js';
-import type { Receive } from '../work.js';
+import type { Consumer } from '../worker-loop.js';
 import { ExpectedJobs } from './expected-jobs.js';
 
 /** The maximum number of pending receives. It fills one claim and lets that claim read ahead for the next. */
 const maxPending = 100;
 
-interface Job<T> {
-  readonly delivery: Delivery<T>;
+interface Job {
+  readonly delivery: Delivery;
   /** Reserved before the claim, and spent when the batch starts. */
   readonly token: StartToken;
 }
 
 /** Claims jobs and keeps them until their batch starts. Their attempts and timeouts have not started yet. */
-export class BatchBuffer<T> {
+export class BatchBuffer {
   readonly expected: ExpectedJobs;
   readonly #context: QueueContext;
-  readonly #receive: Receive<T>;
+  readonly #consumer: Consumer;
   readonly #supervisor: WorkerSupervisor;
   readonly #onChange: () => void;
   readonly #onError: (error: unknown) => void;
   readonly #pauses: Preemption;
-  readonly #jobs: (Job<T> & { readonly arrivedAt: number })[] = [];
+  readonly #jobs: (Job & { readonly arrivedAt: number })[] = [];
   readonly #releases = new Set<Promise<void>>();
   /** The number of jobs that are requested and have not arrived. */
   #pending = 0;
@@ -41,14 +41,9 @@ export class BatchBuffer<T> {
   #delayMs = 0;
 
   /** @param onChange called when a job has arrived or left, or a receive has failed */
-  constructor(
-    context: QueueContext,
-    receive: Receive<T>,
-    supervisor: WorkerSupervisor,
-    onChange: () => void,
-  ) {
+  constructor(context: QueueContext, consumer: Consumer, supervisor: WorkerSupervisor, onChange: () => void) {
     this.#context = context;
-    this.#receive = receive;
+    this.#consumer = consumer;
     this.#supervisor = supervisor;
     this.#onChange = onChange;
     this.expected = new ExpectedJobs(context.client.runtime, onChange);
@@ -82,9 +77,9 @@ export class BatchBuffer<T> {
    * Removes up to `count` jobs and returns those that may start, in queue order. Their rate limit tokens are
    * spent, so nothing may be awaited before the handler starts.
    */
-  take(count: number): Delivery<T>[] {
+  take(count: number): Delivery[] {
     const now = this.#context.client.runtime.wallNow();
-    const batch: Delivery<T>[] = [];
+    const batch: Delivery[] = [];
     this.expected.batchStarted();
     for (const job of this.#jobs.splice(0, count)) {
       const { delivery, token } = job;
@@ -112,7 +107,7 @@ export class BatchBuffer<T> {
   }
 
   /** Buffers a job when it arrives, unless the buffer was cleared in the meantime. */
-  async #add(arriving: Promise<Job<T> | undefined>): Promise<void> {
+  async #add(arriving: Promise<Job | undefined>): Promise<void> {
     const { signal } = this.#unneeded;
     this.#pending++;
     const job = await arriving;
@@ -122,7 +117,7 @@ export class BatchBuffer<T> {
     this.#onChange();
   }
 
-  #keep(job: Job<T>): void {
+  #keep(job: Job): void {
     this.#pauses.cover(job.delivery);
     if (this.#pauses.affects(job.delivery)) this.#release(job);
     else this.#jobs.push({ ...job, arrivedAt: this.#context.client.runtime.now() });
@@ -137,20 +132,14 @@ export class BatchBuffer<T> {
   }
 
   /** Claims a job. After an error, backs off and returns undefined. */
-  async #claim(): Promise<Job<T> | undefined> {
+  async #claim(): Promise<Job | undefined> {
     const { client } = this.#context;
     const supervisor = this.#supervisor;
     const { signal } = this.#unneeded;
     const token = new StartToken(this.#context, supervisor.tokens);
-    const slot = {
-      token,
-      onError: this.#onError,
-      keepsProcessAlive: true,
-      stop: supervisor.stop.signal,
-      listener: this.expected,
-    };
+    const slot = { token, onError: this.#onError, stop: supervisor.stop.signal, listener: this.expected };
     try {
-      const delivery = await this.#receive({ signal }, slot);
+      const delivery = await this.#consumer.receive({ signal }, slot);
       this.expected.arrived(slot, delivery);
       this.#failures = 0;
       supervisor.claimed();
@@ -174,7 +163,7 @@ export class BatchBuffer<T> {
    * Replaces an expired token. The job stays claimed, because the token of its next claim could expire too,
    * for example if validation is slow.
    */
-  async #renewToken(delivery: Delivery<T>, token: StartToken): Promise<Job<T> | undefined> {
+  async #renewToken(delivery: Delivery, token: StartToken): Promise<Job | undefined> {
     const forget = whenAborted(this.#unneeded.signal, () => token.refund());
     // A permanent error recurs in the next claim.
     const isReserved = await token.reserve(() => {}).catch(() => false);
@@ -184,7 +173,7 @@ export class BatchBuffer<T> {
     return undefined;
   }
 
-  #release({ delivery, token }: Job<T>): void {
+  #release({ delivery, token }: Job): void {
     token.refund();
     const released: Promise<void> = delivery[Symbol.asyncDispose]().then(() => {
       this.#releases.delete(released);

@@ -1,5 +1,5 @@
 import { inOwnContext } from '../../../base/callback-context.js';
-import { Cancellation, type Signal, whenAborted } from '../../../base/cancellation.js';
+import { abortOn, Cancellation, whenAborted } from '../../../base/cancellation.js';
 import { raceWithGrace } from '../../../base/wait.js';
 import { isCausedByDrain } from '../../../core/context/drain.js';
 import { detachCallback } from '../../../core/session/tasks.js';
@@ -29,10 +29,10 @@ export type BatchHandler<T, Result = unknown> = (
   batch: BatchContext,
 ) => unknown;
 
-export interface BatchRun<T> {
+export interface BatchRun {
   readonly context: QueueContext;
   readonly supervisor: WorkerSupervisor;
-  readonly handler: BatchHandler<T>;
+  readonly handler: BatchHandler<unknown>;
   /** Called when the handler has finished or is abandoned, before its jobs are settled. */
   readonly onHandled: () => void;
 }
@@ -41,7 +41,7 @@ export interface BatchRun<T> {
  * Runs the handler of one batch, and settles its jobs. Each job goes through `Delivery.handle` as in `work`,
  * with a handler that only awaits the outcome of the batch. Never rejects.
  */
-export async function runBatch<T>(deliveries: readonly Delivery<T>[], run: BatchRun<T>): Promise<void> {
+export async function runBatch(deliveries: readonly Delivery[], run: BatchRun): Promise<void> {
   const { context, supervisor, handler, onHandled } = run;
   const { drain } = supervisor;
   const unwanted = whenAllUnwanted(deliveries);
@@ -52,10 +52,7 @@ export async function runBatch<T>(deliveries: readonly Delivery<T>[], run: Batch
 
   const stopped = new Cancellation();
   const stopping = new Cancellation();
-  const forget = [
-    ...abortOn(stopped, [drain.ending, unwanted]),
-    ...abortOn(stopping, [drain.stopping, stopped]),
-  ];
+  const forget = [abortOn(stopped, [drain.ending, unwanted]), abortOn(stopping, [drain.stopping, stopped])];
   const call = async (): Promise<undefined> => {
     await handler(deliveries, { signal: stopped.signal, stopping: stopping.signal });
     return undefined;
@@ -74,11 +71,6 @@ export async function runBatch<T>(deliveries: readonly Delivery<T>[], run: Batch
   onHandled();
   await Promise.all(settled);
   if (isReported) supervisor.report(failure.error);
-}
-
-/** @returns the functions that remove the listeners */
-function abortOn(target: Cancellation, causes: readonly Signal[]): (() => void)[] {
-  return causes.map((cause) => whenAborted(cause, () => target.abort(cause.reason)));
 }
 
 /** Wraps the error, because any value can be thrown, including undefined. */

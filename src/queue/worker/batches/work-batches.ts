@@ -4,7 +4,8 @@ import { checkOptions } from '../../../base/wait.js';
 import type { QueueContext } from '../../model/context.js';
 import type { Delivery } from '../delivery.js';
 import { supervisorOptionNames, WorkerSupervisor } from '../supervisor.js';
-import type { Receive, WorkOptions } from '../work.js';
+import type { WorkOptions } from '../work.js';
+import type { Consumer } from '../worker-loop.js';
 import { BatchBuffer } from './batch-buffer.js';
 import { type BatchHandler, runBatch } from './run-batch.js';
 
@@ -53,10 +54,10 @@ const fillShare = 1 / 3;
 const lingerMs = 100;
 
 /** Implements `Queue.workBatches`. */
-export async function workBatches<T>(
+export async function workBatches(
   context: QueueContext,
-  receive: Receive<T>,
-  handler: BatchHandler<T>,
+  consumer: Consumer,
+  handler: BatchHandler<unknown>,
   options: BatchWorkOptions,
   maxRunning: number,
 ): Promise<void> {
@@ -80,12 +81,12 @@ export async function workBatches<T>(
     freeFillMs: maxRunning < Infinity ? 0 : tokenMs,
   };
   return supervisor.run(concurrency * maxBatchSize, () => [
-    new BatchWorker(context, receive, supervisor, settings).run(),
+    new BatchWorker(context, consumer, supervisor, settings).run(),
   ]);
 }
 
-interface Settings<T> {
-  readonly handler: BatchHandler<T>;
+interface Settings {
+  readonly handler: BatchHandler<unknown>;
   readonly maxBatchSize: number;
   readonly waitMs: number;
   readonly concurrency: number;
@@ -94,11 +95,11 @@ interface Settings<T> {
 }
 
 /** Decides when to claim jobs and when to start a batch. */
-class BatchWorker<T> {
+class BatchWorker {
   readonly #context: QueueContext;
   readonly #supervisor: WorkerSupervisor;
-  readonly #settings: Settings<T>;
-  readonly #buffer: BatchBuffer<T>;
+  readonly #settings: Settings;
+  readonly #buffer: BatchBuffer;
   /** The batches whose jobs are not all settled. */
   readonly #batches = new Set<Promise<void>>();
   /** The number of handlers that may start. */
@@ -109,16 +110,11 @@ class BatchWorker<T> {
   #wake = (): void => {};
   #isWakeScheduled = false;
 
-  constructor(
-    context: QueueContext,
-    receive: Receive<T>,
-    supervisor: WorkerSupervisor,
-    settings: Settings<T>,
-  ) {
+  constructor(context: QueueContext, consumer: Consumer, supervisor: WorkerSupervisor, settings: Settings) {
     this.#context = context;
     this.#supervisor = supervisor;
     this.#settings = settings;
-    this.#buffer = new BatchBuffer(context, receive, supervisor, () => this.#wakeAfterThisTurn());
+    this.#buffer = new BatchBuffer(context, consumer, supervisor, () => this.#wakeAfterThisTurn());
     this.#free = settings.concurrency;
   }
 
@@ -165,7 +161,7 @@ class BatchWorker<T> {
     return 0;
   }
 
-  #start(deliveries: readonly Delivery<T>[]): void {
+  #start(deliveries: readonly Delivery[]): void {
     const { client } = this.#context;
     this.#free--;
     const startedAt = (this.#startedAt = client.runtime.now());

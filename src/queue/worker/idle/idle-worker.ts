@@ -1,4 +1,4 @@
-import { whenAborted } from '../../../base/cancellation.js';
+import { abortOn } from '../../../base/cancellation.js';
 import { withLeaseCapacity } from '../../../core/session/lease-pool.js';
 import type { Session } from '../../../core/session/session.js';
 import { createTicket, type CreateTicketOptions } from '../../../core/wait-queue/create-ticket.js';
@@ -81,13 +81,11 @@ export class IdleWorker {
     signal.throwIfAborted();
     const stop = new AbortController();
     const wait = new IdleWait({ ...this.#context, watch: this.#watch }, ticket, (error) => stop.abort(error));
-    const subscriptions = [signal, ticket.session.signal].map((each) =>
-      whenAborted(each, () => stop.abort(each.reason)),
-    );
+    const unsubscribe = abortOn(stop, [signal, ticket.session.signal]);
     try {
       return await wait.run(this.#joined, stop.signal);
     } finally {
-      for (const unsubscribe of subscriptions) unsubscribe();
+      unsubscribe();
       wait.close(workerStop);
       this.#joined = undefined;
     }

@@ -1,31 +1,37 @@
 import { whenAborted } from '../../../base/cancellation.js';
 import type { Timer } from '../../../base/runtime.js';
-import { limitsChanged, QueueLimits } from '../../limits/queue-limits.js';
+import { QueueLimits } from '../../limits/queue-limits.js';
 import type { QueueContext } from '../../model/context.js';
 import type { Delivery } from '../delivery.js';
 import type { WorkerSlot } from '../receive-call.js';
-import { Depth, maxWaitMs } from './depth.js';
+import type { Consumer } from '../worker-loop.js';
 import { Preemption } from './preemption.js';
 
-export interface PrefetcherOptions<T> {
+/** How long a prefetched job may wait for a slot before it is returned to the queue. */
+const maxWaitMs = 250;
+/** How long a prefetched job is expected to wait at most. The margin absorbs variation between jobs. */
+const plannedWaitMs = 100;
+/** How much of a slow job's duration is remembered after each faster job. */
+const decay = 7 / 8;
+
+interface PrefetcherOptions {
   /** The maximum number of jobs that wait for a slot. */
   readonly prefetch: number;
   readonly concurrency: number;
   /** Aborts when the worker stops. */
   readonly signal: AbortSignal;
-  /** Claims one job. Concurrent calls share a request. */
-  readonly receive: (options: { readonly signal: AbortSignal }, slot: WorkerSlot) => Promise<Delivery<T>>;
+  readonly consumer: Consumer;
 }
 
-interface Prefetched<T> {
-  readonly delivery: Delivery<T>;
+interface Prefetched {
+  readonly delivery: Delivery;
   /** The time at which the job goes back to the queue. */
   readonly deadline: number;
 }
 
-interface Waiter<T> {
+interface Waiter {
   readonly slot: WorkerSlot;
-  readonly resolve: (delivery: Delivery<T>) => void;
+  readonly resolve: (delivery: Delivery) => void;
   readonly reject: (error: unknown) => void;
 }
 
@@ -33,14 +39,14 @@ interface Waiter<T> {
  * A buffer of jobs that a worker has claimed but not started. If one of them may not start, all of them go
  * back to the queue, where the next claim applies the usual rules to them in their original order.
  */
-export class Prefetcher<T> {
+export class Prefetcher {
   readonly #context: QueueContext;
-  readonly #options: PrefetcherOptions<T>;
+  readonly #options: PrefetcherOptions;
   readonly #depth: Depth;
   readonly #preemption: Preemption;
   /** The jobs in claim order. It is empty while a slot is waiting. */
-  readonly #buffer: Prefetched<T>[] = [];
-  readonly #waiters: Waiter<T>[] = [];
+  readonly #buffer: Prefetched[] = [];
+  readonly #waiters: Waiter[] = [];
   /** When each busy slot got its job. */
   readonly #busySince = new Map<WorkerSlot, number>();
   /** The releases in flight. Nothing is claimed until they end, because it would overtake their jobs. */
@@ -50,7 +56,7 @@ export class Prefetcher<T> {
   #startedAt = -Infinity;
   #timer: Timer | undefined;
 
-  constructor(context: QueueContext, options: PrefetcherOptions<T>) {
+  constructor(context: QueueContext, options: PrefetcherOptions) {
     const { prefetch, concurrency, signal } = options;
     this.#context = context;
     this.#options = options;
@@ -67,7 +73,7 @@ export class Prefetcher<T> {
   }
 
   /** Returns the next job, which the slot must start immediately. Each slot passes the same object. */
-  receive(slot: WorkerSlot): Promise<Delivery<T>> {
+  receive(slot: WorkerSlot): Promise<Delivery> {
     return new Promise((resolve, reject) => {
       const since = this.#busySince.get(slot);
       if (since !== undefined) this.#depth.finished(this.#now() - since);
@@ -90,14 +96,14 @@ export class Prefetcher<T> {
   }
 
   /** Checks the clock as well, because handlers that block the event loop delay the timer and the watches. */
-  #mayStart({ delivery, deadline }: Prefetched<T>): boolean {
+  #mayStart({ delivery, deadline }: Prefetched): boolean {
     const { runtime } = this.#context.client;
     const { expiresAt = Infinity } = delivery.job.body;
     if (QueueLimits.of(this.#context).key) return false;
     return runtime.now() < deadline && runtime.wallNow() <= expiresAt && delivery.isHeld();
   }
 
-  #start({ slot, resolve }: Waiter<T>, delivery: Delivery<T>): void {
+  #start({ slot, resolve }: Waiter, delivery: Delivery): void {
     this.#startedAt = this.#now();
     this.#busySince.set(slot, this.#startedAt);
     this.#setTimer(maxWaitMs);
@@ -113,29 +119,30 @@ export class Prefetcher<T> {
     const ahead = this.#buffer.length + claims.count - this.#waiters.length;
     if (ahead > depth / 2) return;
     const { signal } = claims.controller;
-    const onClaimed = (delivery: Delivery<T>): void => {
+    const onClaimed = (delivery: Delivery | undefined): void => {
       claims.count--;
-      if (signal.aborted) this.#release(delivery);
-      else this.#add(delivery);
+      if (signal.aborted) return delivery && this.#release(delivery);
+      if (delivery) this.#add(delivery);
+      else this.#reset(); // the limits of the queue have changed
     };
     const onFailed = (error: unknown): void => {
       if (!signal.aborted) this.#fail(error, slot);
     };
-    const prefetch = { ...slot, token: undefined, isPrefetch: true };
+    const prefetch = { ...slot, token: undefined, isPrefetch: true } as const;
     for (let i = ahead; i < depth; i++) {
       claims.count++;
-      this.#options.receive({ signal }, prefetch).then(onClaimed, onFailed);
+      this.#options.consumer.receive({ signal }, prefetch).then(onClaimed, onFailed);
     }
   }
 
   /** Limits count claims, so under a stored limit each slot claims only the job that it starts. */
   #claimForWaiters(): void {
-    const { receive, signal } = this.#options;
+    const { consumer, signal } = this.#options;
     for (const { slot, resolve, reject } of this.#waiters.splice(0))
-      receive({ signal }, slot).then(resolve, reject);
+      consumer.receive({ signal }, slot).then(resolve, reject);
   }
 
-  #add(delivery: Delivery<T>): void {
+  #add(delivery: Delivery): void {
     const waiter = this.#waiters.shift();
     if (waiter) return this.#start(waiter, delivery);
     this.#buffer.push({ delivery, deadline: this.#now() + maxWaitMs });
@@ -146,7 +153,6 @@ export class Prefetcher<T> {
 
   /** Passes on the error of a claim. A permanent error recurs when a slot needs its next job. */
   #fail(error: unknown, slot: WorkerSlot): void {
-    if (error === limitsChanged) return this.#reset();
     const waiter = this.#waiters.shift();
     this.#reset();
     if (waiter) waiter.reject(error);
@@ -163,7 +169,7 @@ export class Prefetcher<T> {
     controller.abort();
   }
 
-  #release(delivery: Delivery<T>): void {
+  #release(delivery: Delivery): void {
     const release = delivery[Symbol.asyncDispose]().then(() => {
       this.#releases.delete(release);
       this.#refill();
@@ -187,5 +193,40 @@ export class Prefetcher<T> {
 
   #now(): number {
     return this.#context.client.runtime.now();
+  }
+}
+
+/**
+ * Decides how many jobs a worker prefetches: only as many as it is likely to start soon, and no more than it
+ * has run since it last returned jobs. These heuristics save requests; no guarantee depends on them.
+ */
+class Depth {
+  readonly #max: number;
+  readonly #concurrency: number;
+  /** The number of jobs that have finished since the latest restart. */
+  #finished = 0;
+  /** The recent peak of the time that a job occupies a slot. */
+  #jobMs = 0;
+
+  constructor(max: number, concurrency: number) {
+    this.#max = max;
+    this.#concurrency = concurrency;
+  }
+
+  get value(): number {
+    const startable = Math.floor(plannedWaitMs / this.#jobMs) * this.#concurrency;
+    return Math.min(this.#max, this.#finished, startable);
+  }
+
+  /** Records that a job occupied its slot for `ms`. */
+  finished(ms: number): void {
+    this.#finished++;
+    // The cap lets a worker recover quickly from a single very slow job.
+    this.#jobMs = Math.max(Math.min(ms, 4 * maxWaitMs), decay * this.#jobMs);
+  }
+
+  /** Starts again from 0, because prefetching did not pay off. */
+  restart(): void {
+    this.#finished = 0;
   }
 }

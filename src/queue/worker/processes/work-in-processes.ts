@@ -5,7 +5,8 @@ import { checkOptions, raceSignal, settledWithin } from '../../../base/wait.js';
 import { backoffMs, restartBackoff } from '../../../store/request/retry.js';
 import type { QueueContext } from '../../model/context.js';
 import type { Delivery } from '../delivery.js';
-import { knownOptions, type Receive, work } from '../work.js';
+import { knownOptions, work } from '../work.js';
+import type { Consumer, Receive } from '../worker-loop.js';
 import { Grace } from './grace.js';
 import { type HandlerProcess, handlerVariable } from './handler-process.js';
 import { Pool } from './pool.js';
@@ -18,9 +19,9 @@ import type { ProcessWorkOptions } from './process-handler.js';
 const releaseTimeoutMs = 1_000;
 
 /** Runs `work` with the default export of a module as the handler, in child processes. See `Queue.work`. */
-export async function workInProcesses<T>(
+export async function workInProcesses(
   context: QueueContext,
-  receive: Receive<T>,
+  consumer: Consumer,
   module: URL,
   options: ProcessWorkOptions,
 ): Promise<void> {
@@ -45,7 +46,7 @@ export async function workInProcesses<T>(
    */
   const unsettled = new Map<Delivery, Promise<unknown>>();
 
-  const reserve = (delivery: Delivery<T>, child: HandlerProcess): Delivery<T> => {
+  const reserve = (delivery: Delivery, child: HandlerProcess): Delivery => {
     reserved.set(delivery, child);
     whenAborted(delivery.over, () => {
       if (reserved.delete(delivery)) pool.release(child);
@@ -55,7 +56,7 @@ export async function workInProcesses<T>(
 
   /** Acquires a process before claiming, so that loading uses up neither an attempt nor `timeoutMs`. */
   const withProcess =
-    (receiveJob: Receive<T>): Receive<T> =>
+    (receiveJob: Receive): Receive =>
     async (wait, slot) => {
       for (let deaths = 0; ; deaths++) {
         const child = await pool.acquire(wait.signal, slot.onError);
@@ -90,7 +91,7 @@ export async function workInProcesses<T>(
   };
 
   try {
-    await work(context, receive, handler, workOptions, withProcess);
+    await work(context, consumer, handler, workOptions, withProcess);
   } finally {
     const interrupted = [...unsettled.keys()];
     if (grace.isExtended)

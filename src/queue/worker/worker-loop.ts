@@ -1,0 +1,651 @@
+/**
+ * A worker's loop: wait, claim, run, settle.
+ *
+ * `Queue.work` starts `concurrency` slots, and each runs one job at a time (`runSlot`). The slots do not fetch their
+ * own jobs, because they would compete for the same ones. The `Consumer` of their `Queue` object fetches for all.
+ *
+ * 1. Wait. A free slot calls `Consumer.receive`, and its call becomes pending. While any call is pending, the
+ *    consumer searches for the first ready jobs. If there are none, it joins etcd's wait queue of idle workers.
+ * 2. Claim. One transaction marks a job as running for each call, and creates its claim key under the session's
+ *    lease. Only one process can win a job. Each call then gets a `Delivery`, which is a hold on that key.
+ * 3. Run. The slot calls the handler with the delivery.
+ * 4. Settle. One transaction applies the handler's outcome and deletes the claim key, if that still exists. If the
+ *    process has died or lost its session instead, the queue's maintenance returns the job, so it may run again.
+ *
+ * A session is *in doubt* while this process cannot be sure that its lease is alive. No job starts during that time.
+ * `Queue.receive` and `Queue.workBatches` share steps 1 and 2, and do not use `runSlot`.
+ */
+import { AsyncResource } from 'node:async_hooks';
+import { inOwnContext, outsideCallbacks } from '../../base/callback-context.js';
+import { untilAborted, whenAborted } from '../../base/cancellation.js';
+import { isConclaveError } from '../../base/errors.js';
+import { keepProcessAlive, sleep } from '../../base/runtime.js';
+import { raceSignal, Wait, type WaitOptions } from '../../base/wait.js';
+import { isTransient } from '../../core/context/is-transient.js';
+import type { Hold } from '../../core/hold/hold.js';
+import type { Session } from '../../core/session/session.js';
+import { get } from '../../store/model/operations.js';
+import { isAwaitingCredentials } from '../../store/request/rejections.js';
+import { backoffMs, defaultBackoff, restartDelayMs } from '../../store/request/retry.js';
+import { QueueLimits } from '../limits/queue-limits.js';
+import type { QueueMaintenance } from '../maintenance/maintenance.js';
+import type { QueueContext } from '../model/context.js';
+import { Search, type SearchResult, type WaitingJob } from '../model/search.js';
+import type { ClaimedJob } from './claim.js';
+import {
+  type Candidates,
+  Claimer,
+  type ClaimerContext,
+  type ClaimResult,
+  type PlannedClaim,
+  type ReadAhead,
+} from './claimer.js';
+import { Delivery } from './delivery.js';
+import { IdleWorker } from './idle/idle-worker.js';
+import { wakeSuccessors } from './idle/wake-up.js';
+import { markIfInterrupted } from './interruption-marker.js';
+import { Isolation } from './isolation.js';
+import type { JobHandler } from './job-handlers.js';
+import { Permits } from './permits.js';
+import type { Settlements } from './prefetch/settlements.js';
+import { BodyReader, type ReadContext, type ReadJob, readJob } from './read-job.js';
+import {
+  limitAttempt,
+  noteRetry,
+  type PendingReceive,
+  PendingReceives,
+  type ReceiveCall,
+  type ReceiveResult,
+  StartToken,
+  type WorkerSlot,
+} from './receive-call.js';
+import { settle } from './settle.js';
+import type { WorkerSupervisor } from './supervisor.js';
+
+/** What the slots of one `work` call share. */
+interface Worker {
+  readonly context: QueueContext;
+  readonly supervisor: WorkerSupervisor;
+  /** `Consumer.receive`. With `prefetch`, a buffer of claimed jobs is in between. */
+  readonly receive: Receive;
+  readonly handler: JobHandler;
+  /** With `prefetch`, lets a slot start its next job while earlier jobs are being settled. */
+  readonly settlements: Settlements | undefined;
+}
+
+export type Receive = (options: { readonly signal: AbortSignal }, slot: WorkerSlot) => Promise<Delivery>;
+
+/** Runs jobs sequentially until the supervisor stops the worker. Never rejects. */
+export async function runSlot(worker: Worker): Promise<void> {
+  const { context, supervisor, receive, settlements } = worker;
+  const { runtime } = context.client;
+  const { signal } = supervisor.stop;
+  const isStopped = (): boolean => signal.aborted;
+  // Under a rate limit, the consumer reserves this token before a claim, and the slot spends it.
+  const token = new StartToken(context, supervisor.tokens);
+  // The consumer is shared, so it runs in the async context of whichever call started it.
+  const onError = AsyncResource.bind((error: unknown) => supervisor.reportWhileWaiting(error));
+  const slot: WorkerSlot = { token, onError, stop: signal };
+  /** The next job, requested while the previous one is being settled, so that one request does both. */
+  let next: Promise<Delivery> | undefined;
+  const requestNext = (): void => {
+    if (isStopped()) return;
+    outsideCallbacks(() => void (next = receive({ signal }, slot)));
+    // The next iteration handles errors, but rejected credentials also keep the settlement from ending.
+    next?.catch((error: unknown) => isAwaitingCredentials(error) && supervisor.stopOrReport(error));
+  };
+
+  for (let failures = 0; !isStopped();) {
+    let delivery: Delivery | undefined;
+    try {
+      const receiving = next ?? receive({ signal }, slot);
+      next = undefined;
+      delivery = await receiving; // steps 1 and 2
+      failures = 0;
+      supervisor.claimed();
+      // Waiting for a session in doubt would count against the job's timeout, so return the job instead.
+      const isInDoubt = !delivery.isHeld() && !delivery.stopped.aborted;
+      // Nothing may be awaited between spending the token, or checking a prefetched job, and the handler.
+      const mayStart =
+        !isInDoubt &&
+        (token.spend() || ((await token.spendLate(signal, delivery.signal)) && delivery.isHeld()));
+      if (!mayStart) await delivery[Symbol.asyncDispose]();
+      else if (settlements) await settlements.overlap(runAndSettle.bind(undefined, worker, delivery));
+      else await runAndSettle(worker, delivery, requestNext); // steps 3 and 4
+    } catch (error) {
+      const wasStopped = isStopped();
+      // This is never the handler's error. Only a permanent one stops the worker.
+      supervisor.stopOrReport(error, delivery);
+      if (wasStopped) break;
+      // Do not back off after a lost delivery.
+      if (isConclaveError(error, 'HOLD_LOST')) continue;
+      token.refund();
+      await sleep(runtime, restartDelayMs(runtime, failures++, error), { signal }).catch(() => {});
+    }
+  }
+  token.refund();
+  await next?.then(
+    (unwanted) => unwanted[Symbol.asyncDispose](),
+    () => {},
+  );
+}
+
+/**
+ * Runs the handler, calls `onHandled`, and settles the job unless the handler did. Never rejects.
+ *
+ * - If the handler returns, the job is acknowledged.
+ * - If it throws or times out, the job is retried after its backoff. The last attempt, or a `FailJob`, dead-letters it.
+ * - If it throws because the worker is stopping, the job returns to the queue without using up an attempt, as it does
+ *   when an unsettled delivery is disposed of.
+ * - If the job is canceled, lost or timed out, `delivery.signal` aborts, and the handler has `graceMs` to finish.
+ */
+async function runAndSettle(worker: Worker, delivery: Delivery, onHandled: () => void): Promise<void> {
+  const { context, supervisor, handler } = worker;
+  const run = (): unknown => inOwnContext(() => handler(delivery));
+  const handling = { stop: supervisor.drain, graceMs: supervisor.drainTimeoutMs, onHandled };
+  // `onError` is called before the callback ends, so that a drain cannot finish in between.
+  await context.client.runCallback(
+    () =>
+      delivery.handle(run, handling).then(
+        (problem) => problem && supervisor.report(problem.error, delivery),
+        (error: unknown) => supervisor.stopOrReport(error, delivery),
+      ),
+    supervisor.title,
+  );
+}
+
+/**
+ * A consumer starts with `searching`. With a backlog, it alternates between `claiming` and `continuing`. When the jobs
+ * run out, it goes through `joining` to `idle`. The other states follow an error, or jobs that it could not claim.
+ */
+type State =
+  | { readonly name: 'searching'; readonly readAhead?: ReadAhead | undefined }
+  | { readonly name: 'continuing'; readonly readAhead: ReadAhead }
+  | { readonly name: 'joining' | 'idle' | 'isolating' }
+  | ({ readonly name: 'claiming' } & Candidates)
+  | { readonly name: 'throttled'; readonly session: Session; readonly count: number }
+  | { readonly name: 'deferring' | 'rechecking'; readonly jobs: readonly WaitingJob[] }
+  | { readonly name: 'backing off'; readonly ms: number };
+
+const searching: State = { name: 'searching' };
+const joining: State = { name: 'joining' };
+const idle: State = { name: 'idle' };
+
+/** How often to check whether an isolation has ended by time, or by a job of another `Queue` object. */
+const isolationPollMs = 1_000;
+
+type ConsumerContext = ClaimerContext & ReadContext & { readonly maintenance: QueueMaintenance };
+
+/** Fetches jobs for all pending calls of one `Queue`, with one search and one transaction for all of them. */
+export class Consumer {
+  readonly #context: ConsumerContext;
+  readonly #pending: PendingReceives;
+  readonly #permits: Permits;
+  readonly #search: Search;
+  readonly #idleWorker: IdleWorker;
+  readonly #isolation: Isolation;
+  readonly #claimer: Claimer;
+  /** The number of jobs that are claimed and not yet settled. */
+  #running = 0;
+  #state: State | { readonly name: 'stopped'; readonly next: State } = { name: 'stopped', next: searching };
+  /** Ends the current state. A claim in flight is never interrupted. */
+  #interrupt = new AbortController();
+
+  constructor(
+    context: QueueContext,
+    queue: Pick<ConsumerContext, 'options' | 'groups' | 'maintenance' | 'onGroup'>,
+  ) {
+    this.#pending = new PendingReceives(context.layout.title);
+    this.#context = { ...context, ...queue, pending: this.#pending, bodies: new BodyReader(context) };
+    this.#permits = new Permits(context, queue.options);
+    this.#search = new Search(context.client.store, context.layout.ready);
+    this.#idleWorker = new IdleWorker(context, this.#search, queue.options);
+    this.#isolation = new Isolation(context, queue.options);
+    this.#claimer = new Claimer(this.#context, this.#search);
+  }
+
+  /** Returns undefined for a prefetch if the queue's limits change, because they may rule out prefetching. */
+  receive(
+    options: WaitOptions,
+    worker: WorkerSlot & { readonly isPrefetch: true },
+  ): Promise<Delivery | undefined>;
+  /** Returns the next job. Rejects as soon as the wait is aborted, even if a claim is in flight. */
+  receive(options: WaitOptions, worker?: WorkerSlot): Promise<Delivery>;
+  async receive(options: WaitOptions, worker?: WorkerSlot): Promise<Delivery | undefined> {
+    const { client, layout, groups, maintenance } = this.#context;
+    const wait = Wait.start(client.runtime, options, `${layout.title}: receive`);
+    wait.abortOn(client.closing);
+    const keeper = worker ? undefined : keepProcessAlive(client.runtime); // a supervisor has its own
+    const limit = wait.immediate ? limitAttempt(client, wait) : undefined;
+    const token = worker?.token ?? new StartToken(this.#context);
+    let endUse = (): void => {};
+    try {
+      wait.ended.throwIfAborted();
+      groups.isWorker = true;
+      endUse = maintenance.use();
+      for (;;) {
+        const { key, outdated } = QueueLimits.of(this.#context);
+        if (key || this.#context.options.groupRate) maintenance.keepLimits();
+        const call = { wait, worker, token, outdated };
+        const attempt = (): Promise<ReceiveResult> =>
+          this.#claimer.needsPermits ? this.#waitWithPermit(call) : this.#wait(call);
+        // A call with `timeoutMs: 0` must not miss jobs that maintenance is about to make ready.
+        const catchUp = wait.immediate ? maintenance.catchUp : undefined;
+        const result = await (catchUp ? catchUp.poll(wait, attempt) : attempt());
+        if (result instanceof Delivery) {
+          // A slot spends its own token, when its handler starts.
+          if (worker?.token || token.spend() || (await token.spendLate(wait.ended, result.signal)))
+            return result;
+          await result[Symbol.asyncDispose]();
+        } else if (worker?.isPrefetch) return undefined;
+        else wait.waitReason = ''; // the call starts over under the new limits
+      }
+    } finally {
+      endUse();
+      limit?.cancel();
+      keeper?.cancel();
+      wait.end();
+    }
+  }
+
+  /** If the queue limits its running jobs across all processes, a call first needs a permit, which its job keeps. */
+  async #waitWithPermit(call: ReceiveCall): Promise<ReceiveResult> {
+    QueueLimits.of(this.#context).watch();
+    for (;;) {
+      await this.#permits.enter(call.wait);
+      try {
+        const permit = await this.#permits.acquire(call);
+        if (permit === 'limits changed') return permit;
+        const waiting = this.#wait(call, permit);
+        const release = (): unknown => this.#permits.releaseUnused(permit);
+        waiting.then((result) => result instanceof Delivery || release(), release);
+        const result = await waiting;
+        // If the permit was lost with a session that cannot be replaced, the next acquisition reports that.
+        if (result !== 'needs another permit') return result;
+      } finally {
+        this.#permits.leave();
+      }
+    }
+  }
+
+  /** Makes the call pending. `#deliver` resolves it with a job. */
+  #wait({ wait, worker, token, outdated }: ReceiveCall, permit?: Hold): Promise<ReceiveResult> {
+    return new Promise((resolve, reject) => {
+      if (outdated.aborted) return resolve('limits changed');
+      const receive: PendingReceive = { wait, worker, token, outdated, permit, resolve, reject };
+      whenAborted(wait.ended, () => this.#abort(receive, wait.ended.reason));
+      if (wait.ended.aborted) return;
+      this.#pending.add(receive);
+      this.#onChange(receive);
+    });
+  }
+
+  #abort(receive: PendingReceive, error: unknown): void {
+    this.#pending.reject(receive, error);
+    this.#onChange();
+  }
+
+  /** Starts or interrupts `#fetchLoop` after a call was added or removed, a token reserved, or a job finished. */
+  #onChange(added?: PendingReceive): void {
+    const state = this.#state;
+    const isNeeded = this.#pending.all.length > 0;
+    const interrupt = this.#interrupt.signal.aborted ? undefined : this.#interrupt;
+    if (state.name === 'stopped') {
+      if (isNeeded) void this.#fetchLoop(state.next);
+    } else if (state.name === 'throttled' || state.name === 'isolating') interrupt?.abort();
+    else if (!isNeeded && state.name !== 'claiming') interrupt?.abort();
+    else if (state.name === 'idle' && added) {
+      if (added.wait.immediate || added.token.isReserved) interrupt?.abort();
+      else this.#pending.keepPermits(1);
+    }
+  }
+
+  /** Runs until no call is pending. It continues while handlers run, if other slots are free. Never rejects. */
+  async #fetchLoop(first: State): Promise<void> {
+    let failures = 0;
+    const stopListening = QueueLimits.of(this.#context).onChange(() => {
+      this.#pending.restartOutdated();
+      this.#onChange();
+    });
+    for (this.#state = first; this.#pending.all.length > 0;) {
+      if (this.#interrupt.signal.aborted) this.#interrupt = new AbortController();
+      const { signal } = this.#interrupt;
+      try {
+        const state: State = this.#state;
+        const next = this.#step(state, signal);
+        // A state that waits for a change must start before that change can happen.
+        this.#state = next instanceof Promise ? await next : next;
+        if (state.name === 'claiming') failures = 0;
+      } catch (error) {
+        const isInterrupted = signal.aborted && error === signal.reason;
+        this.#state = isInterrupted ? searching : this.#onError(error, ++failures);
+      }
+      this.#pending.restartOutdated(); // those that a claim has put back
+    }
+    stopListening();
+    this.#idleWorker.leave();
+    this.#pending.setFailure(undefined);
+    const next = this.#state.name === 'continuing' || this.#state === joining ? this.#state : searching;
+    this.#state = { name: 'stopped', next };
+  }
+
+  /** Does the work of a state, and returns the next one. */
+  #step(state: State, signal: AbortSignal): State | Promise<State> {
+    switch (state.name) {
+      case 'searching':
+        return this.#find(state.readAhead, signal);
+      case 'continuing':
+        return this.#continue(state.readAhead, signal);
+      case 'joining':
+        return this.#join(signal);
+      case 'idle':
+        return this.#waitForJobs(signal);
+      case 'claiming':
+        return this.#screenAndClaim(state);
+      case 'throttled':
+        return this.#waitForTokens(state.count, state.session, signal);
+      case 'deferring':
+        return this.#defer(state.jobs);
+      case 'rechecking':
+        return this.#recheck(state.jobs, signal);
+      case 'isolating':
+        return this.#waitForIsolation(signal);
+      case 'backing off':
+        this.#idleWorker.leave();
+        return sleep(this.#context.client.runtime, state.ms, { signal }).then(() => searching);
+    }
+  }
+
+  /** Searches for jobs, or completes the search of a claim that has just been lost. */
+  async #find(readAhead: ReadAhead | undefined, signal: AbortSignal): Promise<State> {
+    const { client, layout } = this.#context;
+    const session = await raceSignal(client.session(), signal);
+    // Calls that are made after the search has started need a search of their own.
+    const { immediate, all } = this.#pending;
+    const [limit, wanted] = [this.#claimer.searchLimit(all.length), this.#claimer.wanted(all.length)];
+    const found = await (readAhead?.session === session && immediate.length === 0
+      ? readAhead.finish(signal, 1)
+      : this.#search.first(limit, signal, [get(layout.controls)], wanted));
+    return this.#onFound(found, session, immediate);
+  }
+
+  /** Tries the jobs that followed the latest claim, in the request that carries the settlements. */
+  async #continue(readAhead: ReadAhead, signal: AbortSignal): Promise<State> {
+    const { client } = this.#context;
+    // The claim would be sent no earlier, and would miss the calls that arrive until then.
+    await client.store.untilNextBatch();
+    const session = await raceSignal(client.session(), signal);
+    // Another session may belong to another cluster.
+    if (session !== readAhead.session || this.#pending.immediate.length > 0) return searching;
+    // A search and one claim cost less than two claims.
+    if (readAhead.limit < this.#claimer.wanted(this.#pending.all.length)) return searching;
+    const { jobs } = await readAhead.finish(signal, 0);
+    const [first] = jobs;
+    if (!first) return joining;
+    const assumed = { if: this.#search.isFirst(first), age: readAhead.age() };
+    return { name: 'claiming', session, jobs: jobs.filter(({ lane }) => lane === first.lane), assumed };
+  }
+
+  /** Searches a queue that is probably empty and joins the idle workers, in the request with the settlements. */
+  async #join(signal: AbortSignal): Promise<State> {
+    const session = await raceSignal(this.#context.client.session(), signal);
+    const { immediate, all } = this.#pending;
+    if (immediate.length > 0 || !this.#pending.worker) return searching;
+    const found = await this.#idleWorker.joinAndSearch(
+      session,
+      this.#claimer.searchLimit(all.length),
+      signal,
+    );
+    return found ? this.#onFound(found, session, immediate) : searching;
+  }
+
+  /** Goes idle if the queue is empty or paused. The `immediate` calls, which have `timeoutMs: 0`, then time out. */
+  #onFound(found: SearchResult, session: Session, immediate: readonly PendingReceive[]): State {
+    this.#pending.setFailure(undefined);
+    const { reserved } = this.#isolation;
+    const jobs = reserved ? [reserved] : found.jobs;
+    const pause = QueueLimits.of(this.#context).observe(found.revision, found.others[0]?.kvs);
+    if (jobs.length > 0 && !pause) return { name: 'claiming', session, jobs };
+    this.#isolation.caughtUp();
+    this.#pending.timeOut(immediate);
+    return idle;
+  }
+
+  /** Waits for this process's turn. The first idle worker watches the ready jobs, and the others their predecessor. */
+  async #waitForJobs(signal: AbortSignal): Promise<State> {
+    if (this.#pending.immediate.length > 0) return searching;
+    this.#releaseSpares();
+    if (this.#pending.all.length === 0) return searching;
+    const session = await raceSignal(this.#context.client.session(), signal);
+    const position = await this.#idleWorker.waitForJobs(session, signal, this.#pending.worker?.stop);
+    if (position.jobs.length > 0) return { name: 'claiming', session, jobs: position.jobs, position };
+    this.#idleWorker.leave();
+    return idle;
+  }
+
+  /** Decides which of the jobs this process may start now, and claims its share of them. */
+  #screenAndClaim(found: Candidates): State | Promise<State> {
+    const { session, position } = found;
+    const pending = this.#pending;
+    pending.restartLostPermits();
+    const limits = this.#claimer.admissions.screen(found.jobs);
+    if (limits.size === 0) return { name: 'rechecking', jobs: found.jobs };
+    const screened = found.jobs.slice(0, limits.size);
+    // A suspect, which is a job that may have crashed its worker, runs without other jobs of its queue.
+    // Isolation never delays `Queue.receive`, whose caller decides what runs concurrently.
+    const admitted = pending.worker ? this.#isolation.admit(screened) : screened;
+    const isBlocked = typeof admitted === 'string';
+    const jobs = isBlocked ? screened : admitted;
+    const count = Math.min(jobs.length, pending.all.length, this.#claimer.shareOf(found, this.#running));
+    // The workers that congestion sent to the wait queue return one by one.
+    if (position && !(this.#claimer.isCongested && position.joinedBacklog))
+      wakeSuccessors(this.#context, position, count);
+    const receives = pending.take(count, ({ worker, token }) => !(worker && isBlocked) && token.tryReserve());
+    if (receives.length > 0) return this.#claim(receives, { ...found, jobs }, limits);
+    if (found.assumed) return searching;
+    if (admitted === 'defer') return { name: 'deferring', jobs };
+    return isBlocked ? { name: 'isolating' } : { name: 'throttled', session, count };
+  }
+
+  /**
+   * Claims at most one job per call. The same transaction leaves the idle workers, and reads ahead for the next claim.
+   * It gets no job if other processes were faster, the queue is paused, or its limits have changed.
+   */
+  async #claim(
+    receives: PendingReceive[],
+    found: Candidates,
+    limits: PlannedClaim['limits'],
+  ): Promise<State> {
+    const hasFreeSlots = this.#pending.all.length > 0;
+    const leave = this.#idleWorker.moveToLeave();
+    const plan = this.#claimer.plan(found, {
+      wanted: receives.length,
+      running: this.#running,
+      limits,
+      leave,
+    });
+    const { claimed, readAhead } = await this.#sendAndDeliver(receives, plan);
+    const pauseMs = this.#claimer.record(plan, claimed);
+    if (claimed.length === 0) {
+      if (pauseMs > 0) return { name: 'backing off', ms: pauseMs };
+      // Under congestion, retries would slow down etcd, which would make even more claims fail.
+      return found.position || this.#claimer.isCongested ? idle : { name: 'searching', readAhead };
+    }
+    this.#idleWorker.markLeft();
+    if (found.jobs.length > claimed.length) this.#permits.adaptTo('some');
+    if (hasFreeSlots && plan.isShared) return idle; // the other idle workers get their share first
+    return readAhead ? { name: 'continuing', readAhead } : joining;
+  }
+
+  /** Sends a claim, and delivers its jobs in the background. The calls that get no job become pending again. */
+  async #sendAndDeliver(receives: PendingReceive[], plan: PlannedClaim): Promise<ClaimResult> {
+    const untrack = this.#track(plan.jobs[0], plan.session);
+    try {
+      const claiming = this.#claimer.send(plan, receives);
+      const delivering = claiming.then(
+        ({ claimed }) => claimed.map((job) => this.#deliver(job, receives.shift())),
+        (): Promise<void>[] => [],
+      );
+      const deliveredTo = async (index: number): Promise<void> => (await delivering)[index];
+      receives.forEach(({ permit }, i) => permit && this.#permits.keepUntil(permit, deliveredTo(i)));
+      const delivered = delivering.then(async (jobs) => {
+        await Promise.all(jobs);
+      });
+      plan.session.runInBackground(delivered); // `close` waits for it
+      const result = await claiming;
+      this.#pending.setFailure(undefined, receives);
+      // The next claim would compete for the link, and its jobs would overtake these.
+      if (this.#context.bodies.reading) await this.#context.bodies.reading;
+      return result;
+    } finally {
+      untrack();
+      this.#pending.putBack(receives);
+    }
+  }
+
+  /**
+   * Delivers the job to `receive`. If that call was aborted, the job goes to the next pending call or back to the
+   * queue. `readJob` settles an expired or invalid job, whose call becomes pending again. Never rejects.
+   */
+  async #deliver(claimed: ClaimedJob, receive: PendingReceive | undefined): Promise<void> {
+    const { runtime } = this.#context.client;
+    const { session, messages } = claimed.ticket;
+    const untrack = this.#track(claimed, session);
+    this.#running++;
+    const onEnd = (putBack?: PendingReceive): void => {
+      this.#running--;
+      untrack();
+      this.#onChange(putBack);
+    };
+    const claimedAt = runtime.now();
+    let receiver = receive;
+    try {
+      const job = await readJob(this.#context, claimed, receive);
+      if (job) {
+        if (receive?.wait.ended.aborted) receive.worker?.listener?.missed(runtime.now() - claimedAt);
+        // Nothing is granted while the session is in doubt.
+        if (!session.isValid()) await session.untilValid(session.signal);
+      }
+      if (job && messages.forced) await settle(this.#context, job.job, { kind: 'returned' });
+      else if (job) {
+        if (receive?.wait.ended.aborted) {
+          [receiver] = this.#pending.take(1);
+          this.#onChange();
+        }
+        // Only the permit of the claim is certain to be on the session, so it stays with the job.
+        const permit = receiver?.permit?.roleLease ? receive?.permit : receiver?.permit;
+        const delivery = this.#deliveryOf(job, receiver && { ...receiver, permit }, onEnd);
+        if (permit !== receiver?.permit) this.#permits.replace(receiver?.permit, permit);
+        if (receiver) receiver.resolve(delivery);
+        else await delivery[Symbol.asyncDispose]();
+        return;
+      }
+    } catch (error) {
+      if (isConclaveError(error, 'CONFLICT')) {
+        receiver?.reject(error);
+        receiver = undefined;
+      } else if (session.isAlive()) receiver?.worker?.onError(error);
+      // Otherwise the claim was lost with the session, and another worker gets the job.
+    }
+    receive?.worker?.listener?.dropped(receive.worker);
+    if (receiver) this.#pending.putBack([receiver]);
+    onEnd(receiver);
+  }
+
+  /** Creates a delivery whose settlement releases its permit, and lets the next job of its group become ready. */
+  #deliveryOf({ job, value }: ReadJob, receiver: PendingReceive | undefined, onEnd: () => void): Delivery {
+    const { options, onGroup } = this.#context;
+    // The producer may have been configured with fewer slots.
+    if (options.groupConcurrency > 1) onGroup(job.body.group);
+    return Delivery.of(this.#context, job, value, {
+      waitedMs: receiver?.wait.waitedMs() ?? 0,
+      timeoutMs: job.body.timeoutMs ?? options.timeoutMs,
+      profile: this.#claimer.profileFor(receiver),
+      permit: receiver?.permit,
+      onEnd: ({ groupToFill }) => {
+        void receiver?.permit?.release().catch(() => {});
+        onGroup(groupToFill);
+        onEnd();
+      },
+    });
+  }
+
+  /** Records that the session may have a claim on the job, until the returned function is called. */
+  #track(job: Pick<ClaimedJob, 'record'> | undefined, session: Session): () => void {
+    const untrack = job && this.#isolation.track(job);
+    const unmark = markIfInterrupted(this.#context, session);
+    return () => {
+      untrack?.();
+      unmark();
+    };
+  }
+
+  /**
+   * Requests at most `count` tokens for each rate, and waits for the first. The process stays among the idle
+   * workers, so that its peers do not all request a token for the same job and the queue shows a worker.
+   */
+  async #waitForTokens(count: number, session: Session, signal: AbortSignal): Promise<State> {
+    const [poll] = this.#pending.immediate;
+    if (poll) return this.#pending.pollForToken(poll).then(() => searching);
+    QueueLimits.of(this.#context).watch();
+    const requested = new Map<unknown, number>();
+    for (const receive of this.#pending.all) {
+      const { token } = receive;
+      const supply = token.currentSupply();
+      const before = requested.get(supply) ?? 0;
+      if (!supply || before === count) continue;
+      requested.set(supply, before + 1);
+      token
+        .reserve((error) => noteRetry(receive, this.#context.layout.title, error))
+        .then(
+          (isReserved) => isReserved && this.#onChange(receive),
+          (error: unknown) => this.#abort(receive, error),
+        );
+    }
+    await this.#idleWorker.join(session, signal);
+    await raceSignal(untilAborted(signal), session.signal);
+    return searching;
+  }
+
+  /** Applies the current limits of their groups to jobs that became ready under other limits. */
+  async #recheck(jobs: readonly WaitingJob[], signal: AbortSignal): Promise<State> {
+    if (jobs[0]?.deferredTo) this.#isolation.cancelReservation();
+    else await this.#claimer.admissions.recheck(jobs, signal);
+    return searching;
+  }
+
+  /** Delays suspects that cannot start, and goes to the back of the wait queues, so that another process sees them. */
+  async #defer(jobs: readonly WaitingJob[]): Promise<State> {
+    this.#idleWorker.leave();
+    await this.#isolation.defer(jobs);
+    this.#pending.keepPermits(0);
+    return searching;
+  }
+
+  /** Waits without a permit or a position among the idle workers, so that others can proceed. */
+  async #waitForIsolation(signal: AbortSignal): Promise<State> {
+    this.#idleWorker.leave();
+    this.#releaseSpares();
+    await this.#pending.withoutPermits(sleep(this.#context.client.runtime, isolationPollMs, { signal }));
+    return searching;
+  }
+
+  /** Releases all tokens, and all permits but one, which is enough to wait with. */
+  #releaseSpares(): void {
+    this.#permits.adaptTo('none');
+    for (const { worker } of this.#pending.all) worker?.listener?.idle();
+    this.#pending.keepPermits(1);
+    this.#pending.refundTokens();
+  }
+
+  /** Backs off after a transient error. Any other error rejects all pending calls. */
+  #onError(error: unknown, failures: number): State {
+    if (!isTransient(this.#context.client, error, 'COMPACTED')) {
+      for (const receive of this.#pending.all) this.#pending.reject(receive, error);
+      return searching;
+    }
+    this.#pending.setFailure(error);
+    if (!isConclaveError(error, 'SESSION_LOST')) this.#pending.timeOut(this.#pending.immediate);
+    return { name: 'backing off', ms: backoffMs(this.#context.client.runtime, failures, defaultBackoff) };
+  }
+}
