@@ -32,7 +32,6 @@ const layers = {
   cli: [
     'index.ts',
     'base/etcd-versions.ts',
-    'base/deep-json.ts',
     'base/did-you-mean.ts',
     'base/format.ts',
     'base/json.ts',

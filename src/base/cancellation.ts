@@ -1,7 +1,7 @@
 import { setMaxListeners } from 'node:events';
 import { PublicAbortController } from './callback-context.js';
+import { weakMemo } from './collections.js';
 import { LinkedList } from './linked-list.js';
-import { weakMemo } from './weak-memo.js';
 
 /** Reports whether an operation was aborted, and why. */
 export type Signal = AbortSignal | Cancellation;

@@ -1,8 +1,8 @@
 import { toText } from '../base/bytes.js';
 import { Cancellation, type Signal } from '../base/cancellation.js';
+import { weakMemo } from '../base/collections.js';
 import { Registry } from '../base/registry.js';
 import { raceSignal } from '../base/wait.js';
-import { weakMemo } from '../base/weak-memo.js';
 import type { Admission } from '../core/hold/acquirer.js';
 import { describeBlockers } from '../core/hold/wait-messages.js';
 import type { Session } from '../core/session/session.js';

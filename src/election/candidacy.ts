@@ -1,9 +1,9 @@
 import { toText } from '../base/bytes.js';
 import { checkTextSize } from '../base/json.js';
-import type { TicketSpec } from '../core/wait-queue/ticket-spec.js';
-import { noOlderTicket } from '../core/wait-queue/rules.js';
 import type { Session } from '../core/session/session.js';
+import { noOlderTicket } from '../core/wait-queue/rules.js';
 import { contentOf, encodeTicket, type TicketFields } from '../core/wait-queue/ticket-value.js';
+import type { TicketSpec } from '../core/wait-queue/ticket.js';
 import type { KeyValue } from '../store/model/results.js';
 
 /** Defines how an election encodes its candidates. */

@@ -1,5 +1,5 @@
 import { toText } from '../base/bytes.js';
-import { weakMemo } from '../base/weak-memo.js';
+import { weakMemo } from '../base/collections.js';
 import { contentOf } from '../core/wait-queue/ticket-value.js';
 import type { KeyValue } from '../store/model/results.js';
 

@@ -1,13 +1,13 @@
 import { abortableRead, type AbortOptions } from '../base/abort-options.js';
 import { type Place, placeName } from '../base/keys.js';
 import { serializableMap } from '../base/serializable.js';
+import type { ClientContext } from '../core/context/client-context.js';
 import { Acquirer } from '../core/hold/acquirer.js';
 import type { Grant } from '../core/hold/grant.js';
-import type { ClientContext } from '../core/context/client-context.js';
 import { Hold } from '../core/hold/hold.js';
-import { Lock } from './lock.js';
+import { exclusive } from '../core/wait-queue/ticket.js';
 import type { WaitQueue } from '../core/wait-queue/wait-queue.js';
-import { exclusive } from '../core/wait-queue/ticket-spec.js';
+import { Lock } from './lock.js';
 import { lockWaitQueue, mutexState, type MutexState } from './mutex.js';
 import type { LockOptions } from './options.js';
 

@@ -2,15 +2,15 @@ import { abortableRead, type AbortOptions } from '../base/abort-options.js';
 import { toText } from '../base/bytes.js';
 import { delayKey, type Place, placeName } from '../base/keys.js';
 import { serializable } from '../base/serializable.js';
-import { Acquirer } from '../core/hold/acquirer.js';
 import type { ClientContext } from '../core/context/client-context.js';
+import { Acquirer } from '../core/hold/acquirer.js';
 import type { Grant } from '../core/hold/grant.js';
-import { exclusive } from '../core/wait-queue/ticket-spec.js';
 import { Hold } from '../core/hold/hold.js';
-import { type WaitQueue, type WaitQueueState, unread } from '../core/wait-queue/wait-queue.js';
 import { waitQueueOf } from '../core/wait-queue/kinds.js';
 import { LockDelay } from '../core/wait-queue/lock-delay.js';
 import { readTicket, type TicketInfo } from '../core/wait-queue/ticket-value.js';
+import { exclusive } from '../core/wait-queue/ticket.js';
+import { type WaitQueue, type WaitQueueState, unread } from '../core/wait-queue/wait-queue.js';
 import { Lock } from './lock.js';
 import { checkLockOptions, type LockOptions } from './options.js';
 

@@ -4,15 +4,12 @@ import { type Place, placeName } from '../base/keys.js';
 import { checkIntegerRange } from '../base/numbers.js';
 import { serializable } from '../base/serializable.js';
 import { checkOptions, type WaitOptions } from '../base/wait.js';
-import { compare, type Op, put, type PutOp, txn } from '../store/model/operations.js';
-import { Acquirer, type TryOptions } from '../core/hold/acquirer.js';
+import { commitExactlyOnceAcrossSessions } from '../core/commit/exactly-once.js';
 import { writeInOrder } from '../core/commit/write-in-order.js';
 import type { ClientContext } from '../core/context/client-context.js';
-import { type TicketSpec, ticketSpec } from '../core/wait-queue/ticket-spec.js';
+import { Acquirer, type TryOptions } from '../core/hold/acquirer.js';
 import { Hold } from '../core/hold/hold.js';
-import type { WaitQueue, WaitQueueState } from '../core/wait-queue/wait-queue.js';
 import { waitQueueOf } from '../core/wait-queue/kinds.js';
-import { commitExactlyOnceAcrossSessions } from '../core/commit/exactly-once.js';
 import {
   dividePermits,
   limitBefore,
@@ -22,6 +19,9 @@ import {
   withinLimit,
 } from '../core/wait-queue/rules.js';
 import { readTicket, type TicketInfo } from '../core/wait-queue/ticket-value.js';
+import { type TicketSpec, ticketSpec } from '../core/wait-queue/ticket.js';
+import type { WaitQueue, WaitQueueState } from '../core/wait-queue/wait-queue.js';
+import { compare, type Op, put, type PutOp, txn } from '../store/model/operations.js';
 
 export interface SemaphoreOptions {
   /**

@@ -10,12 +10,12 @@ import { Hold } from '../core/hold/hold.js';
 import { lockObservers } from '../core/hold/lock-observer.js';
 import { noResponse } from '../core/hold/wait-messages.js';
 import { waitQueueOf } from '../core/wait-queue/kinds.js';
-import { exclusive } from '../core/wait-queue/ticket-spec.js';
+import { exclusive } from '../core/wait-queue/ticket.js';
 import type { WaitQueue } from '../core/wait-queue/wait-queue.js';
 import { retry } from '../store/request/retry.js';
 import type { Watch } from '../store/watch/watch.js';
-import { Result, type WrittenResult } from './result.js';
 import { ResultKey } from './result-key.js';
+import { Result, type WrittenResult } from './result.js';
 import { removeResult, storeResult } from './write-result.js';
 
 /** The options of `Conclave.once`. `timeoutMs` and `signal` limit the wait, but not a run that has started. */

@@ -2,7 +2,7 @@ import type { Runtime } from '../base/runtime.js';
 import { Hold } from '../core/hold/hold.js';
 import type { LockObserver } from '../core/hold/lock-observer.js';
 import { limitIn } from '../core/wait-queue/rules.js';
-import type { TicketSpec } from '../core/wait-queue/ticket-spec.js';
+import type { TicketSpec } from '../core/wait-queue/ticket.js';
 import type { WaitQueue } from '../core/wait-queue/wait-queue.js';
 import { ReadHold } from '../lock/rw-lock.js';
 import { get } from '../store/model/operations.js';

@@ -1,7 +1,7 @@
 import { toText } from '../../base/bytes.js';
 import { whenAborted } from '../../base/cancellation.js';
+import { weakMemo } from '../../base/collections.js';
 import type { Wait } from '../../base/wait.js';
-import { weakMemo } from '../../base/weak-memo.js';
 import type { Session } from '../../core/session/session.js';
 import { ConcurrencyLimit } from '../../core/wait-queue/concurrency-limit.js';
 import { compare, get, type Op, prefix, put, txn } from '../../store/model/operations.js';

@@ -1,12 +1,11 @@
+import { weakMemo } from '../../base/collections.js';
 import type { Wait } from '../../base/wait.js';
-import { weakMemo } from '../../base/weak-memo.js';
 import type { ClientContext } from '../../core/context/client-context.js';
 import type { Session } from '../../core/session/session.js';
 import { leaveWaitQueue } from '../../core/wait-queue/remove-ticket.js';
 import { noOlderTicket } from '../../core/wait-queue/rules.js';
-import { ticketSpec } from '../../core/wait-queue/ticket-spec.js';
 import type { TicketFields } from '../../core/wait-queue/ticket-value.js';
-import type { Ticket, TicketRequest } from '../../core/wait-queue/ticket.js';
+import { type Ticket, type TicketRequest, ticketSpec } from '../../core/wait-queue/ticket.js';
 import { WaitQueue, type WaitQueueSpec } from '../../core/wait-queue/wait-queue.js';
 import { type Op, remove } from '../../store/model/operations.js';
 import type { BarrierState } from './barrier-state.js';

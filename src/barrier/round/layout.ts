@@ -1,5 +1,6 @@
 // What a cyclic or double barrier stores in etcd: its keys, and the values of its outcomes.
 import { toBytes, toText } from '../../base/bytes.js';
+import { weakMemo } from '../../base/collections.js';
 import {
   encodeName,
   type Place,
@@ -8,7 +9,6 @@ import {
   type WaitQueueFolder,
   waitQueuePrefix,
 } from '../../base/keys.js';
-import { weakMemo } from '../../base/weak-memo.js';
 import { contentOf } from '../../core/wait-queue/ticket-value.js';
 import {
   type Compare,

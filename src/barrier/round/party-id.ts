@@ -1,7 +1,7 @@
 import { toText } from '../../base/bytes.js';
+import { weakMemo } from '../../base/collections.js';
 import { ticketNameIn } from '../../base/keys.js';
 import type { Wait } from '../../base/wait.js';
-import { weakMemo } from '../../base/weak-memo.js';
 import type { Session } from '../../core/session/session.js';
 import { createTicketIf } from '../../core/wait-queue/create-ticket.js';
 import { Ticket, type TicketRequest } from '../../core/wait-queue/ticket.js';

@@ -1,5 +1,5 @@
-import { stringifyDeep } from '../../base/deep-json.js';
 import { durationText } from '../../base/format.js';
+import { stringifyDeep } from '../../base/json.js';
 import type { Candidate, Holder, Place, TicketInfo } from '../../index.js';
 import { oneLine } from '../failure.js';
 

@@ -1,7 +1,7 @@
 import type { Backlog } from '../../base/backlog.js';
 import type { CallOrder } from '../../base/call-order.js';
+import { weakMemo } from '../../base/collections.js';
 import type { Wait } from '../../base/wait.js';
-import { weakMemo } from '../../base/weak-memo.js';
 import type { ClientContext } from '../context/client-context.js';
 import { type QueuedCall, type TimedWork, withBacklogTimeout } from '../context/with-store-timeout.js';
 

@@ -1,5 +1,5 @@
+import { weakMemo } from '../../base/collections.js';
 import { Registry, type RegistryOptions } from '../../base/registry.js';
-import { weakMemo } from '../../base/weak-memo.js';
 import type { ClientContext } from './client-context.js';
 
 /** Returns the registry of one client. */

@@ -5,14 +5,20 @@ import { checkOptions, Wait, type WaitOptions, withOwnSignal } from '../../base/
 import { isSpaceExceeded } from '../../store/request/outcome.js';
 import type { ClientContext } from '../context/client-context.js';
 import { bypassSlot, type LocalQueue, type LocalSlot, type LocalWait } from '../context/local-queue.js';
-import { sessionForWait } from '../context/session-for-wait.js';
+import { sessionForWait } from '../context/with-wait.js';
 import { withLeaseCapacity } from '../session/lease-pool.js';
 import type { Session } from '../session/session.js';
 import { untilAdmitted } from '../wait-queue/admission.js';
 import { createTicket, createUnlessDelayed } from '../wait-queue/create-ticket.js';
 import { leaveWaitQueue, removeTicket, requeueTicket } from '../wait-queue/remove-ticket.js';
-import type { TicketSpec } from '../wait-queue/ticket-spec.js';
-import { type Blockers, readsOf, statesOf, type Ticket, type TicketRequest } from '../wait-queue/ticket.js';
+import {
+  type Blockers,
+  readsOf,
+  statesOf,
+  type Ticket,
+  type TicketRequest,
+  type TicketSpec,
+} from '../wait-queue/ticket.js';
 import type { WaitQueueViews } from '../wait-queue/view.js';
 import type { WaitQueue, WaitQueueState } from '../wait-queue/wait-queue.js';
 import { Grant } from './grant.js';

@@ -1,7 +1,7 @@
 import type { Signal } from '../../base/cancellation.js';
+import { weakMemo } from '../../base/collections.js';
 import { sleep } from '../../base/runtime.js';
 import { raceSignal } from '../../base/wait.js';
-import { weakMemo } from '../../base/weak-memo.js';
 import { isSpaceExceeded } from '../../store/request/outcome.js';
 import { fastBackoff, isUnavailable, retry, tryAgain } from '../../store/request/retry.js';
 import type { Session } from './session.js';

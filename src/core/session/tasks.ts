@@ -1,9 +1,9 @@
 import { CallbackContext } from '../../base/callback-context.js';
 import { Cancellation, untilAborted } from '../../base/cancellation.js';
+import { weakMemo } from '../../base/collections.js';
 import { LinkedList } from '../../base/linked-list.js';
 import type { Runtime } from '../../base/runtime.js';
 import { settledWithin } from '../../base/wait.js';
-import { weakMemo } from '../../base/weak-memo.js';
 
 /** Work that `close` waits for: a user's callback, or the library's own work, such as a pending release. */
 export interface Task {

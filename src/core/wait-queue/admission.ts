@@ -1,6 +1,6 @@
 import type { Signal } from '../../base/cancellation.js';
+import { weakMemo } from '../../base/collections.js';
 import { Registry } from '../../base/registry.js';
-import { weakMemo } from '../../base/weak-memo.js';
 import type { Session } from '../session/session.js';
 import { SessionWaiters, type WaitListener } from './session-waiters.js';
 import type { OnBlocked, Ticket } from './ticket.js';

@@ -1,10 +1,10 @@
 import { toText } from '../../base/bytes.js';
+import { weakMemo } from '../../base/collections.js';
 import { checkFormat } from '../../base/json.js';
 import { isoTime, isTime } from '../../base/runtime.js';
 import { serializable } from '../../base/serializable.js';
-import { weakMemo } from '../../base/weak-memo.js';
-import { describeHolder, type Holder, isHolder } from '../session/holder.js';
 import type { KeyValue } from '../../store/model/results.js';
+import { describeHolder, type Holder, isHolder } from '../session/holder.js';
 
 /** Information about a ticket, which is the key that represents a holder or waiter in etcd. */
 export interface TicketInfo {

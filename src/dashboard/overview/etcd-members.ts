@@ -1,5 +1,5 @@
+import { weakMemo } from '../../base/collections.js';
 import { isConclaveError } from '../../base/errors.js';
-import { weakMemo } from '../../base/weak-memo.js';
 import { memberProbe } from '../../store/model/operations.js';
 import { isSpaceExceeded } from '../../store/request/outcome.js';
 import { isDenied } from '../../store/request/rejections.js';

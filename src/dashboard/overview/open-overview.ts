@@ -1,8 +1,8 @@
+import { weakMemo } from '../../base/collections.js';
 import { ClosedError } from '../../base/errors.js';
 import { checkNamespace } from '../../base/keys.js';
 import type { Timer } from '../../base/runtime.js';
 import { checkOptions, raceSignal } from '../../base/wait.js';
-import { weakMemo } from '../../base/weak-memo.js';
 import type { Conclave } from '../../client/conclave.js';
 import { Cache } from './cache/cache.js';
 import { checkViewRequest } from './check-request.js';

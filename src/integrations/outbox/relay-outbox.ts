@@ -1,12 +1,12 @@
 import type { CallMonitor } from '../../base/call-failures.js';
+import { weakMemo } from '../../base/collections.js';
 import { ConflictError, isConclaveError } from '../../base/errors.js';
-import { weakMemo } from '../../base/weak-memo.js';
-import { mayPass, runMonitored } from '../../core/context/long-running.js';
-import { wheneverHeld } from '../../core/hold/whenever-held.js';
-import { Election } from '../../election/election.js';
 import type { ClientContext } from '../../core/context/client-context.js';
 import { handledOnClose } from '../../core/context/handled-on-close.js';
+import { mayPass, runMonitored } from '../../core/context/long-running.js';
 import type { Hold } from '../../core/hold/hold.js';
+import { wheneverHeld } from '../../core/hold/whenever-held.js';
+import { Election } from '../../election/election.js';
 import { Queue } from '../../queue/queue.js';
 import { checkOutboxOptions, type OutboxId, type OutboxOptions } from './options.js';
 import { RowMismatchError } from './ownership.js';

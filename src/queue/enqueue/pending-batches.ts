@@ -1,8 +1,8 @@
 import { abortableWrites } from '../../base/abort-options.js';
 import type { Backlog, BacklogCall } from '../../base/backlog.js';
+import { weakMemo } from '../../base/collections.js';
 import { OutcomeUnknownError, UnavailableError } from '../../base/errors.js';
 import { raceSignal } from '../../base/wait.js';
-import { weakMemo } from '../../base/weak-memo.js';
 import type { ClientContext } from '../../core/context/client-context.js';
 import { newBacklog } from '../../core/context/with-store-timeout.js';
 import { Budget } from '../model/batch.js';

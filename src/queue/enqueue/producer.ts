@@ -38,12 +38,11 @@
  */
 import { CallOrder } from '../../base/call-order.js';
 import type { Signal } from '../../base/cancellation.js';
-import { mapLazily } from '../../base/collections.js';
+import { mapLazily, weakMemo } from '../../base/collections.js';
 import { isConclaveError } from '../../base/errors.js';
 import { mapInTurns } from '../../base/in-turns.js';
 import { sleep } from '../../base/runtime.js';
 import type { Wait } from '../../base/wait.js';
-import { weakMemo } from '../../base/weak-memo.js';
 import { commitInCurrentSession, type ExactlyOnceRequest } from '../../core/commit/exactly-once.js';
 import type { ClientContext } from '../../core/context/client-context.js';
 import { withStoreTimeout } from '../../core/context/with-store-timeout.js';

@@ -1,4 +1,4 @@
-import { weakMemo } from '../../base/weak-memo.js';
+import { weakMemo } from '../../base/collections.js';
 import { commitExactlyOnceAcrossSessions } from '../../core/commit/exactly-once.js';
 import type { ClientContext } from '../../core/context/client-context.js';
 import { withStoreTimeout } from '../../core/context/with-store-timeout.js';

@@ -1,7 +1,7 @@
 import { toText } from '../../base/bytes.js';
 import { Cancellation, whenAborted } from '../../base/cancellation.js';
+import { weakMemo } from '../../base/collections.js';
 import type { Wait } from '../../base/wait.js';
-import { weakMemo } from '../../base/weak-memo.js';
 import type { ClientContext } from '../../core/context/client-context.js';
 import type { Rate } from '../../core/rate-tokens/rate.js';
 import { TokenSupply } from '../../core/rate-tokens/token-supply.js';

@@ -7,8 +7,7 @@ import { Acquirer } from '../../core/hold/acquirer.js';
 import { Hold } from '../../core/hold/hold.js';
 import type { Session } from '../../core/session/session.js';
 import { untilAdmitted } from '../../core/wait-queue/admission.js';
-import type { TicketSpec } from '../../core/wait-queue/ticket-spec.js';
-import type { Ticket } from '../../core/wait-queue/ticket.js';
+import type { Ticket, TicketSpec } from '../../core/wait-queue/ticket.js';
 import { WaitQueue } from '../../core/wait-queue/wait-queue.js';
 import { restartBackoff, restartDelayMs } from '../../store/request/retry.js';
 

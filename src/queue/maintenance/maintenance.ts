@@ -1,10 +1,10 @@
+import { weakMemo } from '../../base/collections.js';
 import { isConclaveError } from '../../base/errors.js';
 import { sleep } from '../../base/runtime.js';
-import { weakMemo } from '../../base/weak-memo.js';
 import type { ClientContext } from '../../core/context/client-context.js';
 import type { Rate } from '../../core/rate-tokens/rate.js';
 import { noOlderTicket } from '../../core/wait-queue/rules.js';
-import { exclusive, ticketSpec } from '../../core/wait-queue/ticket-spec.js';
+import { exclusive, ticketSpec } from '../../core/wait-queue/ticket.js';
 import { get, prefix } from '../../store/model/operations.js';
 import { readTogether } from '../../store/read/read-together.js';
 import { isSameRate } from '../limits/limits.js';

@@ -1,6 +1,6 @@
 import { chunks } from '../../base/collections.js';
-import { stringifyDeep } from '../../base/deep-json.js';
 import { isConclaveError } from '../../base/errors.js';
+import { stringifyDeep } from '../../base/json.js';
 import { get, type GetOp, txn } from '../../store/model/operations.js';
 import type { KeyValue } from '../../store/model/results.js';
 import { ReadPacer } from '../../store/read/read-pacer.js';

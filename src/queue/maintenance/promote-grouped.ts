@@ -1,9 +1,8 @@
 import { toText } from '../../base/bytes.js';
-import { chunks } from '../../base/collections.js';
+import { chunks, weakMemo } from '../../base/collections.js';
 import { isConclaveError } from '../../base/errors.js';
 import { LinkedList } from '../../base/linked-list.js';
 import { raceSignal } from '../../base/wait.js';
-import { weakMemo } from '../../base/weak-memo.js';
 import type { ClientContext } from '../../core/context/client-context.js';
 import { get, prefix } from '../../store/model/operations.js';
 import { readInBatches, readTogether } from '../../store/read/read-together.js';

@@ -1,8 +1,8 @@
 import { toText } from '../../base/bytes.js';
 import { whenAborted } from '../../base/cancellation.js';
+import { weakMemo } from '../../base/collections.js';
 import { mapInTurns } from '../../base/in-turns.js';
 import { sleep, type Timer } from '../../base/runtime.js';
-import { weakMemo } from '../../base/weak-memo.js';
 import { prefix } from '../../store/model/operations.js';
 import type { KeyValue, StoreEvent } from '../../store/model/results.js';
 import { scan } from '../../store/read/scan.js';

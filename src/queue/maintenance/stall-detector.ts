@@ -1,6 +1,6 @@
 import { untilAborted } from '../../base/cancellation.js';
+import { weakMemo } from '../../base/collections.js';
 import type { Runtime, Timer } from '../../base/runtime.js';
-import { weakMemo } from '../../base/weak-memo.js';
 import type { ClientContext } from '../../core/context/client-context.js';
 
 const tickMs = 1_000;

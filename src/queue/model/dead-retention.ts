@@ -1,5 +1,5 @@
+import { weakMemo } from '../../base/collections.js';
 import { isConclaveError } from '../../base/errors.js';
-import { weakMemo } from '../../base/weak-memo.js';
 import { compare, put, remove, txn } from '../../store/model/operations.js';
 import type { QueueContext } from './context.js';
 import { isKeepMs, Retention } from './retention.js';

@@ -1,3 +1,4 @@
+import { weakMemo } from '../../base/collections.js';
 import { didYouMean } from '../../base/did-you-mean.js';
 import { isConclaveError } from '../../base/errors.js';
 import type { JsonOnly } from '../../base/json.js';
@@ -8,7 +9,6 @@ import {
   type SchemaResult,
   type StandardSchema,
 } from '../../base/schema.js';
-import { weakMemo } from '../../base/weak-memo.js';
 
 /**
  * The declaration of one job type, as `jobType` returns it.

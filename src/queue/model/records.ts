@@ -1,6 +1,5 @@
-import { stringifyDeep } from '../../base/deep-json.js';
 import { toText } from '../../base/bytes.js';
-import { checkFormat } from '../../base/json.js';
+import { checkFormat, stringifyDeep } from '../../base/json.js';
 import { encodeName } from '../../base/keys.js';
 import type { WithDefaults } from '../../base/with-defaults.js';
 import type { Rate } from '../../core/rate-tokens/rate.js';

@@ -1,4 +1,4 @@
-import { weakMemo } from '../../base/weak-memo.js';
+import { weakMemo } from '../../base/collections.js';
 import type { ClientContext } from '../../core/context/client-context.js';
 
 /** etcd blocks all writes while it deletes the keys of an expired lease. */

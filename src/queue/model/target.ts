@@ -1,5 +1,5 @@
 import { isDeepStrictEqual } from 'node:util';
-import { weakMemo } from '../../base/weak-memo.js';
+import { weakMemo } from '../../base/collections.js';
 import { compare, type Op, prefix, put, remove, txn } from '../../store/model/operations.js';
 import { bytesPerTransaction, type Move } from './batch.js';
 import { firstLaneOf, type LanePosition } from './floors.js';

@@ -1,6 +1,6 @@
 import { chunks } from '../../base/collections.js';
-import { stringifyDeep } from '../../base/deep-json.js';
 import { isConclaveError } from '../../base/errors.js';
+import { stringifyDeep } from '../../base/json.js';
 import { sleep } from '../../base/runtime.js';
 import { raceSignal } from '../../base/wait.js';
 import type { KeyRange } from '../../store/model/operations.js';

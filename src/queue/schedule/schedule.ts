@@ -1,10 +1,10 @@
-import { stringifyDeep } from '../../base/deep-json.js';
 import { toText } from '../../base/bytes.js';
+import { stringifyDeep } from '../../base/json.js';
 import { decodeName } from '../../base/keys.js';
 import { isoTime, toDate } from '../../base/runtime.js';
 import type { KeyValue } from '../../store/model/results.js';
-import type { Calendar, CheckedTiming } from './calendar.js';
 import { decode, type JobBody } from '../model/records.js';
+import type { Calendar, CheckedTiming } from './calendar.js';
 
 /**
  * How a schedule handles occurrences that were missed because no process was running or a clock jumped

@@ -1,5 +1,5 @@
+import { weakMemo } from '../../base/collections.js';
 import { isConclaveError } from '../../base/errors.js';
-import { weakMemo } from '../../base/weak-memo.js';
 import type { Session } from '../../core/session/session.js';
 import { isUnreachableOrUnknown, retry } from '../../store/request/retry.js';
 import type { QueueContext } from '../model/context.js';

@@ -1,4 +1,4 @@
-import { weakMemo } from '../../base/weak-memo.js';
+import { weakMemo } from '../../base/collections.js';
 import { get, txn } from '../../store/model/operations.js';
 import { kvsOf } from '../../store/model/results.js';
 import type { Store } from '../../store/store.js';

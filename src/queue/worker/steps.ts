@@ -1,6 +1,5 @@
-import { stringifyDeep } from '../../base/deep-json.js';
-import { checkJson } from '../../base/json.js';
-import { weakMemo } from '../../base/weak-memo.js';
+import { weakMemo } from '../../base/collections.js';
+import { checkJson, stringifyDeep } from '../../base/json.js';
 import type { ClientContext } from '../../core/context/client-context.js';
 import type { QueueContext } from '../model/context.js';
 import { encode, type JobBody, type Step } from '../model/records.js';

@@ -1,10 +1,11 @@
 import type { CallMonitor } from '../../base/call-failures.js';
 import { outsideCallbacks } from '../../base/callback-context.js';
+import { abortOn } from '../../base/cancellation.js';
 import { report } from '../../base/diagnostics.js';
 import { isConclaveError } from '../../base/errors.js';
 import { counted } from '../../base/format.js';
 import { keepProcessAlive } from '../../base/runtime.js';
-import { abortWith, raceSignal, Wait } from '../../base/wait.js';
+import { raceSignal, Wait } from '../../base/wait.js';
 import { defaultDrainTimeoutMs } from '../../core/context/client-context.js';
 import { checkDrainOptions, CallbackDrain, type DrainOptions } from '../../core/context/drain.js';
 import { errorListener } from '../../core/context/error-listener.js';
@@ -69,7 +70,7 @@ export class WorkerSupervisor {
       throw new TypeError(
         `${title}: untilEmpty must be true or false, got a value of type ${typeof untilEmpty}`,
       );
-    abortWith(this.stop, this.#draining.signal);
+    abortOn(this.stop, [this.#draining.signal]);
     this.drain = new CallbackDrain(client, this.#draining.signal, { ...options, callbacks: 'finite' });
     this.drainTimeoutMs = drainTimeoutMs;
     if (onError !== undefined && typeof onError !== 'function')
@@ -102,7 +103,7 @@ export class WorkerSupervisor {
     const lifetime = Wait.start(runtime, { signal }, this.title);
     const keepAlive = keepProcessAlive(runtime);
     lifetime.abortOn(client.stopping);
-    abortWith(this.#draining, lifetime.signal);
+    abortOn(this.#draining, [lifetime.signal]);
     const removeWorker = WorkerStats.addWorker(this.#context, { concurrency, rate: this.#rate });
     const loops = untilEmpty ? [...start(), this.#stopWhenEmpty()] : start();
     try {

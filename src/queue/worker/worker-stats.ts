@@ -1,10 +1,10 @@
-import { weakMemo } from '../../base/weak-memo.js';
+import { weakMemo } from '../../base/collections.js';
 import type { ClientContext } from '../../core/context/client-context.js';
 import { keepRecent } from '../../core/context/per-client.js';
 import type { Rate } from '../../core/rate-tokens/rate.js';
 import type { Rule } from '../../core/wait-queue/rules.js';
-import { type TicketSpec, ticketSpec } from '../../core/wait-queue/ticket-spec.js';
 import { encodeTicket, type TicketFields } from '../../core/wait-queue/ticket-value.js';
+import { type TicketSpec, ticketSpec } from '../../core/wait-queue/ticket.js';
 import type { QueueContext } from '../model/context.js';
 import type { CheckedQueueOptions } from '../model/options.js';
 import type { WorkerProfile } from '../model/worker-profile.js';

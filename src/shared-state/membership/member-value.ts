@@ -1,8 +1,8 @@
 import type { Signal } from '../../base/cancellation.js';
 import type { ClientContext } from '../../core/context/client-context.js';
 import { noOlderTicket } from '../../core/wait-queue/rules.js';
-import type { TicketSpec } from '../../core/wait-queue/ticket-spec.js';
 import { encodeTicket } from '../../core/wait-queue/ticket-value.js';
+import type { TicketSpec } from '../../core/wait-queue/ticket.js';
 
 /** A value of a member. */
 export interface MemberUpdate {

@@ -1,6 +1,6 @@
 import { toText } from '../../base/bytes.js';
+import { weakMemo } from '../../base/collections.js';
 import { checkFormat } from '../../base/json.js';
-import { weakMemo } from '../../base/weak-memo.js';
 import type { KeyValue } from '../../store/model/results.js';
 import type { Assignment } from './assignment.js';
 

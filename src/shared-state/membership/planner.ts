@@ -1,13 +1,13 @@
 import { toText } from '../../base/bytes.js';
+import { weakMemo } from '../../base/collections.js';
 import { ConflictError, isConclaveError } from '../../base/errors.js';
 import { sleep } from '../../base/runtime.js';
 import { withOwnSignal } from '../../base/wait.js';
-import { weakMemo } from '../../base/weak-memo.js';
 import type { ClientContext } from '../../core/context/client-context.js';
 import type { Hold } from '../../core/hold/hold.js';
 import { noOlderTicket, type Rule } from '../../core/wait-queue/rules.js';
-import { type TicketSpec, ticketSpec } from '../../core/wait-queue/ticket-spec.js';
 import { contentOf } from '../../core/wait-queue/ticket-value.js';
+import { type TicketSpec, ticketSpec } from '../../core/wait-queue/ticket.js';
 import { type WaitQueueState, unread } from '../../core/wait-queue/wait-queue.js';
 import { type KeyText, keyText } from '../../store/model/key-text.js';
 import { compare, type Compare, prefix, put } from '../../store/model/operations.js';

@@ -1,12 +1,12 @@
 import * as asyncMutex from 'async-mutex';
 import type { CallMonitor } from '../../base/call-failures.js';
 import { settledWithin } from '../../base/wait.js';
-import { Acquirer } from '../../core/hold/acquirer.js';
 import type { ClientContext } from '../../core/context/client-context.js';
-import { noOlderTicket } from '../../core/wait-queue/rules.js';
-import { type TicketSpec, ticketSpec } from '../../core/wait-queue/ticket-spec.js';
+import { Acquirer } from '../../core/hold/acquirer.js';
 import { Hold } from '../../core/hold/hold.js';
 import { wheneverHeld, type WheneverHeldOptions } from '../../core/hold/whenever-held.js';
+import { noOlderTicket } from '../../core/wait-queue/rules.js';
+import { type TicketSpec, ticketSpec } from '../../core/wait-queue/ticket.js';
 import type { ShardsLayout } from './shards-layout.js';
 
 /** A callback that processes one shard while the shard is held. */

@@ -1,16 +1,16 @@
-import { stringifyDeep } from '../../../base/deep-json.js';
 import { counted, errorDetailLines, numberText } from '../../../base/format.js';
+import { stringifyDeep } from '../../../base/json.js';
 import type { Conclave, JobInfo, JobsByState } from '../../../index.js';
 import { QueueLayout } from '../../../queue/model/keys.js';
 import { JobSearch, type JobSearchOptions, typeIn } from '../../../queue/read/job-search.js';
 import { remaining } from '../../../queue/read/observe.js';
-import { deadColumns, deadCells, typeCell } from './dead.js';
+import { oneOf, parseCount } from '../../args/option-values.js';
 import { type Command, command, type Context } from '../../command.js';
 import { oneLine, usageError } from '../../failure.js';
-import { oneOf, parseCount } from '../../args/option-values.js';
+import { notFoundFailure } from '../../hints/other-namespaces.js';
 import { formatHolder, printJson, printLine, printTable, warn } from '../../io/printing.js';
 import { StatusLine } from '../../io/status-line.js';
-import { notFoundFailure } from '../../hints/other-namespaces.js';
+import { deadColumns, deadCells, typeCell } from './dead.js';
 import { groupOption, inGroup } from './group-option.js';
 import { summary } from './stat.js';
 

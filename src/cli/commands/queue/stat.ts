@@ -1,13 +1,13 @@
-import { stringifyDeep } from '../../../base/deep-json.js';
 import { plural } from '../../../base/format.js';
+import { stringifyDeep } from '../../../base/json.js';
 import type { QueueState, RunningJob } from '../../../index.js';
 import { Queue } from '../../../queue/queue.js';
+import { observeQueue, type QueueProgress, remaining } from '../../../queue/read/observe.js';
 import { type Command, command, type Context } from '../../command.js';
 import { formatHolder, printTable, wording } from '../../io/printing.js';
 import { progressBar, StatusLine } from '../../io/status-line.js';
 import { warnRetrying } from '../../retrying.js';
 import { groupOption, inGroup } from './group-option.js';
-import { observeQueue, type QueueProgress, remaining } from '../../../queue/read/observe.js';
 
 export const queueStat: Command = command({
   name: 'queue stat',

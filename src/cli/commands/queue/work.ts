@@ -1,17 +1,17 @@
-import { stringifyDeep } from '../../../base/deep-json.js';
+import { stringifyDeep } from '../../../base/json.js';
 import { type Delivery, isConclaveError } from '../../../index.js';
 import { Queue } from '../../../queue/queue.js';
-import { runChild } from '../../exec/child.js';
-import { type Command, command } from '../../command.js';
-import { exitStatus, Failure, oneLine } from '../../failure.js';
-import { holdOptions } from '../../exec/hold.js';
-import { defined } from '../../args/option.js';
+import { observeQueue } from '../../../queue/read/observe.js';
 import { parseCount, parseDuration, parseRate } from '../../args/option-values.js';
+import { defined } from '../../args/option.js';
+import { type Command, command } from '../../command.js';
+import { runChild } from '../../exec/child.js';
+import { holdOptions } from '../../exec/hold.js';
+import { exitStatus, Failure, oneLine } from '../../failure.js';
 import { warn } from '../../io/printing.js';
+import { StatusLine } from '../../io/status-line.js';
 import { warnRetrying } from '../../retrying.js';
 import { Interrupted, type Signals, statusOfSignal } from '../../signals.js';
-import { StatusLine } from '../../io/status-line.js';
-import { observeQueue } from '../../../queue/read/observe.js';
 import { barOf } from './stat.js';
 
 export const queueWork: Command = command({

@@ -1,6 +1,6 @@
-import { stringifyDeep } from '../../../base/deep-json.js';
 import { isConclaveError } from '../../../base/errors.js';
 import { errorDetailLines } from '../../../base/format.js';
+import { stringifyDeep } from '../../../base/json.js';
 import { toDate } from '../../../base/runtime.js';
 import type { FailedAttempt } from '../../../queue/model/attempts.js';
 import type { OutcomeLocation } from '../../../queue/model/location.js';

@@ -1,14 +1,14 @@
 import { toText } from '../../../base/bytes.js';
-import { decodeName } from '../../../base/keys.js';
-import { compareTickets } from '../../../core/wait-queue/wait-queue.js';
-import { contentOf } from '../../../core/wait-queue/ticket-value.js';
-import type { KeyValue } from '../../../store/model/results.js';
-import { holderOf, sinceOf } from './tickets.js';
+import { weakMemo } from '../../../base/collections.js';
 import { mapInTurns } from '../../../base/in-turns.js';
+import { decodeName } from '../../../base/keys.js';
 import { isoTime, type Runtime } from '../../../base/runtime.js';
-import { weakMemo } from '../../../base/weak-memo.js';
+import { contentOf } from '../../../core/wait-queue/ticket-value.js';
+import { compareTickets } from '../../../core/wait-queue/wait-queue.js';
+import type { KeyValue } from '../../../store/model/results.js';
 import type { CacheEntry, NamespaceCache } from '../cache/namespace-cache.js';
 import type { GateView, GroupView } from '../views.js';
+import { holderOf, sinceOf } from './tickets.js';
 
 const maxValueLength = 200;
 

@@ -1,7 +1,7 @@
 import { isNativeError } from 'node:util/types';
 import { deserialize, serialize } from 'node:v8';
+import { weakMemo } from '../../../base/collections.js';
 import * as errors from '../../../base/errors.js';
-import { weakMemo } from '../../../base/weak-memo.js';
 import { failureText, serializedObjects } from '../../model/attempts.js';
 import { FailJob, isFailJob } from '../fail-job.js';
 

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { expect, it, vi } from 'vitest';
-import { stringifyDeep } from '../../src/base/deep-json.js';
+import { stringifyDeep } from '../../src/base/json.js';
 import { jsonOf } from '../../src/cli/io/printing.js';
 import { truncatedJson } from '../../src/dashboard/overview/pages/job-views.js';
 import { nestedJson } from '../support/nested-json.js';
