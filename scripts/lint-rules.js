@@ -32,6 +32,10 @@ export default {
       'VariableDeclarator[id.type="ObjectPattern"][init.name="globalThis"]',
       'Use the global directly, so that no-restricted-globals can check it.',
     ),
+    'no-prototype-spies': forbid(
+      'CallExpression[callee.property.name="spyOn"] MemberExpression[property.name=/^(prototype|getPrototypeOf)$/]',
+      'Check what a caller or etcd can observe instead. See "Writing a test" in test/README.md.',
+    ),
     'use-when-aborted': forbid(
       'MemberExpression[property.name="addEventListener"]',
       'Use whenAborted, which adds one listener per signal. Each listener slows a shared signal.',

@@ -1,7 +1,7 @@
 import { Readable } from 'node:stream';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { queuePush } from '../../src/cli/commands/queue/push.js';
-import { Conclave, connect } from '../../src/index.js';
+import { connect, get, prefix } from '../../src/index.js';
 import { devServer } from '../../src/testing/index.js';
 
 it('queue push limits the length of a line of text, but not of JSON', async () => {
@@ -24,18 +24,24 @@ it('queue push reports the jobs that it stored before a failure', async () => {
   const server = await devServer();
   onTestFinished(() => server.close());
   await using client = await connect({ endpoints: [server.address] });
-  // Two of these lines fit in a transaction, and the queue has room for one transaction.
+  // Two of these lines fit in a transaction, and etcd has room for one such transaction.
   const lines = Buffer.from(`${'x'.repeat(600_000)}\n`.repeat(3));
-  const queue = client.queue('q', { maxSize: 2 });
+  const { engine } = server;
+  const execute = engine.execute.bind(engine);
+  engine.execute = (method, request) => {
+    engine.noSpace = execute('get', get(prefix('conclave/queue/q/ready/'))).count > 0;
+    return execute(method, request);
+  };
   onTestFinished(() => void vi.restoreAllMocks());
-  vi.spyOn(Conclave.prototype, 'queue').mockReturnValue(queue as never);
   vi.spyOn(process, 'stdin', 'get').mockReturnValue(Readable.from([lines]) as never);
   const stdout = vi.spyOn(process.stdout, 'write').mockReturnValue(true);
   const stderr = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
 
-  await expect(queuePush.run(['q', '-', '--json', '--endpoints', server.address])).rejects.toThrow('is full');
+  await expect(queuePush.run(['q', '-', '--json', '--endpoints', server.address])).rejects.toThrow(
+    /space|quota/,
+  );
 
   expect(stdout.mock.calls.join('').match(/"created":\s*true/g)).toHaveLength(2);
   expect(stderr.mock.calls.join('')).toContain('at least 2 enqueued before the command stopped');
-  expect(await queue.inspect()).toMatchObject({ ready: 2 });
+  expect(await client.queue('q').inspect()).toMatchObject({ ready: 2 });
 });

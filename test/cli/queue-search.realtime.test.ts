@@ -1,6 +1,7 @@
+import { EventEmitter } from 'node:events';
 import { afterAll, beforeAll, expect, it, vi } from 'vitest';
 import { queueJobs } from '../../src/cli/commands/queue/jobs.js';
-import { Interrupted, Signals } from '../../src/cli/signals.js';
+import type { Interrupted } from '../../src/cli/signals.js';
 import { connect } from '../../src/index.js';
 import { devServer } from '../../src/testing/index.js';
 import { mentioning } from '../support/mentioning.js';
@@ -22,10 +23,9 @@ afterAll(() => server.close());
 
 /** Runs the command in this process. With `interrupts`, its first output triggers a Ctrl-C. */
 async function jobs(args: readonly string[], { isTTY = false, interrupts = false } = {}) {
-  const controller = new AbortController();
-  vi.spyOn(Signals.prototype, 'forwardTo').mockReturnValue();
-  vi.spyOn(Signals.prototype, 'interruption').mockReturnValue(controller.signal);
-  const write = vi.fn(() => interrupts && controller.abort(new Interrupted('SIGINT')));
+  const signals = new EventEmitter();
+  vi.spyOn(process, 'on').mockImplementation(signals.on.bind(signals) as never);
+  const write = vi.fn(() => interrupts && signals.emit('SIGINT'));
   vi.spyOn(process, 'stdout', 'get').mockReturnValue({ isTTY, write } as never);
   const stderr = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
   const status = await queueJobs

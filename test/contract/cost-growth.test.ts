@@ -1,4 +1,4 @@
-import { describe, expect, it, onTestFinished } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import {
   type Conclave,
   type Delivery,
@@ -7,7 +7,8 @@ import {
   toText,
   type WorkOptions,
 } from '../../src/index.js';
-import { Mvcc } from '../../src/transport/memory/mvcc.js';
+import { get, type KeyRange, type Op } from '../../src/store/model/operations.js';
+import type { OpResult } from '../../src/store/model/results.js';
 import { runCoordinator } from '../../src/integrations/node-cron/index.js';
 import { World } from '../../src/testing/index.js';
 
@@ -174,22 +175,38 @@ const rows: Readonly<Record<string, Row>> = {
   'queue with maxSize': { start: jobs({ options: { maxSize: 1_000 } }), growth: 1 },
 };
 
-/** Stops counting a queue's search for jobs and workers, which takes far more jobs to reach its bound. */
-function ignoreDispatch(): void {
-  // oxlint-disable-next-line typescript/unbound-method
-  const { pairs } = Mvcc.prototype;
-  Mvcc.prototype.pairs = function (range, at) {
-    const { keysWalked } = this;
-    const found = pairs.call(this, range, at);
-    if (/\/queue\/x\/(ready|workers)\//.test(toText(range.key))) this.keysWalked = keysWalked;
-    return found;
+/** A queue's search for jobs and workers, which takes far more jobs to reach its bound. */
+const dispatch = /\/queue\/x\/(ready|workers)\//;
+
+/** Returns the ranges that etcd compared, read or deleted for an operation. */
+function rangesOf(op: Op, result: OpResult): readonly KeyRange[] {
+  if (op.kind !== 'txn' || result.kind !== 'txn') return 'range' in op ? [op.range] : [];
+  const branch = result.succeeded ? op.then : op.else;
+  return [
+    ...op.if.map(({ range }) => range),
+    ...branch.flatMap((inner, i) => rangesOf(inner, result.responses[i]!)),
+  ];
+}
+
+/** Counts the keys that etcd visits from now on, except for `dispatch`. */
+function countVisits({ engine }: World): () => number {
+  let visits = 0;
+  const execute = engine.execute.bind(engine);
+  engine.execute = (method, request) => {
+    const response = execute(method, request);
+    const before = engine.keysWalked;
+    for (const range of rangesOf(request as Op, response as OpResult))
+      if (!dispatch.test(toText(range.key))) execute('get', get(range, { countOnly: true }));
+    visits += engine.keysWalked - before;
+    return response;
   };
-  onTestFinished(() => void (Mvcc.prototype.pairs = pairs));
+  return () => visits;
 }
 
 async function growthOf({ start, warmUp = 12 }: Row, holdMs: number): Promise<number> {
   await using world = await World.open({ trace: false });
   const stop = new AbortController();
+  const visits = countVisits(world);
   const walked: number[] = []; // the total after each use
   let serial = 0;
   const loops = Array.from({ length: processes }, async (_, i) => {
@@ -199,7 +216,7 @@ async function growthOf({ start, warmUp = 12 }: Row, holdMs: number): Promise<nu
     // The last uses are not measured, because some processes have already stopped.
     for (let n = 0; n < (warmUp + 2 * usesPerSample) / processes + 2; n++) {
       await use(serial++);
-      walked.push(world.engine.keysWalked);
+      walked.push(visits());
     }
   });
   await world.run(Promise.all(loops), { limitMs: 3_600_000 });
@@ -217,7 +234,6 @@ describe.each(Object.entries(rows))('the keys that etcd visits per use of %s', (
     [growth, 100],
     [slowGrowth, 1_200],
   ])('grow by at most %d per earlier use, with holds of %i ms', async (expected, holdMs) => {
-    ignoreDispatch();
     expect(await growthOf(row, holdMs)).toBeLessThan(expected + tolerance);
   });
 });

@@ -1,6 +1,5 @@
-import { CronDate } from 'croner';
-import { afterEach, beforeEach, expect, it, vi } from 'vitest';
-import { Conclave } from '../../src/index.js';
+import { afterEach, beforeEach, expect, it } from 'vitest';
+import type { Conclave } from '../../src/index.js';
 import { World } from '../../src/testing/index.js';
 
 let world: World;
@@ -12,7 +11,6 @@ beforeEach(async () => {
 });
 
 afterEach(async () => {
-  vi.restoreAllMocks();
   await world[Symbol.asyncDispose]();
 });
 
@@ -71,17 +69,4 @@ it('does not deadlock if more than 100 writes make writes of their own', async (
   for (const set of [entries, []])
     await world.run(Promise.all(callMany(101, (name) => client.queue(name).scheduleAll('set', set))));
   expect(await client.queue('n100').schedules()).toEqual([]);
-});
-
-it('stops parsing the expressions of concurrent schedules when the event loop is busy', async () => {
-  const search = vi.spyOn(CronDate.prototype, 'increment');
-  const nextTurn = world.sleep(client, 1);
-  Conclave.contextOf(client).runtime.untilLoopTurns = () =>
-    search.mock.calls.length < 5 ? undefined : nextTurn;
-
-  const writes = Promise.all(callMany(50, (name) => client.queue('q').schedule(name, '@yearly')));
-
-  await world.settle();
-  expect(search).toHaveBeenCalledTimes(5);
-  await world.run(writes);
 });

@@ -1,5 +1,4 @@
-import { expect, it, vi } from 'vitest';
-import { LocalQueues } from '../../src/core/context/local-queue.js';
+import { expect, it } from 'vitest';
 import type { Conclave, Hold } from '../../src/index.js';
 import { World } from '../../src/testing/index.js';
 import { opened, permitPrefix, rwLockPrefix, storedTickets } from './wait-queues.js';
@@ -91,18 +90,4 @@ it('tryAcquire returns undefined immediately if other local tasks are waiting', 
   expect(acquired.isHeld()).toBe(true);
   stop.abort('enough');
   await Promise.all(waiting);
-});
-
-it('a failed or released attempt leaves no local queue behind', async () => {
-  const of = vi.spyOn(LocalQueues.prototype, 'of');
-  await using world = await World.open({ trace: false });
-  const client = await opened(world);
-  await (await client.semaphore('s', { limit: 1 }).tryAcquire())?.release();
-  await (await client.rwLock('r').read.tryAcquire())?.release();
-  await outcome(client.rwLock('w').write.acquire({ signal: AbortSignal.abort() }));
-  const before = [...of.mock.results].map(({ value }: { value: unknown }) => value);
-  const queues = of.mock.contexts[0] as LocalQueues;
-  const again = [...of.mock.calls].map((args) => queues.of(...args));
-  of.mockRestore();
-  expect(again.filter((queue) => before.includes(queue))).toEqual([]);
 });

@@ -1,4 +1,4 @@
-/* oxlint-disable typescript/unbound-method -- the subject of these tests */
+/* oxlint-disable typescript/unbound-method, conclave/no-prototype-spies -- the subject of these tests */
 import { mock } from 'node:test';
 import ts from 'typescript';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';

@@ -2,6 +2,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 
 import { AuthError, type Hold, isConclaveError, prefix } from '../../src/index.js';
 import { pollOptions } from '../support/rig/timeouts.js';
+import { Proxy } from '../support/rig/proxy.js';
 import { Secured } from './fixture.js';
 
 let etcd: Secured;
@@ -113,4 +114,34 @@ describe('enabling authentication while clients are running', () => {
     expect(theirs.isHeld()).toBe(true);
     await theirs.release();
   });
+});
+
+it('the token that is shared after a lost login is replaced when etcd rejects it', async () => {
+  const password = 'only sent in a login';
+  const invalidateTokens = () => etcd.admin.userChangePassword({ name: 'shared', password });
+  await etcd.user('shared', { readwrite: ['shared/'] });
+  await invalidateTokens();
+  await using proxy = await Proxy.start(etcd.cluster.endpoints[0]!);
+  let logins = 0;
+  proxy.onRequest = (connection, bytes) => {
+    if (bytes.includes(password)) logins++;
+    if (connection > 1 || logins === 0) return;
+    // Only the first connection hangs. Muting would end with a reset, which fails the login instead of losing it.
+    void proxy.set({ kind: 'delay', delayMs: 3_600_000 });
+    queueMicrotask(() => void proxy.set('pass'));
+  };
+  await using client = await etcd.as('shared', {
+    endpoints: [proxy.endpoint],
+    password,
+    connectTimeoutMs: Infinity,
+  });
+  const { store } = client;
+  await store.watch('shared/a').next();
+  expect(logins).toBe(2);
+
+  await invalidateTokens();
+  await store.watch('shared/b').next();
+  await invalidateTokens();
+  await store.get('shared/a');
+  expect(logins).toBe(4);
 });

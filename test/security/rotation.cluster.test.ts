@@ -2,10 +2,8 @@ import { once } from 'node:events';
 import type { AddressInfo } from 'node:net';
 import { createServer } from 'node:tls';
 import { inspect } from 'node:util';
-import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest';
+import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 import type { Conclave } from '../../src/index.js';
-import { EtcdConnection } from '../../src/transport/etcd/connection.js';
-import { loginRpc } from '../../src/transport/etcd/wire/rpcs.js';
 import { longRunningCalls, startCall } from '../operations/long-running-calls.js';
 import { Certificates, type Identity } from '../support/rig/certificates.js';
 import { refusingEndpoint } from '../support/rig/ports.js';
@@ -125,21 +123,4 @@ it('a wrong CA fails the first connect, even while a member is down', async () =
   await expect(etcd.connect({ endpoints, tls: tlsOf(), connectTimeoutMs: Infinity })).rejects.toThrow(
     /certificate not accepted \(TLS handshake with https:/,
   );
-});
-
-it('the token that is shared after a lost login is replaced when etcd rejects it', async () => {
-  await etcd.user('shared', { readwrite: ['shared/'] });
-  const unary = vi.spyOn(EtcdConnection.prototype, 'unary').mockReturnValueOnce(new Promise(() => {}));
-  onTestFinished(() => unary.mockRestore());
-  const logins = () => unary.mock.calls.filter(([, rpc]) => rpc.path === loginRpc.path).length;
-  const invalidateTokens = () => etcd.admin.userChangePassword({ name: 'shared', password: 'shared' });
-  const { store } = await etcd.as('shared', { tls: tlsOf(), connectTimeoutMs: Infinity });
-  await store.watch('shared/a').next();
-  expect(logins()).toBe(2);
-
-  await invalidateTokens();
-  await store.watch('shared/b').next();
-  await invalidateTokens();
-  await store.get('shared/a');
-  expect(logins()).toBe(4);
 });

@@ -1,8 +1,6 @@
 import { describe, expect, it, vi } from 'vitest';
-import { observedHolds } from '../../src/core/hold/lock-observer.js';
 import { type Conclave, type Hold, ignoreEnclosingHolds } from '../../src/index.js';
 import { DeadlockError, LockOrderError, Random, World } from '../../src/testing/index.js';
-import { LockOrder } from '../../src/testing/lock-order.js';
 
 type Scenario = (client: Conclave, world: World) => Promise<unknown>;
 /** Runs `work` under some hold. */
@@ -243,17 +241,17 @@ it.each<[string, Scenario]>([
 });
 
 it('sees no order between shards that wait for the same request slot', async () => {
-  using mayWait = vi.spyOn(LockOrder.prototype, 'mayWait');
-  const holdCounts: number[] = [];
-  mayWait.mockImplementation(() => void holdCounts.push(observedHolds.getStore()?.length ?? 0));
-  await reportOf(async (client, world) => {
-    void client
-      .group('x')
-      .shards(65)
-      .run((_, { signal }) => world.sleep(client, 1_000, { signal }));
+  const report = await reportOf(async (client, world) => {
+    // An order from any shard to the last one, which has to wait for a slot, would complete a cycle.
+    for (let shard = 0; shard < 64; shard++) await nest(client, 'x/shards/64', `x/shards/${shard}`);
+    const work = vi.fn((_: number, { signal }: Pick<Hold, 'signal'>) =>
+      world.sleep(client, 1_000, { signal }),
+    );
+    void client.group('x').shards(65).run(work);
     await world.sleep(client, 900);
+    expect(work).toHaveBeenCalledTimes(65);
   });
-  expect(holdCounts).toEqual(Array(65).fill(0));
+  expect(report).toBeUndefined();
 });
 
 it('keeps worlds apart, and is off by default', async () => {

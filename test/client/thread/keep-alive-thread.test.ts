@@ -1,6 +1,5 @@
-import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
+import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { Conclave, connect, type ConnectOptions, type Hold, put } from '../../../src/index.js';
-import { KeepAliveThread } from '../../../src/core/session/keep-alive-thread.js';
 import { Keeper } from '../../../src/core/session/keeper.js';
 import type { FromThread, ThreadEvent, StartThread } from '../../../src/core/session/thread-protocol.js';
 import { World } from '../../../src/testing/index.js';
@@ -408,12 +407,23 @@ it.each<[object, string, RegExp]>([
 });
 
 it('isHeld detects a force-release that the thread reports in the middle of the check', async () => {
-  await compute(100);
-  await rival.forceRelease('mutex', 'm');
-  await compute(100);
-  const catchUp = vi.spyOn(KeepAliveThread.prototype, 'catchUp').mockImplementationOnce(() => {});
-  const seen = [hold.isHeld(), hold.signal.aborted];
-  catchUp.mockRestore();
-  world.resume(client);
+  const peer = world.peer({ hasThread: true });
+  let emptyReads = 0;
+  const startThread: StartThread = (...args) => {
+    const thread = peer.thread!.start(...args);
+    return { ...thread, receive: () => (emptyReads-- > 0 ? undefined : thread.receive()) };
+  };
+  const conclave = Conclave.over(peer.transport, { ...options, runtime: peer.runtime, startThread });
+  const forced = await conclave.mutex('n').acquire();
+  await world.settle();
+  world.stall(peer);
+  await rival.forceRelease('mutex', 'n');
+  await world.advance(100);
+
+  emptyReads = 1;
+  const seen = [forced.isHeld(), forced.signal.aborted];
+
+  world.resume(peer);
+  await world.run(conclave.close());
   expect(seen).toEqual([false, true]);
 });

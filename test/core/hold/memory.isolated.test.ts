@@ -2,6 +2,7 @@
 import { queryObjects } from 'node:v8';
 import { expect, it } from 'vitest';
 import { Cancellation } from '../../../src/base/cancellation.js';
+import { LocalQueue } from '../../../src/core/context/local-queue.js';
 import type { Conclave } from '../../../src/index.js';
 import { World } from '../../../src/testing/index.js';
 import { opened } from '../../lock/wait-queues.js';
@@ -53,6 +54,21 @@ it('calls that are rejected because etcd is over quota leak nothing', async () =
   world.engine.noSpace = true;
   expect(await leftOf(world, requesting(client))).toBeLessThan(calls / 10);
   world.engine.noSpace = false;
+});
+
+it('failed and released attempts leave no local queue behind', async () => {
+  await using world = await World.open({ trace: false });
+  const client = await opened(world);
+  const liveQueues = (): number => queryObjects(LocalQueue, { format: 'count' });
+  const before = liveQueues();
+
+  for (let i = 0; i < 20; i++) {
+    await (await client.semaphore(`s${i}`, { limit: 1 }).tryAcquire())?.release();
+    await (await client.rwLock(`r${i}`).read.tryAcquire())?.release();
+    await outcome(client.rwLock(`w${i}`).write.acquire({ signal: AbortSignal.abort() }));
+  }
+
+  expect(liveQueues()).toBeLessThanOrEqual(before);
 });
 
 const tasks = 3_000;

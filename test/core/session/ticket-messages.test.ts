@@ -1,31 +1,15 @@
-import { afterEach, expect, it, vi } from 'vitest';
+import { expect, it } from 'vitest';
+import { Conclave } from '../../../src/index.js';
 import { World } from '../../../src/testing/index.js';
-import { SessionMessages } from '../../../src/core/session/ticket-messages.js';
-import { ticketNameIn } from '../../../src/base/keys.js';
 import { outcome } from '../../lock/observe.js';
 
-afterEach(() => {
-  vi.restoreAllMocks();
-});
-
-/** Returns a function that lists the tickets that are still registered for release messages. */
-function trackRegistrations(): () => string[] {
-  const begin = vi.spyOn(SessionMessages.prototype, 'begin');
-  const end = vi.spyOn(SessionMessages.prototype, 'end');
-  return () => {
-    const ended = new Set(end.mock.calls.map(([key]) => ticketNameIn(key)));
-    return begin.mock.calls.map(([ticket]) => ticket).filter((ticket) => !ended.has(ticket));
-  };
-}
-
 it('a ticket is unregistered from release messages however it ends', async () => {
-  const open = trackRegistrations();
   await using world = await World.open();
   const client = await world.client({ sessionTtlMs: 60_000 });
   const other = await world.client({ sessionTtlMs: 60_000 });
   await using blocking = await other.mutex('m').acquire();
-  const before = open();
-  expect(before).toHaveLength(1);
+  const { messages } = await Conclave.contextOf(client).session();
+  await client.mutex('free').run(() => expect(messages.isEmpty).toBe(false));
 
   await (await client.mutex('free').acquire()).release();
   await client.mutex('m').tryAcquire();
@@ -49,6 +33,6 @@ it('a ticket is unregistered from release messages however it ends', async () =>
   await world.run(outcome(client.mutex('m').acquire({ timeoutMs: 1_000 })));
   await world.advance(20_000);
 
-  expect(open()).toEqual(before);
+  expect(messages.isEmpty).toBe(true);
   expect(blocking.isHeld()).toBe(true);
 });

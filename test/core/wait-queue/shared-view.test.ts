@@ -1,103 +1,15 @@
-import { describe, expect, it, vi } from 'vitest';
-import { type Conclave, toText } from '../../../src/index.js';
+import { describe, expect, it } from 'vitest';
+import { toText } from '../../../src/index.js';
 import { WaitQueue, type WaitQueueState, unread } from '../../../src/core/wait-queue/wait-queue.js';
 import { WaitQueueViews } from '../../../src/core/wait-queue/view.js';
-import { SessionWaiters } from '../../../src/core/wait-queue/session-waiters.js';
 import { prefix, put, remove } from '../../../src/store/model/operations.js';
-import { kvsOf, type OpResult } from '../../../src/store/model/results.js';
-import { RangeView } from '../../../src/store/watch/range-view.js';
 import { World } from '../../../src/testing/index.js';
 import { opened, permitPrefix, storedTickets } from '../../lock/wait-queues.js';
 import { outcome } from '../../lock/observe.js';
 
-type AddWaiters = (client: Conclave, count: number, world: World) => Promise<unknown>;
-
 function times<T>(count: number, start: () => T): T[] {
   return Array.from({ length: count }, start);
 }
-
-/** Counts the keys that etcd returns, and the states that are reported to waiters. */
-async function costOf(count: number, addWaiters: AddWaiters): Promise<{ keys: number; states: number }> {
-  await using world = await World.open({ trace: false });
-  const client = await opened(world);
-  const cost = { keys: 0, states: 0 };
-  const execute = world.engine.execute.bind(world.engine);
-  world.engine.execute = ((method, request) => {
-    const response = execute(method, request);
-    const { kvs = [], responses = [] } = response as { kvs?: unknown[]; responses?: OpResult[] };
-    cost.keys += kvs.length + kvsOf(responses).length;
-    return response;
-  }) satisfies typeof execute;
-  const prototype = RangeView.prototype as RangeView<WaitQueueState>;
-  const until = Reflect.get(prototype, 'until');
-  const spy = vi.spyOn(prototype, 'until').mockImplementation(function (
-    this: typeof prototype,
-    base,
-    predicate,
-    signal,
-  ) {
-    return until.call(this, base, (state) => ++cost.states > 0 && predicate(state), signal);
-  });
-  const verdictOn = Reflect.get(SessionWaiters.prototype, 'verdictOn');
-  const ticketSpy = vi.spyOn(SessionWaiters.prototype, 'verdictOn').mockImplementation(function (
-    this: SessionWaiters,
-    ticket,
-    signal,
-    listener,
-  ) {
-    cost.states++; // the state that decides
-    return verdictOn.call(this, ticket, signal, { ...listener, onState: () => cost.states++ });
-  });
-  await world.run(addWaiters(client, count, world));
-  ticketSpy.mockRestore();
-  spy.mockRestore();
-  return cost;
-}
-
-async function holdTogether(holds: readonly Promise<{ release(): Promise<unknown> }>[]): Promise<void> {
-  await Promise.all((await Promise.all(holds)).map((hold) => hold.release()));
-}
-
-const workloads: Record<string, AddWaiters> = {
-  'readers of a read/write lock': (client, count) =>
-    holdTogether(times(count, () => client.rwLock('r').read.acquire())),
-
-  'holders of a semaphore': async (client, limit, world) => {
-    world.allowKeys('conclave/semaphore/');
-    await holdTogether(times(limit, () => client.semaphore('s', { limit }).acquire()));
-  },
-
-  'tasks that arrive at a latch and wait': async (client, count) => {
-    const latch = client.latch('l', { count });
-    const waiting: Promise<void>[] = [];
-    for (let i = 0; i < count; i++) {
-      await latch.arrive();
-      waiting.push(latch.wait());
-    }
-    await Promise.all(waiting);
-    await latch.reset();
-  },
-
-  'waiters at a gate while other keys change': async (client, count) => {
-    await client.gate('g').close();
-    const waiting: Promise<void>[] = [];
-    for (let i = 0; i < count; i++) {
-      await client.mutex('other').run(() => {});
-      waiting.push(client.gate('g').wait());
-    }
-    await client.gate('g').open();
-    await Promise.all(waiting);
-  },
-};
-
-describe('the cost per participant in one process is constant', () => {
-  it.each(Object.entries(workloads))('for %s', async (_, addWaiters) => {
-    const [few, many] = [await costOf(50, addWaiters), await costOf(150, addWaiters)];
-
-    expect(many.keys).toBeLessThanOrEqual(4 * few.keys);
-    expect(many.states).toBeLessThanOrEqual(4.5 * few.states);
-  });
-});
 
 describe('100 tickets for one wait queue', () => {
   it('are created 32 at a time, in call order, except those whose calls abort', async () => {

@@ -1,7 +1,8 @@
-import { describe, expect, it, vi } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { openOverview } from '../../../src/dashboard/overview/open-overview.js';
 import type { QueueRequest } from '../../../src/dashboard/overview/views.js';
-import { JobSearch } from '../../../src/queue/read/job-search.js';
+import { toText } from '../../../src/index.js';
+import { toRange } from '../../../src/store/model/operations.js';
 import { libraryOf } from '../../evidence/simulation/released.js';
 import { releasesSince } from '../../project/released/released.js';
 import { fixtureForEach, mails, times } from './fixture.js';
@@ -82,45 +83,50 @@ describe('a search reveals nothing about', () => {
 });
 
 describe('a long search', () => {
-  /** Makes each page take almost a second, and counts the pages. */
-  async function slowQueue(): Promise<{ started: number; mostInFlight: number } & Disposable> {
+  const listingsPerSearch = 11;
+
+  /** Makes each page take about a second, and counts the requests that list the keys of jobs. */
+  async function slowQueue(): Promise<{ started: number; mostInFlight: number }> {
     await fixture.enqueue('mails', 600);
-    const nextPage = Reflect.get(JobSearch.prototype, 'nextPage');
-    const spy = vi.spyOn(JobSearch.prototype, 'nextPage');
-    const pages = { started: 0, mostInFlight: 0, [Symbol.dispose]: () => spy.mockRestore() };
+    const { world, viewer } = fixture;
+    const get = viewer.store.get.bind(viewer.store);
+    const listings = { started: 0, mostInFlight: 0 };
     let inFlight = 0;
-    spy.mockImplementation(async function (this: JobSearch, signal) {
-      pages.started++;
-      pages.mostInFlight = Math.max(pages.mostInFlight, ++inFlight);
-      await fixture.world.sleep(fixture.viewer, 900, { signal });
-      return nextPage.call(this, signal).finally(() => inFlight--);
-    });
-    return pages;
+    viewer.store.get = async (range, options) => {
+      if (options?.keysOnly && toText(toRange(range).key).includes('/mails/ready/')) {
+        listings.started++;
+        listings.mostInFlight = Math.max(listings.mostInFlight, ++inFlight);
+        await world.sleep(viewer, 450); // the search then rests for as long
+        inFlight--;
+      }
+      return get(range, options);
+    };
+    return listings;
   }
 
   it('stops with its last viewer, keeps its matches current, and continues where it stopped', async () => {
-    using pages = await slowQueue();
+    const listings = await slowQueue();
     const queue = fixture.api.queue('mails');
     for (const id of ['0', '1', '2', '599']) await queue.change(id, { value: 'ada' });
     const leaving = new AbortController();
     fixture.watch({ ...request, search: 'ada' }, leaving.signal);
     await fixture.world.advance(3_000);
     leaving.abort();
-    const { started } = pages;
+    const { started } = listings;
     await queue.cancel('0');
     await queue.change('1', { value: 'bob' });
     await fixture.world.advance(30_000);
     const stopped = await find({ search: 'ada', isStopped: true });
-    expect([stopped.ids, stopped.finishedAt, pages.started]).toEqual([['2'], undefined, started]);
+    expect([stopped.ids, stopped.finishedAt, listings.started]).toEqual([['2'], undefined, started]);
 
     fixture.watch({ ...request, search: 'ada' });
     await fixture.world.advance(60_000);
     expect(await find({ search: 'ada' })).toMatchObject({ ids: ['2', '599'], searched: 600 });
-    expect(pages.started).toBe(9);
+    expect(listings.started).toBe(listingsPerSearch);
   });
 
   it.each([3_000, 30_000])('starts over long after a viewer watched it for %i ms', async (ms) => {
-    using _pages = await slowQueue();
+    await slowQueue();
     fixture.watch({ view: 'queues' }); // keeps the caches alive
     const leaving = new AbortController();
     fixture.watch({ ...request, search: 'ada' }, leaving.signal);
@@ -132,10 +138,10 @@ describe('a long search', () => {
   });
 
   it('is shared by its viewers, and takes turns with other searches', async () => {
-    using pages = await slowQueue();
+    const listings = await slowQueue();
     for (const search of ['a', 'b', 'c'])
       for (const history of [true, false]) fixture.watch({ ...request, search, history });
     await fixture.world.advance(60_000);
-    expect(pages).toMatchObject({ started: 3 * 9, mostInFlight: 1 });
+    expect(listings).toMatchObject({ started: 3 * listingsPerSearch, mostInFlight: 1 });
   });
 });

@@ -1,70 +1,84 @@
-import { afterEach, describe, expect, it, vi } from 'vitest';
-import { WaitQueueReplica } from '../../../src/core/wait-queue/replica.js';
-import type { WaitQueueState } from '../../../src/core/wait-queue/wait-queue.js';
-import { ReadBatcher } from '../../../src/store/read/read-batcher.js';
-import { Store } from '../../../src/store/store.js';
-import { RangeView } from '../../../src/store/watch/range-view.js';
+import { describe, expect, it, vi } from 'vitest';
+import type { Runtime } from '../../../src/base/runtime.js';
+import { toText } from '../../../src/index.js';
+import type { TxnOp } from '../../../src/store/model/operations.js';
+import type { Transport } from '../../../src/store/transport.js';
 import { Random, World } from '../../../src/testing/index.js';
+import { currentLibrary, type Library } from '../workload/library.js';
 import { drawFor, type Plan } from './plan.js';
 import { ProcessRuntime } from './process-runtime.js';
 import { run } from './run.js';
 import { workloadNamed } from './workloads.js';
 
-afterEach(() => void vi.restoreAllMocks());
+/** Observes the transport and the runtime of a simulated client, and calls `reached` when a situation occurs. */
+type Detector = (transport: Transport, runtime: Runtime, reached: () => void) => void;
+
+/** A waiter reads its predecessors with a bound that is unique to its ticket. */
+const batchedReads: Detector = (transport, _, reached) => {
+  const unary = transport.unary.bind(transport);
+  transport.unary = (endpoint, method, request, options) => {
+    const ops = method === 'txn' ? (request as TxnOp).then : [];
+    const waiters = ops.flatMap((op) => (op.kind === 'get' && op.maxCreateRevision) || []);
+    if (new Set(waiters).size > 1) reached();
+    return unary(endpoint, method, request, options);
+  };
+};
+
+/** A watch on a semaphore gets a change while the client still defers its reaction to the previous one. */
+const mergedChanges: Detector = (transport, runtime, reached) => {
+  const deferred = new Set<bigint>();
+  let receiving: bigint | undefined;
+  const watchStream = transport.watchStream.bind(transport);
+  transport.watchStream = (endpoint, listener) =>
+    watchStream(endpoint, {
+      ended: (error) => listener.ended(error),
+      message: (message) => {
+        if (message.events.some(({ kv }) => toText(kv.key).includes('/semaphore/'))) {
+          receiving = message.watchId;
+          if (deferred.has(receiving)) reached();
+        }
+        listener.message(message);
+        receiving = undefined;
+      },
+    });
+  const afterArrivals = runtime.afterArrivals?.bind(runtime);
+  if (!afterArrivals) return;
+  runtime.afterArrivals = (callback) => {
+    const watchId = receiving;
+    if (watchId === undefined) return afterArrivals(callback);
+    deferred.add(watchId);
+    afterArrivals(() => {
+      deferred.delete(watchId);
+      callback();
+    });
+  };
+};
+
+const busyLoop: Detector = (_, runtime, reached) => {
+  const untilLoopTurns = runtime.untilLoopTurns?.bind(runtime);
+  runtime.untilLoopTurns = () => untilLoopTurns?.()?.then(reached);
+};
 
 describe.each([
   ['by default', {}, true],
   ['never with immediate scheduling', { scheduling: 'immediate' }, false],
 ] as const)('random plans reach, %s,', (_, settings: Partial<Plan>, isExpected) => {
-  async function reaches(name: string, isReached: () => boolean): Promise<boolean> {
-    const workload = workloadNamed(name);
-    for (let seed = 1; seed <= (isExpected ? 200 : 10) && !isReached(); seed++)
-      await run({ ...drawFor(workload, 'micro', seed), ...settings }, workload, { trace: false });
-    return isReached();
-  }
-
-  it('the reads of several waiters in one transaction', async () => {
-    const reads = vi.spyOn(ReadBatcher.prototype, 'read').mock;
-    const transactions = vi.spyOn(Store.prototype, 'txn').mock;
-    const isBatched = (): boolean => {
-      const firstOps = new Set<unknown>(reads.calls.map(([ops]) => ops[0]));
-      return transactions.calls.some(([{ then = [] }]) => then.filter((op) => firstOps.has(op)).length > 1);
+  it.each([
+    ['the reads of several waiters in one transaction', 'app-multi-lock', batchedReads],
+    ['a waiter that is notified once of several changes', 'app-semaphore', mergedChanges],
+    ['a call that waits for the next event loop turn', 'mutex', busyLoop],
+  ])('%s', async (_, name, detect) => {
+    const reached = vi.fn();
+    const open: Library['open'] = (transport, options) => {
+      detect(transport, options.runtime, reached);
+      return currentLibrary.open(transport, options);
     };
-    expect(await reaches('app-multi-lock', isBatched)).toBe(isExpected);
-  });
+    const workload = { ...workloadNamed(name), libraries: [{ ...currentLibrary, open }] };
 
-  it('a waiter that is notified once of several changes', async () => {
-    const applied = vi.spyOn(WaitQueueReplica.prototype, 'apply').mock;
-    const states = vi.spyOn(WaitQueueReplica.prototype, 'state', 'get').mock;
-    const prototype = RangeView.prototype as RangeView<WaitQueueState>;
-    const until = Reflect.get(prototype, 'until');
-    let hasSkipped = false;
-    vi.spyOn(prototype, 'until').mockImplementation(function (
-      this: typeof prototype,
-      base,
-      predicate,
-      signal,
-    ) {
-      let seen: bigint | undefined;
-      const observe: typeof predicate = (state) => {
-        const [replica, previous] = [states.contexts.at(-1), seen ?? state.revision];
-        hasSkipped ||= applied.calls.some(
-          ([revision], i) =>
-            applied.contexts[i] === replica && previous < revision && revision < state.revision,
-        );
-        seen = state.revision;
-        return predicate(state);
-      };
-      return until.call(this, base, observe, signal);
-    });
-    expect(await reaches('app-semaphore', () => hasSkipped)).toBe(isExpected);
-  });
+    for (let seed = 1; seed <= (isExpected ? 200 : 10) && reached.mock.calls.length === 0; seed++)
+      await run({ ...drawFor(workload, 'micro', seed), ...settings }, workload, { trace: false });
 
-  it('a call that waits for the next event loop turn', async () => {
-    const turns = vi.spyOn(ProcessRuntime.prototype, 'untilLoopTurns').mock;
-    expect(await reaches('mutex', () => turns.results.some(({ value }) => value !== undefined))).toBe(
-      isExpected,
-    );
+    expect(reached.mock.calls.length > 0).toBe(isExpected);
   });
 });
 

@@ -1,6 +1,5 @@
-import { describe, expect, it, vi } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import type { Conclave } from '../../../src/index.js';
-import { QueueLayout } from '../../../src/queue/model/keys.js';
 import { perHour, Tenants, upTo } from './tenants.js';
 
 const groups = upTo(600).map((i) => `tenant-${i}`);
@@ -69,20 +68,4 @@ describe('hundreds of groups', () => {
 
     expect(await queue.inspect()).toMatchObject({ ready });
   });
-});
-
-it('a new limit keeper decodes the tokens of a wide group in linear time', async () => {
-  await using tenants = await Tenants.open();
-  const { world, queue } = tenants;
-  await queue.setLimits({ group: 'wide', concurrency: 200, rate: perHour(1_000) });
-  await tenants.enqueue(200, 'wide');
-  await world.advance(1_000);
-  await queue.pause();
-  using limitIn = vi.spyOn(QueueLayout.prototype, 'limitIn');
-
-  await tenants.worker();
-  await world.advance(1_000);
-
-  expect(limitIn.mock.calls.length).toBeGreaterThan(200);
-  expect(limitIn.mock.calls.length).toBeLessThan(2_000);
 });

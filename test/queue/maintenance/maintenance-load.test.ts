@@ -2,7 +2,6 @@ import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { sleep } from '../../../src/base/runtime.js';
 import { type Conclave, type FlowJob, prefix, type Queue, toText } from '../../../src/index.js';
-import { DependencyGraph } from '../../../src/queue/maintenance/dependency-graph.js';
 import { World } from '../../../src/testing/index.js';
 import { isForgetting, isRelease } from '../requests.js';
 
@@ -502,7 +501,7 @@ describe('many held jobs', () => {
     expect(Math.max(...sizes)).toBe(1_000);
   });
 
-  it('are applied over several turns, and in order, when a watch catches up', async () => {
+  it('are applied in order when a watch catches up over several turns', async () => {
     await using world = await World.open({ trace: false });
     const { maintainer, queue } = await start(world);
     const { runtime } = maintainer.store;
@@ -511,14 +510,15 @@ describe('many held jobs', () => {
     await queue.cancel('after job 199');
     await (await queue.receive()).ack();
     runtime.untilLoopTurns = () => sleep(runtime, 1);
-    using apply = vi.spyOn(DependencyGraph.prototype, 'apply');
 
     world.resume(maintainer);
-    await world.advance(2);
-    expect(apply.mock.calls.length).toBeLessThanOrEqual(80);
     await world.advance(2_000);
 
-    expect(apply.mock.calls.findIndex(([{ kv }]) => !kv)).toBe(200);
+    // If the cancellation had overtaken the enqueue, `job 199` would still seem to have a dependent.
+    const cancel = (id: string) =>
+      requests(world, maintainer, () => queue.cancel(id).then(() => world.advance(100)));
+    expect(await cancel('job 199')).toBe(0);
+    expect(await cancel('job 198')).toBeGreaterThan(0);
     expect(await queue.get('after job 0')).toMatchObject({ state: 'ready' });
   });
 

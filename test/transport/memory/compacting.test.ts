@@ -1,7 +1,6 @@
 import { describe, expect, it, vi } from 'vitest';
 import { CompactedError, connect } from '../../../src/index.js';
 import { Engine } from '../../../src/transport/memory/engine.js';
-import { KeyHistory } from '../../../src/transport/memory/key-history.js';
 import { MemoryTransport } from '../../../src/transport/memory/transport.js';
 import { get, prefix, put, remove, txn } from '../../../src/store/model/operations.js';
 import { Store } from '../../../src/store/store.js';
@@ -41,7 +40,7 @@ function keysIn(engine: Engine): number {
 }
 
 describe('an engine with keptRevisions', () => {
-  it('stays bounded in keys and revisions after 5,000 uses of a lock, and a use scans no old tickets', () => {
+  it('stays bounded in keys and revisions after 5,000 uses of a lock', () => {
     const { engine } = open();
     engine.execute('put', put('config', 'stays'));
     for (let i = 0; i < 5_000; i++) use(engine, ticket(i));
@@ -52,10 +51,31 @@ describe('an engine with keptRevisions', () => {
       /compacted$/,
     );
     expect(engine.execute('get', get('config')).kvs).toHaveLength(1);
-    const reads = vi.spyOn(KeyHistory.prototype, 'at');
-    use(engine, ticket(5_000));
-    expect(reads.mock.calls.length).toBeLessThan(5);
-    reads.mockRestore();
+  });
+
+  it('scans no old tickets for a use of a lock', () => {
+    const { engine: original } = open();
+    for (let i = 0; i < 100; i++) use(original, ticket(i));
+    // An engine keeps the changes that it is restored from, so these report each access.
+    const access = vi.fn(Reflect.get);
+    const past = original
+      .image()
+      .map((entry) =>
+        entry.kind === 'revision'
+          ? {
+              ...entry,
+              changes: entry.changes.map((change) => new Proxy<typeof change>(change, { get: access })),
+            }
+          : entry,
+      );
+    const engine = new Engine({ runtime: new ManualRuntime(), keptRevisions: kept, past });
+    access.mockClear();
+
+    use(engine, ticket(100));
+
+    expect(access.mock.calls.length).toBe(0);
+    engine.execute('get', get(prefix('lock/'), { revision: 2n }));
+    expect(access).toHaveBeenCalled();
   });
 
   it('can be read at any retained revision', () => {
