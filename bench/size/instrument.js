@@ -9,10 +9,10 @@ import { parseAst } from 'rolldown/parseAst';
 
 const modules = fileURLToPath(new URL('../../.modules', import.meta.url));
 /**
- * The simulated etcd and network, the binary search of their timer queue, and loops over the bytes of one key,
- * which would count a comparison of two keys as dozens of calls.
+ * The simulated etcd and network, and loops over the bytes of one key, which would count a comparison of two
+ * keys as dozens of calls.
  */
-const uncounted = /^(testing\/|transport\/|base\/(collections|bytes))/;
+const uncounted = /^(testing\/|transport\/|base\/bytes)/;
 
 /**
  * @param {(file: number, steps?: number) => void} count
@@ -48,6 +48,7 @@ export async function loadInstrumented(count) {
 function instrument(source, file) {
   const insertions = [];
   function visit(node, parent) {
+    if (node.id?.name === 'countWhile') return; // the simulated etcd and its timers use this binary search
     const [before, after] = wrapperOf(node, parent, file) ?? [];
     if (before) insertions.push([node.start, before]);
     for (const child of Object.values(node).flat()) if (child?.type) visit(child, node);
