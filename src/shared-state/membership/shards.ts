@@ -1,7 +1,7 @@
 import { abortableRead, type AbortOptions } from '../../base/abort-options.js';
 import { toText } from '../../base/bytes.js';
 import type { CallMonitor } from '../../base/call-failures.js';
-import { untilAborted, whenAborted } from '../../base/cancellation.js';
+import { abortOn, untilAborted, whenAborted } from '../../base/cancellation.js';
 import { ClosedError, isConclaveError } from '../../base/errors.js';
 import { sleep } from '../../base/runtime.js';
 import { serializable } from '../../base/serializable.js';
@@ -223,7 +223,7 @@ export class Shards<Membership extends ShardMember = ShardMember> {
       failure = { error };
       controller.abort(error);
     };
-    const forgetStop = signal && whenAborted(signal, () => controller.abort(signal.reason));
+    const forgetStop = signal && abortOn(controller, [signal]);
     const forgetShutdown = whenAborted(stopping, () => {
       if (client.isShutdown(stopping.reason)) controller.abort(stopping.reason);
     });

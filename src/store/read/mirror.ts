@@ -185,7 +185,7 @@ async function* changesAfter(
       await store.runtime.untilLoopTurns?.(); // a backlog of changes needs no I/O
       delivered.isCaughtUp = true;
     }
-    return { kind: 'idle', unchangedThrough: delivered.revision };
+    return { kind: 'idle', unchangedThrough: delivered.revision }; // not reached: a watch ends by throwing
   } catch (error) {
     if (end && error === controller.signal.reason) return end;
     if (!isConclaveError(error, 'COMPACTED')) throw error;

@@ -258,9 +258,7 @@ async function acceptsTxnOps(conclave: Conclave, count: number): Promise<boolean
   }
 }
 
-/**
- * Checks for lock names that look identical but differ in Unicode normalization, and so are separate locks.
- */
+/** Checks for lock names that look identical but differ in Unicode normalization, and so are separate locks. */
 export async function checkNames({ conclave }: CheckContext): Promise<readonly CheckResult[]> {
   const names: string[] = [];
   for await (const { name } of conclave.list()) names.push(name);
