@@ -123,7 +123,7 @@ function soleReplacement(jobs: readonly PreparedJob[]): PreparedJob | undefined 
 /** Jobs of one call that are created atomically. */
 export class Batch {
   jobs: readonly PreparedJob[];
-  /** Whether a transaction with these jobs was sent, and is not known to have failed. */
+  /** Whether a draft with these jobs was sent and has not been abandoned. Stays true between its resends. */
   mayBeApplied = false;
   /** The strategy of the caller's `Queue` object. */
   readonly strategy: EnqueueStrategy;

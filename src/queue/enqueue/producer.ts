@@ -8,33 +8,39 @@
  * 4. Replace: if such a job has `replace`, edit the existing job in further requests.
  * 5. Report: return for each job whether it was created.
  *
- * These layers retry, outermost first. None resends a job unless it is known not to have been written.
+ * A receipt is a key that the transaction also writes, to prove that it was applied. Every transaction compares
+ * the session's epoch, and a fence advances it, so that no request in flight can be applied later.
  *
- * | Layer                  | What it retries                                  | What bounds it                 |
- * |------------------------|--------------------------------------------------|--------------------------------|
- * | Replacement, `editJob` | Step 4 only, if the job changed after its read   | A store timeout of its own     |
- * | Isolation, `#create`   | Each batch alone, if etcd rejected a transaction | Once, with a new store timeout |
- * |                        | of several as invalid or denied                  | for each batch                 |
- * | Transaction,           | After a conflict, a withdrawn batch, a lost      | The store timeout of `#create` |
- * | `#commitWithRetries`   | session, or a lower estimate of `--max-txn-ops`  |                                |
- * | Receipt slot,          | With another receipt key, if another client      | The same timeout               |
- * | `Receipts.with`        | changed or deleted this one                      |                                |
- * | Epoch,                 | With the same receipt, if the epoch advanced, or | The same timeout. A fence is   |
- * | `commitExactlyOnce`    | if the response was lost and the receipt, read   | retried, and awaited for one   |
- * |                        | after a fence, shows that nothing was applied    | more request timeout           |
- * | Request, `Caller`      | The same request, with failover, if etcd was     | The request timeout, or for a  |
- * |                        | unavailable                                      | read the store timeout         |
- * | Send, `GroupCommit`,   | A rejected request in another form: apart from   | Once each, per send            |
- * | `TxnLimit`, transport  | other transactions, nested, or with a new token  |                                |
+ * These layers retry, outermost first. None resends a job that may have been written: if the outcome stays unknown,
+ * the call fails with `OutcomeUnknownError`. `withLeaseCapacity` is also on the path, but never retries an enqueue.
  *
- * The last four are shared with other primitives. A receipt is a key that the transaction also writes, to prove
- * that it was applied. Every transaction compares the session's epoch, and a fence advances it, so that no request
- * in flight can be applied later. If the outcome stays unknown, the call fails with `OutcomeUnknownError`.
+ * | Layer                | What it retries                                         | What bounds it             |
+ * |----------------------|---------------------------------------------------------|----------------------------|
+ * | `editJob`            | Step 4, if the job changed after it was read            | Its own store timeout      |
+ * |----------------------|---------------------------------------------------------|----------------------------|
+ * | `#create`            | Each batch alone, if etcd rejected a transaction of     | Once per batch, with a new |
+ * |                      | several as invalid or denied                            | store timeout              |
+ * |----------------------|---------------------------------------------------------|----------------------------|
+ * | `#commitWithRetries` | The transaction, after a conflict, a withdrawn batch,   | The store timeout of       |
+ * |                      | a lost session, or a lower `--max-txn-ops` estimate     | `#create`                  |
+ * |----------------------|---------------------------------------------------------|----------------------------|
+ * | `Receipts.with`      | With a new receipt, if another client changed this one  | The same timeout           |
+ * |----------------------|---------------------------------------------------------|----------------------------|
+ * | `commitExactlyOnce`  | With the same receipt, if the epoch advanced, or if the | The same timeout, plus one |
+ * |                      | response was lost and the receipt, read after a fence,  | request timeout to await   |
+ * |                      | shows that nothing was applied                          | the fence                  |
+ * |----------------------|---------------------------------------------------------|----------------------------|
+ * | `Caller`             | The request, with failover, if etcd was unavailable.    | The request timeout. For a |
+ * |                      | A write is resent only if it cannot have been applied.  | read, the store timeout.   |
+ * |----------------------|---------------------------------------------------------|----------------------------|
+ * | `GroupCommit`        | The transaction alone, if a shared request was rejected | Once each, per attempt of  |
+ * | `TxnLimit`           | In nested form, if it had too many operations           | the layer above            |
+ * | The transport        | With a new auth token, if etcd rejected this one        |                            |
  *
  * The store timeout is `dialTimeoutMs`, and the request timeout is `Session.requestTimeoutMs`. Each batch also has
- * a timeout of `dialTimeoutMs`, which includes its wait and restarts whenever `enqueueBacklog` advances. That
- * timeout, or the call's signal, withdraws the batch: the call rejects and the batch is omitted from later
- * attempts, but a transaction in flight is not interrupted. A timed-out call waits briefly for its outcome.
+ * a timeout of `dialTimeoutMs`, which includes its wait and restarts whenever etcd serves any of the client's
+ * enqueues (`enqueueBacklog`). That timeout, or the call's signal, withdraws the batch: the call rejects and later
+ * attempts omit the batch. A transaction in flight is not interrupted, and a timed-out call briefly awaits it.
  */
 import { CallOrder } from '../../base/call-order.js';
 import type { Signal } from '../../base/cancellation.js';
@@ -94,7 +100,7 @@ export interface ProducerListener {
   readonly onNextRun: () => void;
 }
 
-interface SendOptions extends CallLimits {
+interface Call extends CallLimits {
   /** Collects the result of each job in order, or undefined for one that failed, for the report of a failure. */
   readonly results?: (Enqueued | undefined)[];
   /** Called when the last batch of the call is queued. */
@@ -132,25 +138,21 @@ export class Producer {
    *
    * @throws synchronously or as a rejection
    */
-  enqueue(
-    value: unknown,
-    options: EnqueueOptions<JobId>,
-    call: SendOptions = {},
-  ): Promise<readonly Enqueued[]> {
-    return this.#enqueuePrepared([this.#prepare(value, options)], call);
+  enqueue(value: unknown, options: EnqueueOptions<JobId>, call: Call = {}): Promise<readonly Enqueued[]> {
+    return this.#enqueueAtOnce([this.#prepare(value, options)], call);
   }
 
-  enqueueAll(inputs: readonly JobInput[], call: SendOptions): Promise<readonly Enqueued[]> {
+  enqueueAll(inputs: readonly JobInput[], call: Call): Promise<readonly Enqueued[]> {
     const prepare = ({ value, ...options }: JobInput): PreparedJob => this.#prepare(value, options);
-    if (inputs.length <= maxJobsAtOnce) return this.#enqueuePrepared(inputs.map(prepare), call);
+    if (inputs.length <= maxJobsAtOnce) return this.#enqueueAtOnce(inputs.map(prepare), call);
     return this.#enqueueInTurns(mapLazily(copiesOf(inputs), prepare), call);
   }
 
-  enqueueFlow(inputs: readonly FlowJob<JobId>[], call: SendOptions): Promise<readonly Enqueued[]> {
+  enqueueFlow(inputs: readonly FlowJob<JobId>[], call: Call): Promise<readonly Enqueued[]> {
     if (inputs.length > maxJobsAtOnce)
       return this.#enqueueInTurns(prepareFlow(this.#context, this.#options, copiesOf(inputs, 'flow')), call);
     const jobs = [...prepareFlow(this.#context, this.#options, inputs)].filter((job) => job !== undefined);
-    return this.#enqueuePrepared(jobs, call);
+    return this.#enqueueAtOnce(jobs, call);
   }
 
   #prepare(value: unknown, given: EnqueueOptions<JobId>): PreparedJob {
@@ -158,19 +160,17 @@ export class Producer {
     return prepareWithoutSchema(this.#context, this.#options, value, options);
   }
 
-  #enqueuePrepared(jobs: readonly PreparedJob[], call: SendOptions): Promise<readonly Enqueued[]> {
+  /** Submits a small call synchronously, unless it could overtake a large one that is still being prepared. */
+  #enqueueAtOnce(jobs: readonly PreparedJob[], call: Call): Promise<readonly Enqueued[]> {
     if (deferredOf(this.#context.client).size > 0) return this.#enqueueInTurns(jobs, call);
     return this.#submit(jobs, this.#options.schema && jobs.map(this.#validate), call);
   }
 
   /**
    * Prepares a call over several turns of the event loop. Later calls wait until it is prepared, but not for its
-   * schema or for etcd.
+   * schema or for etcd. An undefined step is only an opportunity to pause.
    */
-  async #enqueueInTurns(
-    steps: Iterable<PreparedJob | undefined>,
-    call: SendOptions,
-  ): Promise<readonly Enqueued[]> {
+  async #enqueueInTurns(steps: Iterable<PreparedJob | undefined>, call: Call): Promise<readonly Enqueued[]> {
     const { client, layout } = this.#context;
     const { sending } = await deferredOf(client).run(layout.prefix, client.closing, async () => {
       const jobs: PreparedJob[] = [];
@@ -193,20 +193,21 @@ export class Producer {
   #submit(
     jobs: readonly PreparedJob[],
     validations: readonly Promise<void>[] | undefined,
-    call: SendOptions,
+    call: Call,
   ): Promise<readonly Enqueued[]> {
-    if (!validations && !jobs.some(({ replaces }) => replaces)) return this.#send(jobs, call);
-    return this.#sendInOrder(jobs, validations && Promise.all(validations).then(() => {}), call);
+    if (validations || jobs.some(({ replaces }) => replaces))
+      return this.#waitThenQueue(jobs, validations && Promise.all(validations).then(() => {}), call);
+    return jobs.length === 1 ? this.#queueBatch(jobs, call) : this.#splitAndQueue(jobs, call);
   }
 
   /**
    * Waits for the schema. Replacements of one job are queued in call order, even if an asynchronous schema
    * validates them out of order. Other calls may overtake each other here.
    */
-  async #sendInOrder(
+  async #waitThenQueue(
     jobs: readonly PreparedJob[],
     validated: Promise<void> | undefined,
-    call: SendOptions,
+    call: Call,
   ): Promise<readonly Enqueued[]> {
     const ordered = orderReplacements(this.#context, jobs, validated);
     let timeout: EnqueueTimeout | undefined;
@@ -218,32 +219,29 @@ export class Producer {
         await ordered.earlier.submitted;
         if (timeout.error) throw timeout.error;
       }
-      return await this.#send(jobs, { ...call, timeout, onSubmitted: ordered?.end });
+      const timed = { ...call, timeout, onSubmitted: ordered?.end };
+      return await (jobs.length === 1 ? this.#queueBatch(jobs, timed) : this.#splitAndQueue(jobs, timed));
     } finally {
       timeout?.cancel();
       ordered?.end();
     }
   }
 
-  #send(jobs: readonly PreparedJob[], call: SendOptions): Promise<readonly Enqueued[]> {
-    return jobs.length === 1 ? this.#sendBatch(jobs, call) : this.#sendEach(jobs, call);
-  }
-
   /**
-   * Sends one batch at a time, and stops at the first that fails. Batches of `jobsPerTransaction` jobs are merged
+   * Queues each batch once the previous one has succeeded. Batches of `jobsPerTransaction` jobs are merged
    * where more jobs fit, and never divided, so that each of them is atomic.
    */
-  async #sendEach(jobs: readonly PreparedJob[], call: SendOptions): Promise<Enqueued[]> {
+  async #splitAndQueue(jobs: readonly PreparedJob[], call: Call): Promise<Enqueued[]> {
     const notLast = { ...call, onSubmitted: undefined };
     const enqueued: (readonly Enqueued[])[] = [];
     const atomic = splitForTransactions(jobs, areDuplicates);
     for (const batch of mergeBatches(atomic, areDuplicates, (each) => this.#strategy.capacityFor(each)))
-      enqueued.push(await this.#sendBatch(batch, batch.at(-1) === jobs.at(-1) ? call : notLast));
+      enqueued.push(await this.#queueBatch(batch, batch.at(-1) === jobs.at(-1) ? call : notLast));
     return enqueued.flat();
   }
 
   /** Queues a batch, which `#drain` settles. A replacement may instead overwrite a queued one of the same job. */
-  #sendBatch(jobs: readonly PreparedJob[], call: SendOptions): Promise<readonly Enqueued[]> {
+  #queueBatch(jobs: readonly PreparedJob[], call: Call): Promise<readonly Enqueued[]> {
     const sending = beginSending(this.#context, jobs);
     const traced = jobs.map((job) => withTrace(job, sending));
     const pending = PendingBatches.of(this.#context);
@@ -329,12 +327,13 @@ export class Producer {
     const { client } = this.#context;
     const { batches } = txn;
     const { maxOps } = client.store.txnLimit;
-    // Runs for each receipt and epoch, because their revisions are the ones that this process knows.
+    // Runs again for each resend, because the known revision (`reached`) comes from the receipt and the epoch.
     const build: ExactlyOnceRequest = (reached, latest) => {
       if (batches.some((batch) => batch.isWithdrawn)) return undefined;
       for (const batch of batches) batch.mayBeApplied = true; // an abort now has an unknown outcome
       return txn.build(reached, latest);
     };
+    // `close` waits for this attempt, and refuses a session to the next one.
     const result = await client
       .track(commitInCurrentSession(client, build, signal))
       .catch((error: unknown) => {
@@ -398,7 +397,7 @@ export class Producer {
   #report(
     jobs: readonly PreparedJob[],
     outcomes: readonly JobOutcome[],
-    { results }: SendOptions,
+    { results }: Call,
   ): readonly Enqueued[] {
     if (outcomes.some(({ groups }) => groups.length > 0))
       for (const group of new Set(outcomes.flatMap(({ groups }) => groups))) this.#listener.onGroup(group);
