@@ -108,7 +108,7 @@ interface LeavingParty {
   readonly keys: BarrierKeys;
   readonly entered: TrippedRound;
   readonly session: Session;
-  /** The request for the party's departure ticket. */
+  /** The request for the party's leave ticket. */
   readonly creating: Promise<Ticket | NotCreated>;
 }
 

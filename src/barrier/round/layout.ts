@@ -71,10 +71,7 @@ export class BarrierKeys {
     return range(this.outcome(createRevision), prefixEnd(toBytes(this.#outcomes)));
   }
 
-  /**
-   * Returns the key prefix for the tickets of parties that have left a round and are waiting for the others
-   * to leave.
-   */
+  /** Returns the key prefix for a round's leave tickets, whose parties are waiting for the others to leave. */
   departures(round: bigint): string {
     return `${this.#departures}${hex(round)}/in/`;
   }

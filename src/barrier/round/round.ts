@@ -2,11 +2,11 @@
  * One round of a cyclic or double barrier. There is no coordinator: every party runs these steps.
  *
  * 1. Arrive: create a ticket, which is a key on the session's lease. Create revisions order the tickets.
- * 2. Wait: watch the barrier until an outcome covers the ticket. A party that gives up withdraws instead. That
- *    does not break the round, and another party can take its place.
- * 3. Trip or break: while they wait, parties propose `tripped` once enough have arrived, or `broken` once a
- *    ticket vanishes without a withdrawal. The first outcome written is final. Its key is the round's number: it
- *    covers the tickets up to that create revision that no earlier outcome covers.
+ * 2. Wait: watch the barrier until an outcome covers the ticket. A party that gives up withdraws instead: it
+ *    deletes its ticket and changes the barrier's one withdrawal key. Another party can then take its place.
+ * 3. Trip or break: while they wait, parties propose `tripped` once enough have arrived, or `broken` once one
+ *    dies: its ticket vanishes without a withdrawal. The first outcome written is final. Its key holds the
+ *    round's number, a create revision. It covers the tickets up to that revision that no earlier outcome covers.
  * 4. Leave: at a cyclic barrier, delete the ticket. At a double barrier, keep it while inside, and then wait
  *    until all parties have left.
  */
@@ -52,7 +52,10 @@ export interface Barrier {
    * is still inside. At a cyclic barrier, they form the next round.
    */
   readonly isExclusive: boolean;
-  /** The tickets that this client's rejected calls may have left behind. */
+  /**
+   * The tickets that this client's rejected calls may have left behind, which its next arrival removes first. A
+   * call is forgotten once its ticket cannot affect a later arrival.
+   */
   readonly abandoned: AbandonedTickets;
 }
 
@@ -154,6 +157,7 @@ function arrive(party: Party): { waitQueue: BarrierWaitQueue<ArrivalResult>; cre
       return [ticket, createWithdrawalKey, ...(id ? [id.mark(ticket)] : [])];
     },
     opsToLeave: (ticketKey, arrivals) => [
+      // A ticket is removed during its creation if etcd applied the request, but rejected it as over quota.
       ...(isCreationSettled ? [] : [withdrawRejected(keys, ticketKey)]),
       keys.removeAllIf(arrivals.onlyTicketConditions(ticketKey)),
     ],
@@ -285,16 +289,16 @@ class ArrivalDecision implements Decision<ArrivalResult> {
     return undefined;
   }
 
-  /** Records deaths. A death that no waiting party observes does not break the round. */
+  /** Records deaths. `change` is undefined if no local party waited through it, which clears the record. */
   observe(state: BarrierState, change: BarrierChange | undefined): void {
     const died = change ? [...this.#died, ...this.#deathsIn(change, state)] : [];
     this.#died = died.filter(({ createRevision }) => createRevision > state.decidedUpTo);
   }
 
-  /** A death breaks the round for all waiting parties. Otherwise, the oldest `parties` of them trip it. */
+  /** An observed death breaks the round for all waiting parties. Otherwise, the oldest `parties` trip it. */
   proposalFor(state: BarrierState): OutcomeProposal | undefined {
     const { keys, parties, isExclusive } = this.#barrier;
-    const { tickets, first } = state.waitingFor(parties);
+    const { tickets, first } = state.waitingFor(parties); // outcomes cover the tickets before index `first`
     const [dead] = this.#died;
     const [oldest, youngest] = [tickets.all[first], tickets.all.at(-1)];
     if (!oldest || !youngest) return undefined;
@@ -326,10 +330,9 @@ class ArrivalDecision implements Decision<ArrivalResult> {
         key.startsWith(keys.arrivals) &&
         contentOf(kv)?.parties === parties,
     );
-    // The two states may be several revisions apart. If more tickets vanished than were withdrawn, a party
-    // died.
+    // A change may span several revisions. If more tickets vanished than were withdrawn, a party died.
     if (vanished.length <= withdrawals) return [];
-    const withdrawn = now.withdrawal && toText(now.withdrawal.value);
+    const withdrawn = now.withdrawal && toText(now.withdrawal.value); // names only the latest ticket
     const died = vanished.filter(({ key }) => ticketNameIn(key) !== withdrawn);
     return died.length > 0 ? died : vanished;
   }
@@ -354,10 +357,9 @@ class ArrivalDecision implements Decision<ArrivalResult> {
 function resultOf(outcome: RoundOutcome, ticket: TicketId): ArrivalResult {
   if (outcome.kind === 'broken') return outcome;
   if (outcome.kind === 'unreadable') {
-    return {
-      kind: 'refused',
-      reason: 'the outcome of the round was written by another application or a newer version of Conclave',
-    };
+    const reason =
+      'the outcome of the round was written by another application or a newer version of Conclave';
+    return { kind: 'refused', reason };
   }
   const index = indexIn(outcome.parties, ticketNameIn(ticket.key));
   return index >= 0
@@ -376,9 +378,9 @@ export function leaveAlone({ waitQueue, ticket, id }: TrippedParty): void {
 }
 
 /**
- * Step 4 at a double barrier: exchanges the ticket for a departure ticket, because a deletion alone would look
+ * Step 4 at a double barrier: exchanges the ticket for a leave ticket, because a deletion alone would look
  * like a death, and waits for a second outcome. It is proposed as in step 3: `tripped` once all parties have a
- * departure ticket, or `broken` once a party has neither ticket.
+ * leave ticket, or `broken` once a party has neither ticket.
  *
  * Unlike in step 2, a party that gives up breaks the round, unless all have left by then.
  */
