@@ -170,6 +170,8 @@ type State =
 const searching: State = { name: 'searching' };
 const joining: State = { name: 'joining' };
 const idle: State = { name: 'idle' };
+/** An abort without a reason would create a `DOMException` and its stack trace each time. */
+const interrupted = new Error('the pending receives have changed');
 
 /** How often to check whether an isolation has ended by time, or by a job of another `Queue` object. */
 const isolationPollMs = 1_000;
@@ -289,13 +291,12 @@ export class Consumer {
   #onChange(added?: PendingReceive): void {
     const state = this.#state;
     const isNeeded = this.#pending.all.length > 0;
-    const interrupt = this.#interrupt.signal.aborted ? undefined : this.#interrupt;
     if (state.name === 'stopped') {
       if (isNeeded) void this.#fetchLoop(state.next);
-    } else if (state.name === 'throttled' || state.name === 'isolating') interrupt?.abort();
-    else if (!isNeeded && state.name !== 'claiming') interrupt?.abort();
+    } else if (state.name === 'throttled' || state.name === 'isolating') this.#interrupt.abort(interrupted);
+    else if (!isNeeded && state.name !== 'claiming') this.#interrupt.abort(interrupted);
     else if (state.name === 'idle' && added) {
-      if (added.wait.immediate || added.token.isReserved) interrupt?.abort();
+      if (added.wait.immediate || added.token.isReserved) this.#interrupt.abort(interrupted);
       else this.#pending.keepPermits(1);
     }
   }
@@ -309,16 +310,14 @@ export class Consumer {
     });
     for (this.#state = first; this.#pending.all.length > 0;) {
       if (this.#interrupt.signal.aborted) this.#interrupt = new AbortController();
-      const { signal } = this.#interrupt;
       try {
         const state: State = this.#state;
-        const next = this.#step(state, signal);
+        const next = this.#step(state, this.#interrupt.signal);
         // A state that waits for a change must start before that change can happen.
         this.#state = next instanceof Promise ? await next : next;
         if (state.name === 'claiming') failures = 0;
       } catch (error) {
-        const isInterrupted = signal.aborted && error === signal.reason;
-        this.#state = isInterrupted ? searching : this.#onError(error, ++failures);
+        this.#state = error === interrupted ? searching : this.#onError(error, ++failures);
       }
       this.#pending.restartOutdated(); // those that a claim has put back
     }
