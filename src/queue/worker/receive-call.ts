@@ -258,8 +258,8 @@ export class StartToken {
       else this.#reservation = reservation;
       return !wait.ended.aborted;
     } catch (error) {
-      if (this.#wait === wait) throw error;
-      return false; // `refund` has canceled the wait
+      if (error !== undefined) throw error;
+      return false; // only `refund` aborts without a reason
     } finally {
       wait.end();
       if (this.#wait === wait) this.#wait = undefined;
