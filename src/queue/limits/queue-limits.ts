@@ -13,9 +13,6 @@ import { isSameRate, type LimitOverrides, overridesIn } from './limits.js';
 import type { RevisionClock } from './revision-clock.js';
 import { watchKeys } from './watch-keys.js';
 
-/** Rejects a call that has no job yet, and must start over under the current limits. */
-export const limitsChanged: Error = new Error('the limits of the queue have changed');
-
 /** What only the limit keeper knows. */
 export interface KeeperView {
   readonly clock: RevisionClock;
@@ -37,7 +34,7 @@ export class QueueLimits {
   overrides: LimitOverrides = {};
   /** The tokens of the stored rate. */
   tokens: TokenSupply | undefined;
-  /** Aborts with `limitsChanged`, and is then replaced. */
+  /** Aborts when the calls that have no job yet must start over under new limits, and is then replaced. */
   outdated: Cancellation = new Cancellation();
   /** When this process saw that `key` had been created, by the monotonic clock. */
   enabled: { readonly revision: bigint; readonly at: number } | undefined;
@@ -169,7 +166,7 @@ export class QueueLimits {
   #outdate(): void {
     const { outdated } = this;
     this.outdated = new Cancellation();
-    outdated.abort(limitsChanged);
+    outdated.abort(new Error('the limits of the queue have changed'));
     this.#notify();
   }
 
