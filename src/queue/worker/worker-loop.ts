@@ -130,6 +130,8 @@ export async function runSlot(worker: Worker): Promise<void> {
   );
 }
 
+// 3. Run, and 4. Settle
+
 /**
  * Runs the handler, calls `onHandled`, and settles the job unless the handler did. Never rejects.
  *
@@ -154,9 +156,12 @@ async function runAndSettle(worker: Worker, delivery: Delivery, onHandled: () =>
   );
 }
 
+// The consumer, which does steps 1 and 2 for all slots
+
 /**
  * A consumer starts with `searching`. With a backlog, it alternates between `claiming` and `continuing`. When the jobs
  * run out, it goes through `joining` to `idle`. The other states follow an error, or jobs that it could not claim.
+ * docs/internals/queues.md has the transitions.
  */
 type State =
   | { readonly name: 'searching'; readonly readAhead?: ReadAhead | undefined }
@@ -205,6 +210,8 @@ export class Consumer {
     this.#isolation = new Isolation(context, queue.options);
     this.#claimer = new Claimer(this.#context, this.#search);
   }
+
+  // 1. Wait: a call becomes pending
 
   /** Returns undefined for a prefetch if the queue's limits change, because they may rule out prefetching. */
   receive(
@@ -301,6 +308,8 @@ export class Consumer {
     }
   }
 
+  // 1. Wait: the consumer looks for jobs
+
   /** Runs until no call is pending. It continues while handlers run, if other slots are free. Never rejects. */
   async #fetchLoop(first: State): Promise<void> {
     let failures = 0;
@@ -390,11 +399,8 @@ export class Consumer {
     const session = await raceSignal(this.#context.client.session(), signal);
     const { immediate, all } = this.#pending;
     if (immediate.length > 0 || !this.#pending.worker) return searching;
-    const found = await this.#idleWorker.joinAndSearch(
-      session,
-      this.#claimer.searchLimit(all.length),
-      signal,
-    );
+    const limit = this.#claimer.searchLimit(all.length);
+    const found = await this.#idleWorker.joinAndSearch(session, limit, signal);
     return found ? this.#onFound(found, session, immediate) : searching;
   }
 
@@ -421,6 +427,8 @@ export class Consumer {
     this.#idleWorker.leave();
     return idle;
   }
+
+  // 2. Claim
 
   /** Decides which of the jobs this process may start now, and claims its share of them. */
   #screenAndClaim(found: Candidates): State | Promise<State> {
@@ -457,12 +465,8 @@ export class Consumer {
   ): Promise<State> {
     const hasFreeSlots = this.#pending.all.length > 0;
     const leave = this.#idleWorker.moveToLeave();
-    const plan = this.#claimer.plan(found, {
-      wanted: receives.length,
-      running: this.#running,
-      limits,
-      leave,
-    });
+    const wanted = receives.length;
+    const plan = this.#claimer.plan(found, { wanted, running: this.#running, limits, leave });
     const { claimed, readAhead } = await this.#sendAndDeliver(receives, plan);
     const pauseMs = this.#claimer.record(plan, claimed);
     if (claimed.length === 0) {
@@ -578,6 +582,8 @@ export class Consumer {
       unmark();
     };
   }
+
+  // When the jobs cannot be claimed yet
 
   /**
    * Requests at most `count` tokens for each rate, and waits for the first. The process stays among the idle
