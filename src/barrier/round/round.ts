@@ -85,7 +85,7 @@ type ArrivalResult =
   | { readonly kind: 'broken'; readonly by: BarrierParty }
   /** The party cannot take part. Its ticket still exists unless it was withdrawn. */
   | { readonly kind: 'refused'; readonly reason: string; readonly isWithdrawn?: true }
-  /** Another client deleted the ticket, or its lease expired. */
+  /** Another client or an arrival with the same id deleted the ticket, or its lease expired. */
   | { readonly kind: 'gone' };
 
 /**
@@ -147,7 +147,7 @@ function arrive(party: Party): { waitQueue: BarrierWaitQueue<ArrivalResult>; cre
     ticketPrefix: keys.arrivals,
     decision: new ArrivalDecision(barrier),
     id,
-    // At a double barrier, a ticket counts as inside if an outcome lists its name.
+    // At a double barrier, a ticket counts as inside if an outcome lists its name, so each needs a new name.
     reusesNames: !barrier.isExclusive,
     opsToEnter: (ticket) => {
       barrier.abandoned.assign(call, owner, toText(ticket.key));

@@ -2,14 +2,15 @@
  * An enqueue, from the call to its result. The methods of `Producer` follow these steps:
  *
  * 1. Prepare: validate the jobs and copy their values.
- * 2. Batch: split the jobs of the call into batches, and queue each behind the batches of earlier calls.
+ * 2. Batch: split the jobs of the call into atomic batches, and add them to the client's pending batches in turn.
  * 3. Commit: create the jobs of the first batches exactly once, in one transaction. A job whose id is taken
  *    is skipped, which is a result and not an error.
  * 4. Replace: if such a job has `replace`, edit the existing job in further requests.
  * 5. Report: return for each job whether it was created.
  *
  * A receipt is a key that the transaction also writes, to prove that it was applied. Every transaction compares
- * the session's epoch, and a fence advances it, so that no request in flight can be applied later.
+ * the session's epoch, and a fence advances it, so that no request in flight can be applied later. If the session
+ * ends first, its receipt is read from etcd's history.
  *
  * These layers retry, outermost first. None resends a job that may have been written: if the outcome stays unknown,
  * the call fails with `OutcomeUnknownError`. `withLeaseCapacity` is also on the path, but never retries an enqueue.
@@ -40,7 +41,8 @@
  * The store timeout is `dialTimeoutMs`, and the request timeout is `Session.requestTimeoutMs`. Each batch also has
  * a timeout of `dialTimeoutMs`, which includes its wait and restarts whenever etcd serves any of the client's
  * enqueues (`enqueueBacklog`). That timeout, or the call's signal, withdraws the batch: the call rejects and later
- * attempts omit the batch. A transaction in flight is not interrupted, and a timed-out call briefly awaits it.
+ * attempts omit the batch. A transaction in flight is not interrupted: the call rejects with `OutcomeUnknownError`,
+ * immediately after an abort, or after a timeout if the outcome is still unknown 5 seconds later.
  */
 import { CallOrder } from '../../base/call-order.js';
 import type { Signal } from '../../base/cancellation.js';
@@ -110,7 +112,7 @@ interface Call extends CallLimits {
 /** How an attempt to commit ended. Unless it is `applied`, nothing was written. */
 type Attempt = 'applied' | 'conflict' | 'withdrawn' | 'session lost' | 'too many operations' | 'rejected';
 
-/** A call up to this size takes a few milliseconds to prepare, so it needs no copy and delays no other call. */
+/** A call up to this size takes a few milliseconds to prepare, so it is prepared synchronously. */
 const maxJobsAtOnce = 250;
 
 /** The calls that are being prepared in turns, and those that wait for them, by the prefix of the queue. */

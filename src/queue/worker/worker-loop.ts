@@ -12,8 +12,12 @@
  * 4. Settle. One transaction applies the handler's outcome and deletes the claim key, if that still exists. If the
  *    process has died or lost its session instead, the queue's maintenance returns the job, so it may run again.
  *
- * A session is *in doubt* while this process cannot be sure that its lease is alive. No job starts during that time.
- * `Queue.receive` and `Queue.workBatches` share steps 1 and 2, and do not use `runSlot`.
+ * `Queue.receive` and `Queue.workBatches` share steps 1 and 2, and do not use `runSlot`. These can delay a start:
+ *
+ * - With `maxRunning`, a job needs a *permit* while it runs. With a rate limit, it needs a *token* to start.
+ * - A *group*, such as the jobs of one tenant, has limits of its own. Its jobs become ready only within them.
+ * - A *suspect* is a job that may have crashed its worker. A process runs it without other jobs of its queue.
+ * - A session is *in doubt* while this process cannot be sure that its lease is alive. No job starts then.
  */
 import { AsyncResource } from 'node:async_hooks';
 import { inOwnContext, outsideCallbacks } from '../../base/callback-context.js';
@@ -105,7 +109,8 @@ export async function runSlot(worker: Worker): Promise<void> {
       supervisor.claimed();
       // Waiting for a session in doubt would count against the job's timeout, so return the job instead.
       const isInDoubt = !delivery.isHeld() && !delivery.stopped.aborted;
-      // Nothing may be awaited between spending the token, or checking a prefetched job, and the handler.
+      // No I/O may come between spending the token, or checking a prefetched job, and the handler. If tokens keep
+      // expiring before they are spent, `spendLate` waits for a new one.
       const mayStart =
         !isInDoubt &&
         (token.spend() || ((await token.spendLate(signal, delivery.signal)) && delivery.isHeld()));
@@ -160,8 +165,8 @@ async function runAndSettle(worker: Worker, delivery: Delivery, onHandled: () =>
 
 /**
  * A consumer starts with `searching`. With a backlog, it alternates between `claiming` and `continuing`. When the jobs
- * run out, it goes through `joining` to `idle`. The other states follow an error, or jobs that it could not claim.
- * docs/internals/queues.md has the transitions.
+ * run out, or other workers should go first, it joins the idle workers. The other states follow an error, or jobs
+ * that it could not claim. docs/internals/queues.md has the transitions.
  */
 type State =
   | { readonly name: 'searching'; readonly readAhead?: ReadAhead | undefined }
@@ -175,7 +180,7 @@ type State =
 const searching: State = { name: 'searching' };
 const joining: State = { name: 'joining' };
 const idle: State = { name: 'idle' };
-/** An abort without a reason would create a `DOMException` and its stack trace each time. */
+/** The abort reason that cancels a state's requests and waits. It is shared, to save a stack trace per abort. */
 const interrupted = new Error('the pending receives have changed');
 
 /** How often to check whether an isolation has ended by time, or by a job of another `Queue` object. */
@@ -261,7 +266,7 @@ export class Consumer {
   async #waitWithPermit(call: ReceiveCall): Promise<ReceiveResult> {
     QueueLimits.of(this.#context).watch();
     for (;;) {
-      await this.#permits.enter(call.wait);
+      await this.#permits.enter(call.wait); // limits the permits that this process holds without a job
       try {
         const permit = await this.#permits.acquire(call);
         if (permit === 'limits changed') return permit;
@@ -308,7 +313,7 @@ export class Consumer {
     }
   }
 
-  // 1. Wait: the consumer looks for jobs
+  // 1. Wait: the consumer searches for jobs
 
   /** Runs until no call is pending. It continues while handlers run, if other slots are free. Never rejects. */
   async #fetchLoop(first: State): Promise<void> {
@@ -383,13 +388,14 @@ export class Consumer {
     // The claim would be sent no earlier, and would miss the calls that arrive until then.
     await client.store.untilNextBatch();
     const session = await raceSignal(client.session(), signal);
-    // Another session may belong to another cluster.
+    // If the session has changed, etcd may have been restored or re-created since the read.
     if (session !== readAhead.session || this.#pending.immediate.length > 0) return searching;
     // A search and one claim cost less than two claims.
     if (readAhead.limit < this.#claimer.wanted(this.#pending.all.length)) return searching;
-    const { jobs } = await readAhead.finish(signal, 0);
+    const { jobs } = await readAhead.finish(signal, 0); // uses only the jobs that were already read
     const [first] = jobs;
     if (!first) return joining;
+    // The read is old, so the claim checks that no job precedes these. A lane holds the jobs of one priority.
     const assumed = { if: this.#search.isFirst(first), age: readAhead.age() };
     return { name: 'claiming', session, jobs: jobs.filter(({ lane }) => lane === first.lane), assumed };
   }
@@ -435,16 +441,16 @@ export class Consumer {
     const { session, position } = found;
     const pending = this.#pending;
     pending.restartLostPermits();
-    const limits = this.#claimer.admissions.screen(found.jobs);
+    const limits = this.#claimer.admissions.screen(found.jobs); // one entry for each leading job that may start
     if (limits.size === 0) return { name: 'rechecking', jobs: found.jobs };
     const screened = found.jobs.slice(0, limits.size);
-    // A suspect, which is a job that may have crashed its worker, runs without other jobs of its queue.
     // Isolation never delays `Queue.receive`, whose caller decides what runs concurrently.
     const admitted = pending.worker ? this.#isolation.admit(screened) : screened;
     const isBlocked = typeof admitted === 'string';
     const jobs = isBlocked ? screened : admitted;
     const count = Math.min(jobs.length, pending.all.length, this.#claimer.shareOf(found, this.#running));
-    // The workers that congestion sent to the wait queue return one by one.
+    // Wakes other idle workers for the remaining jobs. Under congestion, when claims keep losing to other
+    // processes, they return one by one instead.
     if (position && !(this.#claimer.isCongested && position.joinedBacklog))
       wakeSuccessors(this.#context, position, count);
     const receives = pending.take(count, ({ worker, token }) => !(worker && isBlocked) && token.tryReserve());
@@ -497,7 +503,7 @@ export class Consumer {
       plan.session.runInBackground(delivered); // `close` waits for it
       const result = await claiming;
       this.#pending.setFailure(undefined, receives);
-      // The next claim would compete for the link, and its jobs would overtake these.
+      // The next claim would compete with the download of large values, and its jobs would overtake these.
       if (this.#context.bodies.reading) await this.#context.bodies.reading;
       return result;
     } finally {
@@ -529,13 +535,15 @@ export class Consumer {
         // Nothing is granted while the session is in doubt.
         if (!session.isValid()) await session.untilValid(session.signal);
       }
+      // The claim may have been force-released in the meantime.
       if (job && messages.forced) await settle(this.#context, job.job, { kind: 'returned' });
       else if (job) {
         if (receive?.wait.ended.aborted) {
           [receiver] = this.#pending.take(1);
           this.#onChange();
         }
-        // Only the permit of the claim is certain to be on the session, so it stays with the job.
+        // A permit without a job waits on the short role lease, which may expire while the handler runs. A call that
+        // inherits the job exchanges such a permit for the one that the claim moved to the session's lease.
         const permit = receiver?.permit?.roleLease ? receive?.permit : receiver?.permit;
         const delivery = this.#deliveryOf(job, receiver && { ...receiver, permit }, onEnd);
         if (permit !== receiver?.permit) this.#permits.replace(receiver?.permit, permit);
@@ -545,7 +553,7 @@ export class Consumer {
       }
     } catch (error) {
       if (isConclaveError(error, 'CONFLICT')) {
-        receiver?.reject(error);
+        receiver?.reject(error); // a newer version of Conclave wrote the job
         receiver = undefined;
       } else if (session.isAlive()) receiver?.worker?.onError(error);
       // Otherwise the claim was lost with the session, and another worker gets the job.
@@ -614,6 +622,7 @@ export class Consumer {
 
   /** Applies the current limits of their groups to jobs that became ready under other limits. */
   async #recheck(jobs: readonly WaitingJob[], signal: AbortSignal): Promise<State> {
+    // A suspect that this process has deferred and reserved is given up instead.
     if (jobs[0]?.deferredTo) this.#isolation.cancelReservation();
     else await this.#claimer.admissions.recheck(jobs, signal);
     return searching;

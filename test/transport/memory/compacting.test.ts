@@ -58,16 +58,14 @@ describe('an engine with keptRevisions', () => {
     for (let i = 0; i < 100; i++) use(original, ticket(i));
     // An engine keeps the changes that it is restored from, so these report each access.
     const access = vi.fn(Reflect.get);
-    const past = original
-      .image()
-      .map((entry) =>
-        entry.kind === 'revision'
-          ? {
-              ...entry,
-              changes: entry.changes.map((change) => new Proxy<typeof change>(change, { get: access })),
-            }
-          : entry,
-      );
+    const past = original.image().map((entry) =>
+      entry.kind === 'revision'
+        ? {
+            ...entry,
+            changes: entry.changes.map((change) => new Proxy<typeof change>(change, { get: access })),
+          }
+        : entry,
+    );
     const engine = new Engine({ runtime: new ManualRuntime(), keptRevisions: kept, past });
     access.mockClear();
 
