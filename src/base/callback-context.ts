@@ -2,7 +2,11 @@ import { AsyncLocalStorage, AsyncResource } from 'node:async_hooks';
 
 const storages: AsyncLocalStorage<unknown>[] = [];
 
-/** Creates an `AsyncLocalStorage` for the state of enclosing callbacks. `outsideCallbacks` clears it. */
+/**
+ * Creates an `AsyncLocalStorage` for the state of enclosing callbacks. `outsideCallbacks` clears it.
+ *
+ * @internal because the published declarations must not need Node's types
+ */
 export function callbackStorage<T>(): AsyncLocalStorage<T | undefined> {
   const storage = new AsyncLocalStorage<T | undefined>();
   storages.push(storage);
