@@ -31,6 +31,7 @@ const layers = {
   testing: ['index.ts', ...library, 'transport', 'dev-server'],
   cli: [
     'index.ts',
+    'base/cancellation.ts',
     'base/etcd-versions.ts',
     'base/did-you-mean.ts',
     'base/format.ts',

@@ -38,7 +38,7 @@ export default {
     ),
     'use-when-aborted': forbid(
       'MemberExpression[property.name="addEventListener"]',
-      'Use whenAborted, which adds one listener per signal. Each listener slows a shared signal.',
+      'Use whenAborted. A listener misses an earlier abort, and each listener slows a shared signal.',
     ),
   },
 };

@@ -10,9 +10,9 @@ beforeEach(async () => {
 });
 afterEach(() => cluster.dispose());
 
-function hold(ttl: string, ...command: readonly string[]): ConclaveProgram {
+function hold(ttl: string, command: readonly string[] = [], env = {}): ConclaveProgram {
   const endpoints = cluster.endpoints.join(',');
-  return new ConclaveProgram(['lock', 'a', '--ttl', ttl, '--endpoints', endpoints, ...command]);
+  return new ConclaveProgram(['lock', 'a', '--ttl', ttl, '--endpoints', endpoints, ...command], env);
 }
 
 interface Held extends AsyncDisposable {
@@ -23,9 +23,9 @@ interface Held extends AsyncDisposable {
 }
 
 /** Holds a lock for a command that prints its pid and key, and runs `onTerm` on SIGTERM. */
-async function holdUnder(onTerm: string, ttl = '60s'): Promise<Held> {
+async function holdUnder(onTerm: string, ttl = '60s', env = {}): Promise<Held> {
   const script = `trap '${onTerm}' TERM; echo pid $$ key $CONCLAVE_KEY ready; while :; do sleep 0.05; done`;
-  const program = hold(ttl, '--', 'sh', '-c', script);
+  const program = hold(ttl, ['--', 'sh', '-c', script], env);
   await program.printed('ready');
   const [, pid = '', key = ''] = /pid (\d+) key (\S+)/.exec(program.stdout) ?? [];
   return {
@@ -88,18 +88,33 @@ it('kills a command that ignores SIGTERM when etcd is unresponsive for too long'
   expect(isRunning(pid)).toBe(false);
 });
 
+/** A module that pauses conclave as soon as it has spawned the command. */
+const pauseOnSpawn = `
+  import processes from 'node:child_process';
+  import { syncBuiltinESMExports } from 'node:module';
+  const { spawn } = processes;
+  processes.spawn = (program, ...rest) => {
+    const child = spawn(program, ...rest);
+    if (program === 'sh') process.kill(process.pid, 'SIGSTOP');
+    return child;
+  };
+  syncBuiltinESMExports();`;
+
 // guarantees.md: process-pause
-it('kills the command immediately when conclave resumes from a pause after the lease expired', async () => {
-  await using held = await holdUnder(ignoreSignal, '3s');
+it.each([
+  ['runs', {}],
+  ['starts', { NODE_OPTIONS: `--import=data:text/javascript,${encodeURIComponent(pauseOnSpawn)}` }],
+])('kills the command after a pause past the TTL while the command %s', async (phase, env) => {
+  await using held = await holdUnder(ignoreSignal, '3s', env);
   const { program, pid, key } = held;
-  program.child.kill('SIGSTOP');
+  if (phase === 'runs') program.child.kill('SIGSTOP');
   await until(async () => (await cluster.etcdctl('get', key)) === '', 'another client acquires the lock');
   expect(isRunning(pid)).toBe(true); // The paused conclave could not stop it, so its writes must be fenced.
   program.child.kill('SIGCONT');
+  await until(() => !isRunning(pid), 'the command is killed');
   const { status, stdout } = await program.ended;
   expect(status).toBe(76);
   expect(stdout).not.toContain('asked to stop');
-  expect(isRunning(pid)).toBe(false);
 });
 
 it('also exits with 76 without a command', async () => {

@@ -1,3 +1,4 @@
+import { untilAborted } from '../../base/cancellation.js';
 import { isConclaveError } from '../../index.js';
 import { parseArguments, type Syntax } from '../args/arguments.js';
 import type { Command } from '../command.js';
@@ -57,7 +58,7 @@ export const dev: Command = {
         printLine(
           `etcd for development and tests at ${address}: one process, no replication, ${persistence}. Press Ctrl-C to stop`,
         );
-      return whenAborted(signal);
+      return untilAborted(signal);
     });
     signals.exitOnNextSignal();
     await server.close();
@@ -89,8 +90,4 @@ function startupFailure(error: unknown, port: number): Failure {
       ? `port ${port} is already in use, possibly by etcd or another conclave dev. Use that server, or choose another port with --port`
       : `cannot listen on port ${port}: ${oneLine(error)}`;
   return new Failure(exitStatus.unavailable, why, { cause: error });
-}
-
-function whenAborted(signal: AbortSignal): Promise<void> {
-  return new Promise((resolve) => signal.addEventListener('abort', () => resolve()));
 }

@@ -1,4 +1,5 @@
 import { setTimeout as delay } from 'node:timers/promises';
+import { whenAborted } from '../../base/cancellation.js';
 import { plural } from '../../base/format.js';
 import type { Conclave, ListEntry, ListOptions } from '../../index.js';
 import type { Context } from '../command.js';
@@ -46,16 +47,14 @@ async function read(conclave: Conclave, options: ListOptions): Promise<readonly 
 
 /** Resolves to `undefined` as soon as the signal aborts, so that Ctrl-C works while etcd is unavailable. */
 async function unlessAborted<T>(work: Promise<T>, signal: AbortSignal): Promise<T | undefined> {
-  let onAbort = (): void => {};
+  let removeListener = (): void => {};
   const aborted = new Promise<undefined>((resolve) => {
-    onAbort = () => resolve(undefined);
-    signal.addEventListener('abort', onAbort, { once: true });
-    if (signal.aborted) onAbort();
+    removeListener = whenAborted(signal, () => resolve(undefined));
   });
   try {
     return await Promise.race([work, aborted]);
   } finally {
-    signal.removeEventListener('abort', onAbort);
+    removeListener();
   }
 }
 

@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto';
-import { once } from 'node:events';
 import { isIPv6 } from 'node:net';
 import { hostname } from 'node:os';
+import { untilAborted } from '../../base/cancellation.js';
 import { type Command, command } from '../command.js';
 import { readOptionFile } from '../args/login.js';
 import { isRereadable, rereading } from '../args/rereading.js';
@@ -87,7 +87,7 @@ it.`,
           await outage.untilOver(signal);
           warn(`connected to etcd at ${conclave.store.endpoints.join(', ')}`);
         }
-        if (!signal.aborted) await once(signal, 'abort');
+        await untilAborted(signal);
       });
     } finally {
       signals.exitOnNextSignal();

@@ -1,4 +1,5 @@
 import type { ChildProcess } from 'node:child_process';
+import { whenAborted } from '../../base/cancellation.js';
 import { type Hold, ReleaseRequest, SessionLostError } from '../../index.js';
 import { CommandProcesses } from './command-processes.js';
 import { onReleaseRequest } from './release-request.js';
@@ -61,32 +62,27 @@ export async function runChild(
     if (!processes.isOnTerminal || !comesFromTerminal(name)) processes.kill(name);
   });
   let killer: NodeJS.Timeout | undefined;
-  const ended = hold.endSignal();
+  const listeners: (() => void)[] = [];
+  const ended = hold.endSignal(); // already aborted if this process was paused past the TTL during the spawn
   const onLost = (): void => {
     const reason: unknown = (ended.aborted ? ended : hold.signal).reason;
     // A cancel also aborts a job's `signal`. That is not a loss, but a loss can follow.
-    if (reason instanceof ReleaseRequest) return ended.addEventListener('abort', onLost, { once: true });
+    if (reason instanceof ReleaseRequest) return void listeners.push(whenAborted(ended, onLost));
     const graceMs = isKnownGone(reason) ? 0 : Math.max(ttlMs / 5, 500);
     const how = graceMs > 0 ? `SIGTERM (then SIGKILL in ${graceMs} ms)` : 'SIGKILL';
     warn(`lost the ${noun}; sending ${how} to ${program}`);
     if (wasForceReleased(reason)) processes.killAfterTakeover();
     else killer = stop(processes, graceMs);
   };
-  const onStop = (): void => processes.kill('SIGTERM');
-  if (stopSignal?.aborted) onStop();
-  stopSignal?.addEventListener('abort', onStop, { once: true });
-  hold.signal.addEventListener('abort', onLost, { once: true });
-  const ignoreRequests = onReleaseRequest(hold, `sending SIGTERM to ${program}`, () =>
-    processes.requestExit(),
-  );
+  listeners.push(whenAborted(hold.signal, onLost));
+  if (stopSignal) listeners.push(whenAborted(stopSignal, () => processes.kill('SIGTERM')));
+  listeners.push(onReleaseRequest(hold, `sending SIGTERM to ${program}`, () => processes.requestExit()));
   try {
     const status = await waitForExit(child, program);
     await processes.waitForDescendants();
     return status;
   } finally {
-    stopSignal?.removeEventListener('abort', onStop);
-    for (const signal of [hold.signal, ended]) signal.removeEventListener('abort', onLost);
-    ignoreRequests();
+    for (const remove of listeners) remove();
     clearTimeout(killer);
   }
 }

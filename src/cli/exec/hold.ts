@@ -1,3 +1,4 @@
+import { whenAborted } from '../../base/cancellation.js';
 import { type Conclave, type Hold, isConclaveError, type TicketInfo, type WaitOptions } from '../../index.js';
 import { runChild } from './child.js';
 import type { Context } from '../command.js';
@@ -112,7 +113,7 @@ export async function runHolding(
     await new Promise<void>((resolve, reject) => {
       signals.forwardTo(() => resolve());
       onReleaseRequest(hold, 'releasing', resolve);
-      hold.signal.addEventListener('abort', () => reject(hold.signal.reason), { once: true });
+      whenAborted(hold.signal, () => reject(hold.signal.reason));
       hold.assertHeld();
     });
     return exitStatus.ok;

@@ -1,3 +1,4 @@
+import { whenAborted } from '../../base/cancellation.js';
 import type { Hold } from '../../index.js';
 import { oneLine } from '../failure.js';
 import { warn } from '../io/printing.js';
@@ -13,11 +14,8 @@ export function onReleaseRequest(
   reaction: string,
   react: () => void,
 ): () => void {
-  const onRequest = (): void => {
+  return whenAborted(releaseRequested, () => {
     warn(`${oneLine(releaseRequested.reason)}: ${reaction}`);
     react();
-  };
-  if (releaseRequested.aborted) onRequest();
-  else releaseRequested.addEventListener('abort', onRequest, { once: true });
-  return () => releaseRequested.removeEventListener('abort', onRequest);
+  });
 }

@@ -1,3 +1,4 @@
+import { whenAborted } from '../../../base/cancellation.js';
 import { maxJsonBytes } from '../../../base/json.js';
 import { type Enqueued, type EnqueueOptions, isConclaveError, type Queue } from '../../../index.js';
 import { type Command, command, type Context } from '../../command.js';
@@ -143,8 +144,7 @@ async function pushLines(
       report(await queue.enqueueAll(jobs.slice(from, from + jobsPerReport)));
   };
   const interruption = signals.interruption();
-  const onAbort = (): void => void process.stdin.destroy(interruption.reason as Error);
-  interruption.addEventListener('abort', onAbort, { once: true });
+  const removeListener = whenAborted(interruption, () => process.stdin.destroy(interruption.reason as Error));
   try {
     for await (const lines of stdinLines(maxLength)) {
       await push(lines);
@@ -157,7 +157,7 @@ async function pushLines(
     warn(`${isConclaveError(error) ? 'at least ' : ''}${count} enqueued before the command stopped`);
     throw error;
   } finally {
-    interruption.removeEventListener('abort', onAbort);
+    removeListener();
   }
   status.clear();
   if (!isJson) print(undefined, wording({ terminal: `${count} enqueued`, piped: `${count} put` }));
