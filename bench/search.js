@@ -6,6 +6,7 @@ import { parseArgs, promisify } from 'node:util';
 import { connect } from 'conclave';
 import { machine, table } from './comparison/report.js';
 import { servers } from './comparison/servers.js';
+import { formatMedian, formatNumber, median, percentiles } from './comparison/statistics.js';
 
 const cli = fileURLToPath(new URL('../dist/cli/main.js', import.meta.url));
 const printPeakMemory = `data:text/javascript,process.on('exit', () => console.log(process.resourceUsage().maxRSS))`;
@@ -19,11 +20,13 @@ export async function main(args) {
         [100_000, 500],
         [500, 500_000],
       ];
-  const rows = [['Jobs', 'Value size', 'Search', 'Peak RSS', 'Lock p50 / p99 before', 'During the search']];
+  const rounds = tiny ? 1 : 3;
+  const rows = [['Jobs', 'Duration', 'Peak RSS', 'Lock p50 / p99 before', 'During the search']];
   const etcd = await servers.etcd();
   const conclave = await connect(etcd.address);
   try {
-    for (const [jobs, bytes] of sizes) rows.push(await measure(conclave, etcd.address, { jobs, bytes }));
+    for (const [jobs, bytes] of sizes)
+      rows.push(await measure(conclave, etcd.address, { jobs, bytes, rounds }));
   } finally {
     await conclave.close();
     await etcd.stop();
@@ -31,31 +34,38 @@ export async function main(args) {
   console.log(`${machine([`etcd ${etcd.version}`])}\n\n${table(rows)}`);
 }
 
-async function measure(conclave, address, { jobs, bytes }) {
+async function measure(conclave, address, { jobs, bytes, rounds }) {
   const name = `search-${jobs}`;
   const batch = Array(Math.min(jobs, 500_000 / bytes)).fill({ value: 'x'.repeat(bytes) });
   for (let count = 0; count < jobs; count += batch.length) await conclave.queue(name).enqueueAll(batch);
-  const before = await lockLatency(conclave, delay(3_000));
-  const command = ['queue', 'jobs', name, '--search', 'absent', '--endpoints', address];
-  const startedAt = performance.now();
-  const search = promisify(execFile)(process.execPath, ['--import', printPeakMemory, cli, ...command]);
-  const during = await lockLatency(conclave, search);
-  const seconds = (performance.now() - startedAt) / 1_000;
-  const { stdout, stderr } = await search;
-  if (!stderr.replaceAll(',', '').includes(`searched ${jobs} job`))
-    throw new Error(`incomplete search: ${stderr}`);
+  const results = [];
+  for (let round = 0; round < rounds; round++) results.push(await search(conclave, address, { name, jobs }));
+  const valuesOf = (figure) => results.map((result) => result[figure]);
   return [
-    `${jobs}`,
-    `${bytes} B`,
-    `${seconds.toFixed(1)} s`,
-    `${Math.round(Number(stdout) / 1_024)} MB`,
-    before,
-    during,
+    `${formatNumber(jobs)} of ${formatNumber(bytes)} bytes`,
+    `${formatMedian(median(valuesOf('seconds')))} s`,
+    `${formatMedian(median(valuesOf('peakMB')))} MB`,
+    ...['before', 'during']
+      .map((phase) => percentiles(valuesOf(phase)))
+      .map(({ p50, p99 }) => `${formatMedian(p50)} / ${formatMedian(p99)} ms`),
   ];
 }
 
+async function search(conclave, address, { name, jobs }) {
+  const before = await lockLatencies(conclave, delay(3_000));
+  const command = ['queue', 'jobs', name, '--search', 'absent', '--endpoints', address];
+  const startedAt = performance.now();
+  const running = promisify(execFile)(process.execPath, ['--import', printPeakMemory, cli, ...command]);
+  const during = await lockLatencies(conclave, running);
+  const seconds = (performance.now() - startedAt) / 1_000;
+  const { stdout, stderr } = await running;
+  if (!stderr.replaceAll(',', '').includes(`searched ${jobs} job`))
+    throw new Error(`incomplete search: ${stderr}`);
+  return { seconds, peakMB: Number(stdout) / 1_024, before, during };
+}
+
 /** Acquires and releases a lock until `work` settles. */
-async function lockLatency(conclave, work) {
+async function lockLatencies(conclave, work) {
   const settled = Promise.allSettled([work]);
   const times = [];
   do {
@@ -63,6 +73,5 @@ async function lockLatency(conclave, work) {
     await conclave.mutex('probe').run(() => {});
     times.push(performance.now() - startedAt);
   } while (!(await Promise.race([settled, delay(5)])));
-  times.sort((a, b) => a - b);
-  return `${[0.5, 0.99].map((share) => times[Math.floor(share * times.length)].toFixed(1)).join(' / ')} ms`;
+  return times;
 }

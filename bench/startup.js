@@ -3,12 +3,12 @@ import { execFileSync } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import { unpackRelease } from '../scripts/unpack-release.js';
-import { formatNumber, median } from './comparison/statistics.js';
+import { formatMedian, median } from './comparison/statistics.js';
 import { writeResults } from './comparison/results-file.js';
 import { machine, table } from './comparison/report.js';
 
 const root = fileURLToPath(new URL('..', import.meta.url));
-const release = { commit: '5411ad2', title: 'Conclave 0.1 build 3' };
+const release = { commit: '26dedad', title: 'Conclave 0.2' };
 const evaluate = (code) => ['--input-type=module', '--eval', code];
 const programs = {
   "`import 'conclave'`": evaluate("import 'conclave'"),
@@ -25,9 +25,10 @@ export function main(args) {
     const measureRound = () => [timeMs(root, evaluate('')), timeMs(root, program), timeMs(released, program)];
     measureRound(); // fills the page cache
     const samples = Array.from({ length: rounds }, measureRound);
-    const [node, current, old] = [0, 1, 2].map((i) => median(samples.map((round) => round[i])).value);
-    const times = [current, old].map((ms) => `${formatNumber(ms - node)} ms`);
-    return [title, ...times, ((current - node) / (old - node)).toFixed(2)];
+    const nodeMs = median(samples.map(([ms]) => ms)).value;
+    const [current, old] = [1, 2].map((i) => median(samples.map((round) => round[i] - nodeMs)));
+    const times = [current, old].map((ms) => `${formatMedian(ms)} ms`);
+    return [title, ...times, (current.value / old.value).toFixed(2)];
   });
   const parts = {
     'startup machine': machine([]),

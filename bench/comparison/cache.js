@@ -1,6 +1,6 @@
 // Installs and caches the benchmark's extra dependencies, so that later runs can reuse them.
 import { spawnSync } from 'node:child_process';
-import { existsSync, mkdirSync, mkdtempSync, readdirSync, renameSync, rmSync } from 'node:fs';
+import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, renameSync, rmSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { homedir } from 'node:os';
 import { delimiter, join } from 'node:path';
@@ -18,6 +18,13 @@ const packages = {
   'graphile-worker': ['graphile-worker@0.18.0'],
 };
 const folderOf = (peer) => join(cache, packages[peer].join('+'));
+
+/** Returns the pinned version of another library. @param {keyof typeof packages | 'go' | 'etcd3'} peer */
+export function versionOf(peer) {
+  if (peer === 'go') return /client\/v3 v(\S+)/.exec(readFileSync(join(goSource, 'go.mod'), 'utf8'))[1];
+  if (peer === 'etcd3') return createRequire(import.meta.url)('etcd3/package.json').version;
+  return packages[peer][0].split('@')[1];
+}
 
 /** Thrown when a peer cannot run on this machine. The message gives the reason. */
 export class MissingDependencyError extends Error {}

@@ -1,6 +1,6 @@
 // The lock implementations to compare, and the server that each one uses.
 import { fileURLToPath } from 'node:url';
-import { buildGoPeer, install, unpack } from './cache.js';
+import { buildGoPeer, install, unpack, versionOf } from './cache.js';
 
 /** Workers inherit Node's options, such as `--cpu-prof`. */
 const worker = [
@@ -25,10 +25,21 @@ export const peers = {
       return [...worker, '26dedad'];
     },
   },
-  go: { title: "etcd's Go client", server: 'etcd', command: () => [buildGoPeer('locks')] },
-  etcd3: { title: '`etcd3`', server: 'etcd', command: () => [...worker, 'etcd3'] },
+  go: {
+    title: "etcd's Go client",
+    version: versionOf('go'),
+    server: 'etcd',
+    command: () => [buildGoPeer('locks')],
+  },
+  etcd3: {
+    title: '`etcd3`',
+    version: versionOf('etcd3'),
+    server: 'etcd',
+    command: () => [...worker, 'etcd3'],
+  },
   redis: {
     title: '`redis-semaphore`',
+    version: versionOf('redis-semaphore'),
     server: 'Redis',
     command() {
       install('redis-semaphore');

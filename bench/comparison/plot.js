@@ -1,9 +1,9 @@
 // Draws the throughput chart: one group of bars per scenario, each with its own scale.
-import { formatNumber } from './statistics.js';
+import { formatMedian } from './statistics.js';
 
 const width = 760;
 const barsFrom = 170;
-const barsWidth = width - barsFrom - 80;
+const barsWidth = width - barsFrom - 120;
 const barHeight = 14;
 const lineHeight = 19;
 const titleHeight = 30;
@@ -33,7 +33,7 @@ export function plot(compared, peers) {
       lines.push(
         `<rect x="${barsFrom}" y="${y}" width="${length}" height="${barHeight}"${name === 'conclave' ? ' class="own"' : ''}/>`,
       );
-      text(barsFrom + length + 6, formatNumber(rate.value));
+      text(barsFrom + length + 6, formatMedian(rate));
       y += lineHeight;
     }
   }

@@ -2,12 +2,12 @@
 import { readFileSync } from 'node:fs';
 import { cpus, release } from 'node:os';
 import { maxSpread, repeatFactor } from './rounds.js';
-import { formatNumber } from './statistics.js';
+import { formatMedian, formatNumber, formatWithSpread, isNoisy } from './statistics.js';
 
 /** The heading of each table that compares the peers, and the function that formats its cells. */
 const matrices = {
-  rates: ['Operations per second', ({ rate }) => `${formatNumber(rate.value)} ± ${rate.spread} %`],
-  times: ['Time', ({ elapsedMs }) => `${formatNumber(elapsedMs.value)} ms ± ${elapsedMs.spread} %`],
+  rates: ['Operations per second', ({ rate }) => formatWithSpread(rate)],
+  times: ['Time', ({ elapsedMs }) => formatWithSpread(elapsedMs, ' ms')],
   costs: ['Cost per operation', costs],
   latencies: ['Latency, p50 / p99', latency],
 };
@@ -23,8 +23,15 @@ const tablesOf = ({ tables = ['rates', 'costs'] }) => tables;
  * @returns {Record<string, string>} the parts, by marker name
  */
 export function report({ suite: { markerPrefix, peers, baseline }, testbed, compared, stressTests }) {
+  const libraries = Object.keys(testbed.drivers)
+    .map((name) => peers[name])
+    .flatMap(({ title, version }) => (version ? `${title} ${version}` : []));
   const parts = {
-    machine: [machine(testbed.versions), repeats(compared), faults(peers, testbed, compared)]
+    machine: [
+      machine([...testbed.versions, ...libraries]),
+      repeats(compared),
+      faults(peers, testbed, compared),
+    ]
       .filter(Boolean)
       .join('\n\n'),
   };
@@ -67,7 +74,7 @@ function matrix([heading, format], rows, peers, missing) {
 /** Appends a column with Conclave's time divided by the baseline's time. */
 function withRatios(lines, rows, baseline) {
   const ratio = ({ results }) =>
-    baseline in results
+    baseline in results && !Object.values(results).some(({ elapsedMs }) => isNoisy(elapsedMs))
       ? formatNumber(results.conclave.elapsedMs.value / results[baseline].elapsedMs.value)
       : '';
   const column = ['Ratio', ...rows.map(ratio)];
@@ -101,20 +108,18 @@ function faults(peers, { missing, drivers }, compared) {
 
 function latency({ latencies: { p50, p99 }, rate }, { task }) {
   if (p50 === undefined) return 'no samples';
-  const load = task.use === 'lock' ? '' : ` at ${formatNumber(rate.value)} jobs/s`;
-  return `${formatNumber(p50)} / ${formatNumber(p99)} ms${load}`;
+  const load = task.use === 'lock' ? '' : ` at ${formatMedian(rate)} jobs/s`;
+  return `${formatMedian(p50)} / ${formatMedian(p99)} ms${load}`;
 }
 
 /** Formats the client and server CPU time, followed by the number of etcd writes or requests. */
 function costs({ cpuMs, serverCpuMs, commits, requests }) {
   const counted = { write: commits, request: requests };
   return [
-    `${formatNumber(cpuMs.value)}${Number.isFinite(serverCpuMs.value) ? ` + ${formatNumber(serverCpuMs.value)}` : ''} ms`,
+    `${formatMedian(cpuMs)}${Number.isFinite(serverCpuMs.value) ? ` + ${formatMedian(serverCpuMs)}` : ''} ms`,
     ...Object.entries(counted)
       .filter(([, count]) => Number.isFinite(count?.value))
-      .map(
-        ([unit, { value }]) => `${formatNumber(value)} ${formatNumber(value) === '1' ? unit : `${unit}s`}`,
-      ),
+      .map(([unit, count]) => `${formatMedian(count)} ${formatMedian(count) === '1' ? unit : `${unit}s`}`),
   ].join(', ');
 }
 

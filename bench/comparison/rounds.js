@@ -6,7 +6,7 @@ import { median, percentiles } from './statistics.js';
  * @typedef {object} Comparison
  * @property {import('./scenarios.js').Scenario} scenario
  * @property {Record<string, Record<keyof import('./driver.js').Figures, object>>} results by peer name: the
- *   median of each figure, or the percentiles of the samples of all rounds
+ *   median of each figure, or of each percentile of a list of samples
  * @property {Record<string, import('./driver.js').Figures[]>} rounds by peer name
  * @property {Record<string, string>} faults by peer name: why the peer has no results
  * @property {boolean} [isRepeated] whether the results are of a second run, with longer rounds
@@ -74,7 +74,7 @@ function summarize(rounds) {
   return Object.fromEntries(
     Object.keys(rounds[0]).map((key) => {
       const values = rounds.map((figures) => figures[key]);
-      return [key, Array.isArray(values[0]) ? percentiles(values.flat()) : median(values)];
+      return [key, Array.isArray(values[0]) ? percentiles(values) : median(values)];
     }),
   );
 }

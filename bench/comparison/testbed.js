@@ -4,6 +4,7 @@ import { servers as singleServers } from './servers.js';
 /**
  * @typedef {object} Peer
  * @property {string} title
+ * @property {string} [version] the version of a library other than Conclave
  * @property {keyof typeof singleServers} [server]
  * @property {() => string[]} [command] the command that starts a worker; its `Driver` appends any further
  *   arguments

@@ -1,6 +1,6 @@
 // `npm run bench -- coordination`: elections and barriers.
 import { fileURLToPath } from 'node:url';
-import { buildGoPeer } from '../comparison/cache.js';
+import { buildGoPeer, versionOf } from '../comparison/cache.js';
 import { CoordinationDriver } from './coordination-driver.js';
 import { stressTests } from './stress-tests.js';
 import { scenarios, sizes } from './scenarios.js';
@@ -17,7 +17,12 @@ export const coordination = {
       isCurrent: true,
       command: () => [process.execPath, worker, 'conclave'],
     },
-    go: { title: "etcd's Go client", server: 'etcd', command: () => [buildGoPeer('coordination')] },
+    go: {
+      title: "etcd's Go client",
+      version: versionOf('go'),
+      server: 'etcd',
+      command: () => [buildGoPeer('coordination')],
+    },
   },
   baseline: 'go',
   Driver: CoordinationDriver,

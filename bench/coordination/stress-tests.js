@@ -1,6 +1,6 @@
 // Measures how Conclave's cost grows with the number of candidates or parties in one process.
 import { fileURLToPath } from 'node:url';
-import { formatNumber } from '../comparison/statistics.js';
+import { formatMedian, formatNumber } from '../comparison/statistics.js';
 import { compare } from '../comparison/rounds.js';
 import { Driver } from '../comparison/driver.js';
 
@@ -35,7 +35,7 @@ export function stressTests({ parties: [, few, many], growthRounds }) {
 function summarize(title, { few, many }, { blocks, linear }) {
   const growth = (key) => many[key].value / few[key].value;
   const both = (key, unit) =>
-    `${formatNumber(few[key].value)} and ${formatNumber(many[key].value)} ${unit} (× ${formatNumber(growth(key))})`;
+    `${formatMedian(few[key])} and ${formatMedian(many[key])} ${unit} (× ${formatNumber(growth(key))})`;
   return {
     title,
     figures: [

@@ -2,7 +2,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { gzipSync } from 'node:zlib';
-import { formatNumber, median } from '../comparison/statistics.js';
+import { formatMedian, formatNumber, median } from '../comparison/statistics.js';
 import { writeResults } from '../comparison/results-file.js';
 import { machine, table } from '../comparison/report.js';
 import { servers } from '../comparison/servers.js';
@@ -176,5 +176,5 @@ function verdict(rounds) {
 }
 
 function medianOf(results, valueOf) {
-  return formatNumber(median(results.map(valueOf)).value);
+  return formatMedian(median(results.map(valueOf)));
 }

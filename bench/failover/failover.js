@@ -5,7 +5,7 @@ import { createInterface } from 'node:readline';
 import { setTimeout as delay } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
-import { buildGoPeer, MissingDependencyError, unpack } from '../comparison/cache.js';
+import { buildGoPeer, MissingDependencyError, unpack, versionOf } from '../comparison/cache.js';
 import { median } from '../comparison/statistics.js';
 import { writeResults } from '../comparison/results-file.js';
 import { machine, table } from '../comparison/report.js';
@@ -60,7 +60,10 @@ export async function main(args) {
     rows.push(...rowsOf(scenario, rounds));
     version = rounds[0].version;
   }
-  const parts = { 'failover machine': machine([`etcd ${version}`]), 'failover delays': table(rows) };
+  const parts = {
+    'failover machine': machine([`etcd ${version}`, `${peers.go.title} ${versionOf('go')}`]),
+    'failover delays': table(rows),
+  };
   console.log(Object.values(parts).join('\n\n'));
   if (values.write) await writeResults(parts);
 }

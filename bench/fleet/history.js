@@ -3,7 +3,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { connect } from 'conclave';
 import { machine, table } from '../comparison/report.js';
-import { formatNumber, median } from '../comparison/statistics.js';
+import { formatWithSpread, median } from '../comparison/statistics.js';
 import { withClients } from './real.js';
 import { shapeOf } from './shape.js';
 import { historyShapes } from './suites.js';
@@ -29,8 +29,8 @@ export async function main(args) {
     for (const seed of values.tiny ? [1] : [1, 2, 3])
       rounds.push(await measure(shapeOf({ ...historyShapes[name], seed })));
     const cellOf = (figure) => {
-      const { value, spread } = median(rounds.map((round) => round[figure]));
-      return Number.isNaN(value) ? '' : `${formatNumber(value)} ±${spread}%`;
+      const result = median(rounds.map((round) => round[figure]));
+      return Number.isNaN(result.value) ? '' : formatWithSpread(result);
     };
     rows.push([name, ...['revisions', 'bytes', 'retainedBytes'].map(cellOf)]);
     version = rounds[0].version;

@@ -26,7 +26,9 @@ export async function main(args) {
     const results = await compare(shape, available, options);
     for (const [peer, rounds] of results) {
       table.printRow(labelOf(name, peer), { ...summarize(rounds, 'value'), faults: faultsOf(rounds) });
-      if (options.isReal && rounds.length > 1) table.printRow('  ± %', summarize(rounds, 'spread'));
+      if (options.isReal && rounds.length > 1)
+        for (const [part, label] of Object.entries({ spread: '± %', min: 'min', max: 'max' }))
+          table.printRow(`  ${label}`, summarize(rounds, part));
     }
     if (peers.includes('conclave') && !(results.has('conclave') && faultsOf(results.get('conclave')) === 0))
       process.exitCode = 1;
@@ -59,7 +61,7 @@ async function compare(shape, peers, { rounds, isReal, isProduction }) {
   return measured;
 }
 
-/** @param {'value' | 'spread'} part of the median of each figure */
+/** @param {keyof import('../comparison/statistics.js').Median} part of the median of each figure */
 function summarize(rounds, part) {
   const partOf = (name) => median(rounds.map((figures) => figures[name]))[part];
   return Object.fromEntries(Object.keys(rounds[0]).map((name) => [name, partOf(name)]));

@@ -1,6 +1,6 @@
 // Measures what holding many locks in one process costs etcd under a role, relative to root.
 import { connect } from 'conclave';
-import { formatNumber, median } from '../comparison/statistics.js';
+import { formatMedian, formatNumber, median } from '../comparison/statistics.js';
 import { optionsFor } from '../peers/conclave-adapter.js';
 
 const concurrency = 100;
@@ -19,11 +19,11 @@ export function stressTests({ heldLocks, heldRounds }) {
         asRoot.push(await serverCpuMs(etcd, etcd.rootLogin, locks));
         underRole.push(await serverCpuMs(etcd, etcd.login, locks));
       }
-      const [rootMs, roleMs] = [asRoot, underRole].map((values) => median(values).value);
-      const factor = roleMs / rootMs;
+      const [rootMs, roleMs] = [asRoot, underRole].map(median);
+      const factor = roleMs.value / rootMs.value;
       return {
         title,
-        figures: `etcd CPU time ${formatNumber(roleMs)} ms under a role, ${formatNumber(rootMs)} ms as root (× ${formatNumber(factor)})`,
+        figures: `etcd CPU time ${formatMedian(roleMs)} ms under a role, ${formatMedian(rootMs)} ms as root (× ${formatNumber(factor)})`,
         goals: [{ title: `${title}: etcd CPU time relative to root`, value: factor, atMost: 3 }],
       };
     },

@@ -1,6 +1,6 @@
 // The job queues to compare, and the server that each one uses.
 import { fileURLToPath } from 'node:url';
-import { install, unpack } from '../comparison/cache.js';
+import { install, unpack, versionOf } from '../comparison/cache.js';
 
 const worker = fileURLToPath(new URL('worker.js', import.meta.url));
 
@@ -19,11 +19,22 @@ export const peers = {
   'conclave-prefetch': { title: 'Conclave, prefetch', variantOf: 'conclave' },
   'conclave-batches': { title: 'Conclave, batch handler', variantOf: 'conclave' },
   '26dedad': { title: 'Conclave 0.2', server: 'etcd', command: library('26dedad', unpack) },
-  bullmq: { title: 'BullMQ', server: 'Redis', command: library('bullmq', install) },
-  'pg-boss': { title: 'pg-boss', server: 'PostgreSQL', command: library('pg-boss', install) },
+  bullmq: {
+    title: 'BullMQ',
+    version: versionOf('bullmq'),
+    server: 'Redis',
+    command: library('bullmq', install),
+  },
+  'pg-boss': {
+    title: 'pg-boss',
+    version: versionOf('pg-boss'),
+    server: 'PostgreSQL',
+    command: library('pg-boss', install),
+  },
   'pg-boss-batched': { title: 'pg-boss, batched', variantOf: 'pg-boss' },
   'graphile-worker': {
     title: 'graphile-worker',
+    version: versionOf('graphile-worker'),
     server: 'PostgreSQL',
     command: library('graphile-worker', install),
   },

@@ -4,7 +4,7 @@ import { fileURLToPath } from 'node:url';
 import { parseArgs, promisify } from 'node:util';
 import { machine, table } from '../comparison/report.js';
 import { servers } from '../comparison/servers.js';
-import { formatNumber, median } from '../comparison/statistics.js';
+import { formatMedian, formatNumber, median } from '../comparison/statistics.js';
 import { scenarioNames } from './scenario.js';
 
 const program = fileURLToPath(new URL('real.js', import.meta.url));
@@ -91,7 +91,7 @@ function cellsOf(runs, phase, columns) {
   );
   return Object.keys(columns).map((column) =>
     bySize
-      .map((rounds) => formatNumber(median(rounds.map(({ phases }) => phases[phase][column])).value))
+      .map((rounds) => formatMedian(median(rounds.map(({ phases }) => phases[phase][column]))))
       .join(' / '),
   );
 }

@@ -169,6 +169,32 @@ it("the report relates Conclave's time to the baseline's time, unless the baseli
   expect(times).toContain('| Round | 2 ms ± 0 % | failed |  |');
 });
 
+it('the report names the versions of the peers, and gives the range of a figure that varies by over half', async () => {
+  const { report } = await load<{ report: (measured: object) => Record<string, string> }>(
+    'comparison/report.js',
+  );
+  const { compare } = await load<{ compare: (...args: unknown[]) => Promise<Comparison> }>(
+    'comparison/rounds.js',
+  );
+  const peers = { conclave: { title: 'Conclave' }, go: { title: 'Go', version: '3.6.1' } };
+  const scenario = { title: 'Round', task: { use: 'lock' }, peers, tables: ['times', 'latencies'] };
+  const taking = (...rounds: number[]): object => ({
+    measure: () => ({ elapsedMs: rounds[0], latencies: [1, rounds.shift()] }),
+  });
+  const drivers = { conclave: taking(99, 10, 15, 9), go: taking(99, 10, 16, 9) };
+
+  const { machine, times, latencies } = report({
+    suite: { markerPrefix: '', peers, baseline: 'go' },
+    testbed: { versions: ['etcd 3.5.0'], missing: {}, drivers },
+    compared: [await compare(scenario, drivers, 3)],
+    stressTests: [],
+  });
+
+  expect(machine).toMatch(/, etcd 3\.5\.0, Go 3\.6\.1$/);
+  expect(times).toContain('| Round | 10 ms ± 50 % | 9 to 16 ms |  |');
+  expect(latencies).toContain('| Round | 1 / 10 ms | 1 / 9 to 16 ms |');
+});
+
 it('the benchmark skips a release that the clone does not contain', async () => {
   const { unpack } = await load<{ unpack: (commit: string) => string }>('comparison/cache.js');
   expect(() => unpack('0000000')).toThrow('needs conclave-0000000.tar.gz');
@@ -213,7 +239,7 @@ it.each([
 
   const { results } = await compareOrRepeat({ task, peers: { conclave: {} } }, { conclave }, 3);
 
-  expect(results).toEqual({ conclave: { rate } });
+  expect(results).toMatchObject({ conclave: { rate } });
   expect(tasks).toHaveLength(rates.length);
   expect(Object.values(tasks.at(-1)!)).toEqual([length]);
 });
