@@ -59,7 +59,7 @@ it('every file that a page mentions exists', () => {
 it('finds dead links, and ignores code', () => {
   const a = [
     '# One `thing`, and [another](b.md)',
-    '[this](#one-thing-and-another) [that](b.md#two-1) [file](../c.ts) [web](https://example.org/x)',
+    '[this](#one-thing-and-another) [that](b.md#two-1) [moved](b.md#old) [file](../c.ts) [web](https://example.org/x)',
     '[no anchor](b.md#three) [no page](d.md) [nor here](#two)',
     '`x[0](y)`',
     '```js',
@@ -69,7 +69,7 @@ it('finds dead links, and ignores code', () => {
   ];
   const documents = [
     { file: 'manual/a.md', text: a.join('\n') },
-    { file: 'manual/b.md', text: '## Two\n\n## Two\n' },
+    { file: 'manual/b.md', text: '## Two\n\n## Two\n\n<a id="old"></a>Text.\n' },
   ];
   const exists = (path: string): boolean => ['manual/a.md', 'manual/b.md', 'c.ts'].includes(path);
   expect(deadLinks(documents, exists)).toEqual([
