@@ -72,6 +72,7 @@ describe('concurrent calls on separate Queue objects', () => {
 });
 
 describe('calls that are not awaited', () => {
+  // guarantees.md: queue-call-order
   it('pause and resume a queue in call order', async () => {
     await using world = await World.open();
     const client = await harness(world);
@@ -82,6 +83,7 @@ describe('calls that are not awaited', () => {
     expect(await queue().inspect()).toMatchObject({ isPaused: true });
   });
 
+  // guarantees.md: queue-call-order
   it('change a job in call order, even if validation ends in another order', async () => {
     await using world = await World.open();
     const client = await harness(world);
@@ -135,6 +137,7 @@ describe('calls that are not awaited', () => {
     expect(errors).toMatchObject([{ code: 'CLOSED' }, { code: 'CLOSED' }]);
   });
 
+  // guarantees.md: queue-call-order
   it('create and delete a schedule in call order', async () => {
     await using world = await World.open();
     const queue = (await harness(world)).queue<number>('q');
@@ -144,6 +147,7 @@ describe('calls that are not awaited', () => {
     expect([isDeleted, await queue.schedules()]).toEqual([true, []]);
   });
 
+  // guarantees.md: queue-call-order
   it('replace a set of schedules in call order', async () => {
     await using world = await World.open();
     const queue = (await harness(world)).queue<number>('q');
