@@ -120,7 +120,7 @@ describe('while processes start, pause and crash', () => {
       response.end();
     });
     const mails = conclave.queue<{ readonly to: string }>('mails');
-    const quickly = { 'timeoutMs: 30_000': 'timeoutMs: 2_000', 'every(60_000': 'every(100' };
+    const quickly = { 'timeoutMs: 30_000': 'timeoutMs: 2_000', 'Dead, 60_000': 'Dead, 100' };
     const start = () => programs.start('jobs', { MAIL_URL: service.url }, quickly);
     const [first, second] = [start(), start()];
     await mails.enqueueAll(['busy', 'slow', 'bob'].map((to) => ({ value: { to }, id: `welcome/${to}` })));
@@ -244,6 +244,30 @@ describe('a deploy lets a running request finish', () => {
 });
 
 describe('while etcd is intermittently unavailable', () => {
+  it.concurrent('jobs: the worker outlasts an outage', async ({ onTestFinished }) => {
+    await using own = await Cluster.start();
+    await using producer = await connect({ endpoints: own.endpoints, sessionTtlMs: 60_000 });
+    using service = await OutsideService.start();
+    const others = new RecipePrograms({ endpoint: own.endpoints[0]! });
+    onTestFinished(() => others[Symbol.asyncDispose](), 30_000); // also runs if the test times out
+    const env = { MAIL_URL: service.urlFor('worker') };
+    const worker = others.start('jobs', env, { 'Dead, 60_000': 'Dead, 500' });
+    const mails = producer.queue('mails');
+    const send = async (to: string): Promise<void> => {
+      await mails.enqueue({ to }, { id: to });
+      expect(await mails.waitFor(to)).toMatchObject({ state: 'completed' });
+    };
+    await send('ann');
+
+    own.stop(0);
+    await until(() => worker.stderr.includes('cannot count dead letters'), 'the check fails', 30_000);
+    own.cont(0);
+
+    await send('bob');
+    worker.child.kill('SIGTERM');
+    expect((await worker.ended).status).toBe(0);
+  });
+
   it.concurrent('feature flags: a change reaches a running process, and an invalid value or an etcd outage changes nothing', async ({
     onTestFinished,
   }) => {
