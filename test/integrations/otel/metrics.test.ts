@@ -5,10 +5,10 @@ import { root } from '../../project/program.js';
 import { everyMetric } from './every-metric.js';
 import { Observed } from './observed.js';
 
-it('emits exactly the metrics and labels that the guide lists', async () => {
-  const guide = readFileSync(join(root, 'docs/guide/opentelemetry.md'), 'utf8');
+it('emits exactly the metrics and labels that the reference lists', async () => {
+  const page = readFileSync(join(root, 'docs/reference/diagnostics.md'), 'utf8');
   const words = (cell = ''): string[] => cell.match(/[\w.*]+/g) ?? [];
-  const documented = [...guide.matchAll(/^\| (`(?:conclave|messaging)\..*?)\|(.*?)\|/gm)].flatMap(
+  const documented = [...page.matchAll(/^\| (`(?:conclave|messaging)\..*?)\|(.*?)\|/gm)].flatMap(
     ([, names, labels]) =>
       words(names).flatMap((name) => [name, ...words(labels).map((label) => `${name} ${label}`)]),
   );

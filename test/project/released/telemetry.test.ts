@@ -20,7 +20,9 @@ it.each(releasesSince())('the diagnostics channels of %s keep their names and fi
 it.each(releasesSince('eed2243'))(
   'the OpenTelemetry metrics and spans of %s keep their names, units and attributes',
   async (_, release) => {
-    const [, table = ''] = release.page('opentelemetry.md').split(/\| metric \|/i);
+    // Which of these pages has the table depends on the release.
+    const pages = release.page('opentelemetry.md') + release.page('diagnostics.md');
+    const [, table = ''] = pages.split(/\| metric \|/i);
     const documented = table.match(/^\|.+?\|/gm)!.flatMap((cell) => cell.match(/\w+(\.\w+)+/g) ?? []);
     const before = await telemetryOf(release);
     expect(new Set(before.metrics.map(firstWord))).toEqual(new Set(documented));
