@@ -1,9 +1,9 @@
 import { expect, it } from 'vitest';
 import { documentedSnippets, runSnippet } from '../project/snippet-runner.js';
 
-const testing = 'docs/guide/testing.md';
+const testing = 'docs/reference/testing.md';
 
-// A test copied from the guide must catch the bugs that it targets, and must fail if it tested nothing.
+// A test copied from the manual must catch the bugs that it targets, and must fail if it tested nothing.
 it.each([
   ['does not fence', "await worker.store.put('counter', String(next));", 'seed 1: '],
   ['has a bug', "throw new TypeError('a bug');", 'TypeError: a bug'],
