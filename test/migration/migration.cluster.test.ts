@@ -47,6 +47,7 @@ function expectedOf({ same, differences = {} }: Idiom, side: 0 | 1): object {
   return { ...same, ...Object.fromEntries(fields.map(([name, values]) => [name, values[side]])) };
 }
 
+// migration.md: bullmq-worker
 // migration.md: silent-differences
 // migration.md: from-bullmq
 // migration.md: from-bull
