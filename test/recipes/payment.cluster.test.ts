@@ -8,7 +8,7 @@ import { type ConclaveProgram, until } from '../cli/conclave-program.js';
 import { Cluster } from '../support/rig/cluster.js';
 import { fromNpm } from '../support/rig/packages.js';
 import { type Database, missing, type PostgresServer, sqlIn, startPostgres } from './postgres.js';
-import { RecipePrograms, withTtl } from './recipe-programs.js';
+import { delayEndedByStdin, RecipePrograms, withTtl } from './recipe-programs.js';
 
 let cluster: Cluster;
 let postgres: PostgresServer | undefined;
@@ -124,4 +124,30 @@ it('the fence in docs/guide/fencing.md accepts the first write, and rejects a lo
     [8n, 0],
   ] as const)
     expect((await db.query(update, [token])).rowCount).toBe(changed);
+});
+
+it('the example in docs/guide/fencing.md rejects a former holder once its successor has read', async (context) => {
+  if (postgres === undefined) return context.skip(missing);
+  await db.query('drop table orders');
+  await db.query('create table orders (id int, state text, fence bigint not null default 0)');
+  await db.query("insert into orders values (42, 'paid')");
+  const env = { DATABASE_URL: databaseUrl };
+  const changes = {
+    '// your work': `console.log('read'); await ${delayEndedByStdin};`,
+    ', { timeoutMs: 5_000 });': "); console.log('written');",
+  };
+  const former = programs.start('guide/fencing', env, { ...changes, ...withTtl(3_000) });
+  await former.printed('read');
+  former.child.kill('SIGSTOP');
+  const successor = programs.start('guide/fencing', env, changes);
+  await successor.printed('read');
+
+  former.child.kill('SIGCONT');
+  former.child.stdin!.write('\n');
+  expect((await former.ended).stderr).toContain('Error: order 42: fenced by a newer holder');
+  expect((await db.query('select state from orders')).rows).toEqual([{ state: 'paid' }]);
+
+  successor.child.stdin!.write('\n');
+  await successor.printed('written');
+  expect((await db.query('select state from orders')).rows).toEqual([{ state: 'shipped' }]);
 });
