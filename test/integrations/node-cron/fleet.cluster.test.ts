@@ -1,5 +1,7 @@
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
+import { connect } from '../../../src/index.js';
+import { runCoordinator } from '../../../src/integrations/node-cron/index.js';
 import { until } from '../../cli/conclave-program.js';
 import { PackedProgram } from '../../project/packed-program.js';
 import { root } from '../../project/program.js';
@@ -33,6 +35,8 @@ it('replicas with skewed clocks run no occurrence twice, continue after one is k
   }
 
   expect(new Set(runs().map(({ instant }) => instant)).size).toBe(runs().length);
+  await using conclave = await connect({ endpoints: cluster.endpoints });
+  const claims = await runCoordinator(conclave).runs('report');
   for (const { instant, pid } of runs())
-    expect(replicas[2]!.stdout).toMatch(new RegExp(`^${instant} .+:${pid}$`, 'm'));
+    expect(claims.find((claim) => claim.instant === instant)?.holder.name).toMatch(new RegExp(`.:${pid}$`));
 }, 300_000);
