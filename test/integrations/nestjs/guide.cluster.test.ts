@@ -48,7 +48,7 @@ describe.each([11, 12] as const)('on Nest %i', (nest) => {
   }, installTimeoutMs);
 
   it('the exception filter turns a lock timeout into a 503 that does not name the holder', async () => {
-    const { url } = await programs.serve('guide/nestjs#2');
+    const { url } = await programs.serve('guide/nestjs#3');
     await using hold = await conclave.mutex('stock').acquire();
 
     const response = await fetch(`${url}/recount`, { method: 'POST' });
@@ -64,7 +64,7 @@ describe.each([11, 12] as const)('on Nest %i', (nest) => {
     'drain: true lets a job finish on a repeated $signal (shutdown hooks: $hasHooks)',
     async ({ signal, hasHooks }, { expect }) => {
       const name = `mails-${nest}-${signal}`;
-      const { program, url } = await programs.serve('guide/nestjs#2', {
+      const { program, url } = await programs.serve('guide/nestjs#3', {
         'Locked } from': 'Locked, Processor } from',
         'sessionTtlMs: 60000': 'sessionTtlMs: 60000, drain: true, drainTimeoutMs: 60000',
         'await app.listen(': `${hasHooks ? 'app.enableShutdownHooks();' : ''} await app.listen(`,
