@@ -8,7 +8,7 @@ import { intentOf } from './snippets.js';
 
 // NestJS snippets need decorators, and have a test of their own.
 const typed = documentedSnippets().filter(
-  (each) => each.language === 'ts' && intentOf(each) === 'run' && !each.code.includes('@nestjs'),
+  (each) => each.language === 'ts' && intentOf(each).startsWith('run') && !each.code.includes('@nestjs'),
 );
 
 // Running a snippet only strips its types, so it could use a member that the declarations omit.
