@@ -4,7 +4,7 @@ import { expect, it } from 'vitest';
 import { type State, waitingStates } from '../../../src/queue/model/state.js';
 import { type TransitionRule, transitions } from '../../../src/queue/model/table.js';
 
-const page = fileURLToPath(new URL('../../../docs/guide/queues/job-states.md', import.meta.url));
+const page = fileURLToPath(new URL('../../../docs/reference/queues.md', import.meta.url));
 const rules: readonly (readonly [string, TransitionRule])[] = Object.entries(transitions);
 const isWaiting = (state: State): boolean => (waitingStates as readonly State[]).includes(state);
 const merged = (state: State): string => (isWaiting(state) ? 'waiting' : state);
