@@ -14,6 +14,10 @@ const queueOf = (client: Conclave): Queue => client.queue('q', { attempts: 2 });
 
 /** The symptoms, keyed by row id. */
 const symptoms: Readonly<Record<string, Symptom>> = {
+  'no-workers': {
+    cause: (_, client) => queueOf(client).enqueue('x'),
+    shows: { ready: 1, workers: 0, running: [] },
+  },
   paused: {
     cause: async (world, client) => {
       await queueOf(client).pause();
@@ -26,16 +30,23 @@ const symptoms: Readonly<Record<string, Symptom>> = {
     },
     shows: { isPaused: true, ready: 1 },
   },
-  'no-workers': {
-    cause: (_, client) => queueOf(client).enqueue('x'),
-    shows: { ready: 1, workers: 0, running: [] },
-  },
   'busy-workers': {
     cause: async (world, client) => {
       await queueOf(client).enqueueAll([{ value: 'x' }, { value: 'y' }]);
       await world.run(queueOf(client).receive());
     },
     shows: { ready: 1, workers: 0, running: [{ isOrphan: false }] },
+  },
+  limited: {
+    cause: async (world, client) => {
+      await queueOf(client).setLimits({ concurrency: 1 });
+      await queueOf(client).enqueueAll([{ value: 'x' }, { value: 'y' }]);
+      await world.run(queueOf(client).receive());
+      await expect(world.run(queueOf(client).receive({ timeoutMs: 5_000 }))).rejects.toMatchObject({
+        code: 'WAIT_TIMEOUT',
+      });
+    },
+    shows: { isPaused: false, ready: 1, running: [{ isOrphan: false }] },
   },
   delayed: {
     cause: async (world, client) => {
@@ -44,6 +55,13 @@ const symptoms: Readonly<Record<string, Symptom>> = {
       await (await world.run(queueOf(client).receive())).retry({ delayMs: 3_600_000 });
     },
     shows: { ready: 0, delayed: 2 },
+  },
+  overdue: {
+    cause: async (world, client) => {
+      await queueOf(client).enqueue('x', { delayMs: 1_000 });
+      await world.advance(10_000);
+    },
+    shows: { ready: 0, delayed: 1, workers: 0 },
   },
   grouped: {
     cause: async (world, client) => {
@@ -82,10 +100,18 @@ const symptoms: Readonly<Record<string, Symptom>> = {
     },
     shows: { ready: 0, dead: 1, running: [] },
   },
+  duplicate: {
+    cause: async (world, client) => {
+      await queueOf(client).enqueue('x', { id: 'a' });
+      await (await world.run(queueOf(client).receive())).ack();
+      expect(await queueOf(client).enqueue('y', { id: 'a' })).toMatchObject({ created: false });
+    },
+    shows: { ready: 0, running: [] },
+  },
 };
 
 // runbooks.md: runbooks
-it('inspect reveals each cause of a stuck queue that docs/operations/runbooks.md lists', async () => {
+it('inspect reveals each cause of a stuck queue that docs/guide/queues/job-states.md lists', async () => {
   const rows = documentedTable('stuck-queue-table');
   expect(rows.map(idOf)).toEqual(Object.keys(symptoms));
   for (const { cause, shows } of Object.values(symptoms)) {
