@@ -110,9 +110,9 @@ describe('alerts.yml', () => {
   });
 
   // monitoring.md: observability
-  it('contains every alert that the manual links to a runbook', () => {
+  it('contains exactly the alerts that the manual lists', () => {
     const documented = documentedTable('alert-table').flatMap(([names = '']) => names.match(/\w+/g) ?? []);
-    expect(rules.map(({ alert }) => alert)).toEqual(expect.arrayContaining(documented));
+    expect(new Set(rules.map(({ alert }) => alert))).toEqual(new Set(documented));
   });
 
   it('the client metrics and labels in the manual exist', () => {
