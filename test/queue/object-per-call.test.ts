@@ -84,6 +84,17 @@ describe('calls that are not awaited', () => {
   });
 
   // guarantees.md: queue-call-order
+  it('pause and resume a group in call order', async () => {
+    await using world = await World.open();
+    const queue = (await harness(world)).queue<number>('q');
+    const scope = { group: 'g' };
+    await world.run(Promise.all([queue.pause(scope), queue.resume(scope)]));
+    expect(await queue.limits(scope)).toEqual({});
+    await world.run(Promise.all([queue.pause(scope), queue.resume(scope), queue.pause(scope)]));
+    expect(await queue.limits(scope)).toHaveProperty('paused');
+  });
+
+  // guarantees.md: queue-call-order
   it('change a job in call order, even if validation ends in another order', async () => {
     await using world = await World.open();
     const client = await harness(world);
