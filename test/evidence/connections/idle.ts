@@ -10,8 +10,8 @@ import { FrameReader, frameTypes, preface } from './frames.js';
 import { renewed } from './renewals.js';
 
 const password = 'idle';
-/** The size limit for a request. A queue worker sends the largest ones, which name several keys. */
-const smallBytes = 300;
+/** The size limit for a request. The largest is the periodic count of a queue's four retained ranges. */
+const smallBytes = 350;
 
 /** Runs every kind of watcher on one connection to an etcd that has no activity. */
 export function idleOn(version: EtcdVersion): EnduranceTest {
