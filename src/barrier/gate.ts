@@ -40,7 +40,8 @@ const gateWaits = perClient<SharedWaits<KeySnapshot>>();
  * - A waiter passes if the gate was open at any etcd revision since `wait` read it, even if the gate has
  *   closed again.
  * - If several processes close the gate concurrently, one succeeds and the others get `AlreadyExistsError`.
- * - Calls of `close` and `open` on one Conclave take effect in call order, even if they are not awaited.
+ * - Calls of `close` and `open` on one Conclave take effect in call order, even if they are not awaited,
+ *   unless one rejects with `OutcomeUnknownError`.
  * - A delayed request to open the gate has no effect if the gate was closed again in the meantime.
  *
  * With `{ path }`, the path is used as the key, as in Go's `recipes.Barrier`, so both libraries can share one

@@ -163,7 +163,7 @@ export class Queue<T = unknown, Result = unknown> {
    * calls share, or two if jobs from other processes are waiting.
    *
    * @throws InvalidValueError, TypeError or RangeError, before any I/O
-   * @throws ResourceExhaustedError if the queue is full (`maxSize`) or etcd is over quota
+   * @throws ResourceExhaustedError if the queue is full (`maxSize`)
    * @throws UnavailableError if etcd is unreachable, in which case nothing was enqueued
    * @throws the signal's reason if it aborts before the job is sent, in which case nothing was enqueued
    * @throws OutcomeUnknownError if it is unknown whether the job was enqueued, for example after a later
@@ -482,7 +482,7 @@ export class Queue<T = unknown, Result = unknown> {
   /**
    * Pauses the queue or one `group`, until `resume` is called or for the given time. Once this resolves, no process
    * claims one of its jobs. Running jobs continue. A longer pause is never shortened. Within one Conclave, `pause` and
-   * `resume` take effect in call order.
+   * `resume` take effect in call order, unless one rejects with `OutcomeUnknownError`.
    *
    * @throws the same errors as `enqueue`
    */

@@ -22,8 +22,8 @@ export type TypedJobId<Name extends string> = string & { readonly '~jobType'?: N
 /**
  * A `Queue` that declares its job `types`. Each value is an object whose `type` field names its job type.
  *
- * A value of another type is rejected like one that fails schema validation: `enqueue` throws, and a worker
- * fails the attempt, so that a newer worker can run the job.
+ * `enqueue` rejects a value of another type. A worker leaves such a job to newer workers for an hour, and then
+ * fails its attempts.
  */
 export interface TypedQueue<Types extends JobTypes> extends Queue<
   StandardSchema<JobInput<Types>, JobOutput<Types>>,

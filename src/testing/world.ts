@@ -338,7 +338,7 @@ export class World extends Faults implements AsyncDisposable {
 
   /**
    * Calls `callback` whenever the code under test passes the named probe point. Use it to inject a fault at a
-   * precise moment. docs/guide/testing.md lists the probes.
+   * precise moment. docs/reference/testing.md lists the probes.
    *
    * @param options `client` restricts the callback to that client
    * @returns a handle that reports whether the callback was called, and can remove it

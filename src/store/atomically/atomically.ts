@@ -47,7 +47,7 @@ const maxListedKeys = 3;
  * If the response to the commit is lost, the writes are resent in a way that cannot apply them twice, which
  * often resolves the outcome. It does not if other clients may have written the same values concurrently, or
  * if all written keys are new. The call then rejects with `OutcomeUnknownError`, and the message states
- * whether a delayed request may still be applied. `conclave.atomically` always resolves the outcome.
+ * whether a delayed request may still be applied. `conclave.atomically` resolves these cases too.
  *
  * Behind Envoy, which may resend a request, the commit also writes a receipt. If the user's role
  * does not allow that, or another proxy resends requests, `body` can be committed twice.
