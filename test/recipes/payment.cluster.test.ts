@@ -151,3 +151,29 @@ it('the example in docs/guide/fencing.md rejects a former holder once its succes
   await successor.printed('written');
   expect((await db.query('select state from orders')).rows).toEqual([{ state: 'shipped' }]);
 });
+
+it('the transaction in docs/guide/fencing.md rolls back a frozen holder, and lets its successor commit', async (context) => {
+  if (postgres === undefined) return context.skip(missing);
+  await db.query('drop table orders');
+  await db.query('create table orders (id int, fence bigint not null default 0)');
+  await db.query('create table shipments (order_id int)');
+  await db.query('insert into orders values (42)');
+  const env = { DATABASE_URL: databaseUrl };
+  const former = programs.start('guide/fencing#2', env, {
+    ...withTtl(3_000),
+    '15_000': '3_000',
+    '// your writes': `console.log('inserted'); await ${delayEndedByStdin};`,
+    'throw error;': "console.log('rolled back'); throw error;",
+  });
+  await former.printed('inserted');
+  former.child.kill('SIGSTOP');
+
+  await programs
+    .start('guide/fencing#2', env, { 'client.release();': "console.log('committed');" })
+    .printed('committed');
+  former.child.kill('SIGCONT');
+  former.child.stdin!.write('\n');
+
+  expect((await former.ended).stdout).toBe('inserted\nrolled back\n');
+  expect((await db.query('select * from shipments')).rows).toEqual([{ order_id: 42 }]);
+});
