@@ -74,7 +74,7 @@ function work(options: SeedsOptions, first: number): Promise<Report[]> {
     child.on('error', reject);
     // A bug can loop forever without advancing virtual time. The extra time allows for shrinking.
     const limit = setTimeout(() => child.kill('SIGKILL'), (maxSeconds + 300) * 1_000);
-    child.on('exit', (code, signal) => {
+    child.on('close', (code, signal) => {
       clearTimeout(limit);
       if (code === 0 && reports.length === workloads.length) resolve(reports);
       else reject(new Error(`a simulation process exited with ${code ?? signal}`));

@@ -50,17 +50,25 @@ async function work(job: Job): Promise<void> {
   const unfinished = (): Batch[] => batches.filter((batch) => used() < seconds || needsMore(batch, job));
   for (let seed = first; unfinished().length > 0 && now() < end; seed += slice * step) {
     for (const batch of unfinished()) {
+      if (batch.failure) continue;
       const { weight = 1 } = batch.workload;
       for (let i = 0; i < slice / weight && now() < end; i++) await batch.runSeed(seed + i * step, 'micro');
       if (now() < end) await batch.runSeed(seed, 'full');
+      announceFailure(batch);
     }
   }
   for (const { workload, tally, failure, sometimes } of batches) {
     const report: Report = { workload: workload.name, tally, failure, sometimes: [...sometimes.counts] };
-    process.send?.(report);
+    // Disconnecting discards what the pipe has not accepted yet.
+    await new Promise((resolve) => process.send?.(report, resolve));
   }
   process.removeAllListeners('disconnect');
   process.disconnect();
+}
+
+/** Prints a failed seed immediately, because the reports may be an hour away. */
+function announceFailure({ workload, failure }: Batch): void {
+  if (failure) console.log(`${workload.name}: ${failure.summary}`);
 }
 
 /** Returns whether a batch needs more seeds. It continues beyond the minimum to reach its rare states. */
