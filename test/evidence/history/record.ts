@@ -78,7 +78,7 @@ export interface Change {
   readonly version: number;
   /** The lease ID in hexadecimal, or '0' if there is none. */
   readonly lease: string;
-  /** The Raft term in which the change was observed. Recorded only on a real cluster. */
+  /** The Raft term in which the change was observed. */
   readonly term?: number;
 }
 

@@ -18,7 +18,10 @@ export class Dump {
     this.#now = now;
     this.#onChange = onChange;
     const stream = world.engine.watchStream({
-      message: ({ events }) => this.#add(events.map((event) => changeOf(event, this.#now()))),
+      message: ({ events, header }) => {
+        const term = Number(header.raftTerm);
+        this.#add(events.map((event) => ({ ...changeOf(event, this.#now()), term })));
+      },
       ended: () => {},
     });
     const range = prefix('');

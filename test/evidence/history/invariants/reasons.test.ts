@@ -61,6 +61,13 @@ describe('I10, reasons', () => {
     expect(checkReasons([lost], lifetimesOf(changes), { ...options, changes })).toHaveLength(count);
   });
 
+  it('detects a false loss even if an election follows more than a TTL later', () => {
+    const changes = changesOf('s/1', 't/1', '-t/1', 't/2', '-s/1').map((each, i) => {
+      return { ...each, at: i < 3 ? each.at : 100 * i, term: i < 4 ? 2 : 3 };
+    });
+    expect(checkReasons([lost], lifetimesOf(changes), { ...options, changes })).toHaveLength(1);
+  });
+
   it.each([
     [0, 0],
     [400, 1],

@@ -69,7 +69,7 @@ export function checkReasons(
     const ticket = tickets.get(textOf(input, 'key'));
     if (!ticket || ticket.deletedAt > returnedAt) return [];
     const session = sessionOf(ticket);
-    if (!session || termAt(session.deleteRevision) !== termAt(ticket.createRevision)) return [];
+    if (!session) return [];
     const revokedBy = stalls
       .filter((stall) => stall.client === client && stall.to > returnedAt)
       .reduce(
@@ -77,6 +77,9 @@ export function checkReasons(
         returnedAt + ttlMs,
       );
     if (Math.min(session.deletedAt, closedAt) <= revokedBy) return [];
+    // An election after the lease should have expired does not explain why it survived.
+    const next = changes.find(({ at }) => at > revokedBy);
+    if (termAt(next?.revision ?? Infinity) !== termAt(ticket.createRevision)) return [];
     return report(`${ticket.key} was reported lost on release, but its session stayed alive`);
   });
 }
