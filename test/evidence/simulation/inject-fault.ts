@@ -140,6 +140,7 @@ function endLeases(peer: Peer, isStalledLeader: boolean, { world, onEarlyRevoke 
   if (own.length === 0) return;
   onEarlyRevoke(peer);
   if (isStalledLeader) return world.stalledLeaderRevokes(peer);
+  peer.isDisturbed = true; // as with World's own faults, the leak check waits for the session's deadline
   for (const lease of own) world.engine.expireLease(lease);
 }
 
