@@ -1,5 +1,6 @@
 import { toBytes, toText } from '../../base/bytes.js';
 import { chunks } from '../../base/collections.js';
+import { isConclaveError } from '../../base/errors.js';
 import { mapInTurns } from '../../base/in-turns.js';
 import { compare, get, type GetOp, put, txn } from '../../store/model/operations.js';
 import type { KeyValue } from '../../store/model/results.js';
@@ -179,20 +180,26 @@ async function fire(
       body,
     }),
   );
+  const fillGroups = (): void => jobs.forEach(({ body }) => groups.promote(body.group));
   runtime.probe('queue.fire');
-  const { succeeded, header } = await store.commitAlone(
-    {
-      if: [...firings.map(({ kv }) => compare.modRevision(kv.key, '=', kv.modRevision)), ...floors.if],
-      then: [
-        ...updated.map(({ key, value }) => put(key, value)),
-        ...floors.then,
-        ...enqueues.map((move) => txn(move)),
-      ],
-    },
-    { signal },
-  );
+  const { succeeded, header } = await store
+    .commitAlone(
+      {
+        if: [...firings.map(({ kv }) => compare.modRevision(kv.key, '=', kv.modRevision)), ...floors.if],
+        then: [
+          ...updated.map(({ key, value }) => put(key, value)),
+          ...floors.then,
+          ...enqueues.map((move) => txn(move)),
+        ],
+      },
+      { signal },
+    )
+    .catch((error: unknown) => {
+      if (isConclaveError(error, 'OUTCOME_UNKNOWN')) fillGroups();
+      throw error;
+    });
   runtime.probe('queue.fired');
-  if (succeeded || store.mayDuplicate) for (const { body } of jobs) groups.promote(body.group);
+  if (succeeded || store.mayDuplicate) fillGroups();
   if (!succeeded) return undefined;
   return updated.map((kv) => ({ ...kv, modRevision: header.revision }));
 }

@@ -80,6 +80,9 @@ async function commit(
     .commitAlone({ if: floors.if, then: [...floors.then, ...moves] }, { signal })
     .catch((error: unknown) => {
       if (isConclaveError(error, 'NOT_FOUND')) for (const retention of retentions) retention?.forget();
+      // If the moves were applied, the restarted task will not find these jobs.
+      if (isConclaveError(error, 'OUTCOME_UNKNOWN'))
+        for (const { routing } of batch) context.groups.promote(routing?.group);
       throw error;
     });
   await Promise.all(batch.map(async ({ id }, i) => retentions[i]?.afterWrite(id)));

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { type Conclave, type Queue, toText } from '../../../src/index.js';
 import { World } from '../../../src/testing/index.js';
-import { isFill, isForgetting } from '../requests.js';
+import { isEnqueue, isFill, isForgetting, isPromotion, isReclaim, isRelease } from '../requests.js';
 
 const fills = { method: 'txn', where: isFill } as const;
 
@@ -85,6 +85,39 @@ it('close does not wait for a fill while etcd is over quota', async () => {
   await world.run(client.close());
 
   expect(world.now() - startedAt).toBeLessThan(2_000);
+});
+
+describe('maintenance fills a slot immediately if it loses the response', () => {
+  const group = 'g';
+
+  it.each<[string, typeof isFill, (queue: Queue) => Promise<unknown>]>([
+    ['promoting a delayed job', isPromotion, (queue) => queue.enqueue(0, { group, delayMs: 1_000 })],
+    ['firing a schedule', isEnqueue, (queue) => queue.schedule('t', { everyMs: 5_000 }, 0, { group })],
+    [
+      'releasing a held job',
+      isRelease,
+      async (queue) => {
+        await queue.enqueueFlow([
+          { id: 'first', value: 0 },
+          { id: 'second', value: 1, group, after: ['first'] },
+        ]);
+        await (await queue.receive()).ack();
+      },
+    ],
+    ['dead-lettering an orphan', isReclaim, (queue) => pairs(queue).then(() => queue.receive())],
+  ])('while %s', async (_, where, prepare) => {
+    await using world = await World.open({ trace: false });
+    const [maintainer, other] = [await startMaintainer(world), await world.client()];
+    world.latency(maintainer, { requestMs: 5 });
+    const lost = world.dropReply(maintainer, { method: 'txn', where });
+    await world.run(prepare(other.queue('q', { maxCrashes: 1 })));
+    world.crash(other);
+
+    while (!lost.hasFired) await world.advance(50);
+    await world.advance(200);
+
+    expect(await world.run(maintainer.queue('q').inspect())).toMatchObject({ ready: 1, grouped: 0 });
+  });
 });
 
 describe('maintenance fills a slot within seconds', () => {
