@@ -123,7 +123,8 @@ export class GroupFill {
     const { defaults, isWorker } = this.#request;
     const ofWorkers = keeper ? keeper.groupRate : workerRate;
     const groupRate = isWorker ? (defaults.groupRate ?? ofWorkers) : (ofWorkers ?? defaults.groupRate);
-    const strictGroupOrder = defaults.strictGroupOrder && (isWorker || this.#groupConcurrency === 1);
+    // Strict workers return surplus jobs, but other workers would not notice a slot that a producer left free.
+    const strictGroupOrder = isWorker && defaults.strictGroupOrder;
     return groupLimitsOf(
       { groupConcurrency: this.#groupConcurrency, groupRate, strictGroupOrder },
       overrides,

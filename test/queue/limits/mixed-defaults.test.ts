@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import type { Rate } from '../../../src/index.js';
-import { perHour, perSecond, Tenants } from './tenants.js';
+import { perHour, perSecond, Tenants, upTo } from './tenants.js';
 
 const yearly = { everyMs: 365 * 86_400_000 };
 
@@ -147,6 +147,26 @@ it.each([null, 4])(
     expect(t.world.revision).toBe(revision);
   },
 );
+
+it.each([
+  [{}, 3],
+  [{ groupConcurrency: 2 }, 3],
+  [{ strictGroupOrder: true }, 1],
+])('with a strict producer and an override of 3, a worker with %j runs %i jobs', async (options, running) => {
+  await using t = await Tenants.open();
+  await t.queue.setLimits({ group: 'a', concurrency: 3 });
+  await t.worker(options, { jobMs: 1_000 });
+  const producer = (await t.world.client()).queue('q', { strictGroupOrder: true });
+
+  for (const value of upTo(4)) {
+    await t.world.run(producer.enqueue(value, { group: 'a' }));
+    await t.world.advance(50);
+  }
+  expect(t.values).toEqual(upTo(running));
+
+  await t.world.advance(4_000);
+  expect(t.values).toEqual(upTo(4));
+});
 
 it("a producer that runs maintenance fills a group by the workers' rate, not by its own", async () => {
   await using t = await Tenants.open();
