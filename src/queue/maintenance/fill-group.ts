@@ -179,7 +179,7 @@ export class GroupFill {
   }
 
   #admit(snapshot: GroupSnapshot, jobs: readonly AdmittedJob[]): Move {
-    const { revision, state } = snapshot;
+    const { revision } = snapshot;
     const { layout } = this.#context;
     const moves = jobs.map(({ job, slot, admission }, index): Move => {
       const from = this.#locationOf(job);
@@ -189,7 +189,7 @@ export class GroupFill {
       // A job that has yielded its slot since the read comes first.
       return { if: [...move.if, this.#request.search.isFirstInLane(job)], then: move.then };
     });
-    if (state.overridesRevision === 0n && !this.#request.recheck) return combineMoves(moves);
+    // A job that has regained a slot since the read would be behind these in the ready lane.
     // After a change of the limit, a free index does not prove that the group has room.
     return combineMoves([...moves, this.#noNewSlot(snapshot)]);
   }

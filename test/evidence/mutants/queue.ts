@@ -299,7 +299,7 @@ export const queueMutants: readonly Mutant[] = [
   {
     name: 'queue: a job overtakes an earlier job of its group whose slot was taken',
     file: 'src/queue/maintenance/fill-group.ts',
-    find: 'return combineMoves(moves);',
+    find: 'return combineMoves([...moves, this.#noNewSlot(snapshot)]);',
     replace: 'return { if: [], then: moves.map((move) => txn(move)) };',
     test: 'queue-group-order',
   },

@@ -334,6 +334,21 @@ it('a late fill does not pass a job that has yielded its slot #late-fill-order',
   expect(t.values).toEqual([0, 1]);
 });
 
+it('a late fill does not pass a job that has yielded its slot and regained it', async () => {
+  await using t = await Tenants.open();
+  await t.enqueue(1, 'a');
+  const producer = await t.world.client();
+  t.world.delayRequest(producer, { method: 'txn', where: isFill, ms: 100, isSilent: true });
+  await producer.queue('q', { groupConcurrency: 2 }).enqueue(1, { group: 'a' });
+  await t.world.advance(10);
+  await t.queue.pause({ group: 'a' });
+  await t.world.advance(10);
+  await t.queue.resume({ group: 'a' });
+  await t.world.advance(200);
+  await t.worker({ groupConcurrency: 2 });
+  expect(t.values).toEqual([0, 1]);
+});
+
 it.each([
   'slot/a/0',
   'place/x',
