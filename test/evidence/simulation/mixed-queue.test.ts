@@ -1,8 +1,12 @@
 import { describe, expect, it } from 'vitest';
+import { Random } from '../../../src/testing/random.js';
 import { limitedQueue } from '../workload/limited-queue.js';
 import { expectedRows, mixedQueue } from '../workload/mixed-queue.js';
+import { drawDefaults } from '../workload/mixed/limit.js';
 import { Batch } from './batch.js';
+import { drawFor } from './plan.js';
 import { mixedQueueOf } from './released.js';
+import { run } from './run.js';
 import { survey } from './survey.js';
 
 describe('the mixed queue workload', () => {
@@ -18,6 +22,17 @@ describe('the mixed queue workload', () => {
   // guarantees.md: pause-not-shortened
   it('obeys limits that keep changing', async () => {
     expect(await survey(limitedQueue, 1, 3)).toEqual([]);
+  });
+
+  it("does not wait for the cleanup of the workers' own group rate", async () => {
+    const seed = 1798821433;
+    expect(drawDefaults(new Random(seed)).groupRate).toBeDefined();
+    const { violations, ms } = await run(
+      { ...drawFor(limitedQueue, 'micro', seed), faults: [] },
+      limitedQueue,
+    );
+    expect(violations).toEqual([]);
+    expect(ms).toBeLessThan(150_000);
   });
 
   it('finds known bugs of eed2243', async () => {

@@ -77,14 +77,12 @@ async function awaitCleanup(actor: Actor): Promise<void> {
   const start = `${contextOf(conclave).namespace}/queue/${queueName}/`;
   const exists = async (name: string): Promise<boolean> =>
     (await conclave.store.get(prefix(start + name), { countOnly: true })).count > 0;
+  // `workers/limits` stays while the workers have a group rate.
+  const hasLeftovers = async (): Promise<boolean> =>
+    (await exists('limits/')) || (!actor.limits?.groupRate && (await exists('workers/limits')));
   const stop = new AbortController();
   const working = completeAll(actor, stop.signal);
-  for (
-    let ms = 0;
-    ms < 150_000 && ((await exists('limits/')) || (await exists('workers/limits')));
-    ms += 5_000
-  )
-    await actor.context.pause(5_000);
+  for (let ms = 0; ms < 150_000 && (await hasLeftovers()); ms += 5_000) await actor.context.pause(5_000);
   stop.abort();
   await working;
 }
