@@ -9,6 +9,8 @@ export function checkGroupOrder({ timeline: { transitions } }: JobHistory): Viol
   const yielded = new Set<string>();
   /** The revision at which each job entered its lane with a slot, by a retry or a change of priority. */
   const enteredReady = new Map<string, number>();
+  /** The ready jobs that had started before they were replaced. A yield in flight still lets them keep their slots. */
+  const replaced = new Set<string>();
   const violations: Violation[] = [];
   let moved: Transition[] = [];
   for (const [i, transition] of transitions.entries()) {
@@ -17,6 +19,8 @@ export function checkGroupOrder({ timeline: { transitions } }: JobHistory): Viol
     else waiting.set(id, transition);
     if (after.state !== 'ready') enteredReady.delete(id);
     else if (!staysInLane(transition)) enteredReady.set(id, revision);
+    if (after.state !== 'ready') replaced.delete(id);
+    else if (hasStarted(before) && !hasStarted(after)) replaced.add(id);
     if (!staysInLane(transition)) yielded.delete(id);
     else if (before.state !== after.state) moved.push(transition);
     if (staysInLane(transition) && before.state === 'ready' && after.state === 'grouped') yielded.add(id);
@@ -27,6 +31,7 @@ export function checkGroupOrder({ timeline: { transitions } }: JobHistory): Viol
         (each) =>
           (yielded.has(job.id) || yielded.has(each.id)) &&
           (enteredReady.get(each.id) ?? 0) <= promotionReadAt(job) &&
+          !(job.after.state === 'grouped' && replaced.has(each.id)) &&
           hasSwapped(job, each),
       );
       if (other) violations.push({ rule: 'yield', what: `${describe(job)} changed places with ${other.id}` });
@@ -49,9 +54,12 @@ function hasSwapped(job: Transition, other: Transition): boolean {
   const otherBefore = isConcurrent ? other.before : other.after;
   const isFirst = precedes(job.after, other.after);
   // A job that has a slot from an earlier attempt is the last to yield.
-  const { state, record } = isFirst ? job.before : otherBefore;
-  if (state === 'ready' && (record.because ?? 'retried') !== 'retried') return false;
+  if (hasStarted(isFirst ? job.before : otherBefore)) return false;
   return precedes(job.before, otherBefore) !== isFirst;
+}
+
+function hasStarted({ state, record }: Snapshot): boolean {
+  return state === 'ready' && (record.because ?? 'retried') !== 'retried';
 }
 
 function staysInLane({ before, after }: Transition): boolean {
