@@ -142,21 +142,27 @@ it.concurrent.each(kinds)(
   },
 );
 
-it.concurrent.each(kinds)(
+// A login that overlaps the change can fail with either password. The tests above cause logins, because their
+// changes of users and roles invalidate all signed tokens, so this one does not run concurrently.
+it.each(kinds)(
   'with %s that expire after 5 s, a changed password is fetched on demand, and the old one causes an AuthError',
   async (kind) => {
     const etcd = clusters[kind];
     await etcd.user('rotated', { readwrite: ['rotated/'] });
-    let password = 'rotated';
+    let password = Promise.resolve('rotated');
     const rotating = await etcd.as('rotated', { password: () => password });
-    const stale = await etcd.as('rotated', { password });
+    const stale = await etcd.as('rotated');
     const hold = await rotating.mutex('m').acquire();
+    // Opening the watch stream needs a login, so do it before the waiter would.
+    const watch = rotating.store.watch('rotated/k')[Symbol.asyncIterator]();
+    expect((await watch.next()).value).toMatchObject({ kind: 'created' });
     const waiting = rotating.mutex('m').acquire();
-    password = 'another one';
-    await etcd.admin.userChangePassword({ name: 'rotated', password });
+    password = etcd.admin.userChangePassword({ name: 'rotated', password: 'new' }).then(() => 'new');
+    await password;
     await rotating.store.put('rotated/k', '');
     await expect(stale.store.get('rotated/k')).rejects.toThrow(AuthError);
     await hold.release();
     await (await waiting).release();
+    await watch.return();
   },
 );
