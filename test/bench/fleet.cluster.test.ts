@@ -39,11 +39,13 @@ it('the fleet benchmark runs on etcd, also with all releases on one queue, and o
   if (bullmq) expectMeasured(bullmq, ['cli ms']);
 });
 
-it('the fleet benchmark prints the spread below each row of real rounds', async () => {
-  const [row, spread, ...others] = await rowsOf(`${steady} --rounds 2 --real --peers conclave`);
+it('the fleet benchmark prints the spread and range below each row of real rounds', async () => {
+  const [row, spread, min, max, ...others] = await rowsOf(`${steady} --rounds 2 --real --peers conclave`);
 
   expectMeasured(row, ['p50 ms']);
   expect(spread?.['p50 ms']).toBeGreaterThanOrEqual(0);
+  expect(min?.['p50 ms']).toBeLessThanOrEqual(row!['p50 ms']!);
+  expect(max?.['p50 ms']).toBeGreaterThanOrEqual(row!['p50 ms']!);
   expect(others).toEqual([]);
 });
 
