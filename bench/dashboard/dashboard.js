@@ -162,8 +162,8 @@ function sizeTable(rounds) {
 const blockHeadings = ['Longest block', 'In the worst round'];
 
 function blockCells(results) {
-  const blocks = results.map(({ blockMs }) => blockMs);
-  return [median(blocks).value, Math.max(...blocks)].map((ms) => `${Math.round(ms)} ms`);
+  const blocks = results.map(({ blockMs }) => Math.round(blockMs));
+  return [`${formatMedian(median(blocks))} ms`, `${Math.max(...blocks)} ms`];
 }
 
 function verdict(rounds) {

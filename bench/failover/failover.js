@@ -6,7 +6,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import { buildGoPeer, MissingDependencyError, unpack, versionOf } from '../comparison/cache.js';
-import { median } from '../comparison/statistics.js';
+import { isNoisy, median } from '../comparison/statistics.js';
 import { writeResults } from '../comparison/results-file.js';
 import { machine, table } from '../comparison/report.js';
 import { now } from '../coordination/clock.js';
@@ -143,7 +143,9 @@ function summarize(operations, recoveredAt, stoppedAt) {
 }
 
 function rowsOf({ role, fault }, rounds) {
-  const outage = seconds(median(rounds.map(({ outageMs }) => outageMs)).value);
+  const outages = median(rounds.map(({ outageMs }) => outageMs));
+  const shownMs = isNoisy(outages) ? [outages.min, outages.max] : [outages.value];
+  const outage = [...new Set(shownMs.map(seconds))].join(' to ');
   return kinds.map((kind, row) => [
     ...(row === 0 ? [`${role} ${fault}`, outage] : ['', '']),
     kind,
