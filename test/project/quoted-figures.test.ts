@@ -36,3 +36,10 @@ it.each(['README.md', 'docs/reference/performance.md'])(
     }
   },
 );
+
+it('bench/results.md has no figure whose spread exceeds half its value', () => {
+  const spreads = [...read('bench/results.md').matchAll(/± ?(\d+) ?%/g)].map(([, text]) => Number(text));
+
+  expect(spreads).not.toEqual([]);
+  expect(spreads.filter((spread) => spread > 50)).toEqual([]);
+});
