@@ -153,7 +153,7 @@ it.each(kinds)(
     const rotating = await etcd.as('rotated', { password: () => password });
     const stale = await etcd.as('rotated');
     const hold = await rotating.mutex('m').acquire();
-    // Opening the watch stream needs a login, so do it before the waiter would.
+    // The session opens the watch stream in the background, with a login. Wait until it is open.
     const watch = rotating.store.watch('rotated/k')[Symbol.asyncIterator]();
     expect((await watch.next()).value).toMatchObject({ kind: 'created' });
     const waiting = rotating.mutex('m').acquire();
