@@ -36,7 +36,7 @@ import {
   checkQueueOptions,
   type EnqueueOptions,
 } from './model/options.js';
-import { prepareJob } from './model/prepare-job.js';
+import { checkJobList, prepareJob } from './model/prepare-job.js';
 import { Retention } from './model/retention.js';
 import {
   type JobStreamOptions,
@@ -206,8 +206,8 @@ export class Queue<T = unknown, Result = unknown> {
     jobs: readonly NewJob<InputOf<T>, JobId>[],
     options?: AbortOptions,
   ): Promise<readonly Enqueued[]> {
-    if (!Array.isArray(jobs)) throw new TypeError('enqueueAll requires an array of { value, ...options }');
     const what = this.#title('enqueueAll');
+    checkJobList(jobs, '{ value, ...options }', what);
     const { length } = jobs;
     const results: (Enqueued | undefined)[] = [];
     try {
@@ -251,8 +251,7 @@ export class Queue<T = unknown, Result = unknown> {
       return jobs.map(({ id }) => byId.get(String(id)));
     };
     return EnqueueAbort.run(signalOf(options, what), what, async (abort) => {
-      if (!Array.isArray(jobs))
-        throw new TypeError(`${what}: expected an array of { id, value, after, ...options }`);
+      checkJobList(jobs, '{ id, value, after, ...options }', what);
       await this.#producer.enqueueFlow(jobs, { abort, results });
       this.#afterHolding();
       return inGivenOrder().flatMap((each) => each ?? []);

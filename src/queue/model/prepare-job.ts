@@ -103,6 +103,15 @@ export interface JobInput extends EnqueueOptions<JobId> {
   readonly after?: readonly JobId[] | undefined;
 }
 
+/** Rejects bare values, whose fields would otherwise be reported as unknown options. */
+export function checkJobList(jobs: unknown, shape: string, what: string): void {
+  const expected = `${what}: expected an array of ${shape}`;
+  if (!Array.isArray(jobs)) throw new TypeError(expected);
+  jobs.forEach((job, i) => {
+    if (!('value' in Object(job))) throw new TypeError(`${expected}, but jobs[${i}] has no "value" property`);
+  });
+}
+
 /** Copies all that the caller could change in jobs that are not validated yet. */
 export function copiesOf<Job extends JobInput>(jobs: readonly Job[], kind?: 'flow'): readonly Job[] {
   return jobs.map((job) => {
