@@ -134,7 +134,7 @@ it('the example in docs/guide/fencing.md rejects a former holder once its succes
   const env = { DATABASE_URL: databaseUrl };
   const changes = {
     '// your work': `console.log('read'); await ${delayEndedByStdin};`,
-    ', { timeoutMs: 5_000 });': "); console.log('written');",
+    ', { timeoutMs: 30_000 });': "); console.log('written');",
   };
   const former = programs.start('guide/fencing', env, { ...changes, ...withTtl(3_000) });
   await former.printed('read');
