@@ -103,13 +103,15 @@ export interface JobInput extends EnqueueOptions<JobId> {
   readonly after?: readonly JobId[] | undefined;
 }
 
-/** Rejects bare values, whose fields would otherwise be reported as unknown options. */
+/**
+ * Rejects a list of bare values, whose fields would otherwise be reported as unknown options. It checks only the first,
+ * because it cannot yield to the event loop. Every job is validated when it is prepared.
+ */
 export function checkJobList(jobs: unknown, shape: string, what: string): void {
   const expected = `${what}: expected an array of ${shape}`;
   if (!Array.isArray(jobs)) throw new TypeError(expected);
-  jobs.forEach((job, i) => {
-    if (!('value' in Object(job))) throw new TypeError(`${expected}, but jobs[${i}] has no "value" property`);
-  });
+  if (0 in jobs && !('value' in Object(jobs[0])))
+    throw new TypeError(`${expected}, but jobs[0] has no "value" property`);
 }
 
 /** Copies all that the caller could change in jobs that are not validated yet. */

@@ -10,11 +10,12 @@ describe.each([
     async (bare) => {
       await using world = await World.open();
       const queue = (await world.client()).queue('q');
-      await expect(queue[method]([{ id: 'a', value: null }, bare as never])).rejects.toThrow(
+      await expect(queue[method]([bare as never])).rejects.toThrow(
         new TypeError(
-          `queue "q": ${method}: expected an array of ${shape}, but jobs[1] has no "value" property`,
+          `queue "q": ${method}: expected an array of ${shape}, but jobs[0] has no "value" property`,
         ),
       );
+      await expect(queue[method]([{ id: 'a', value: null }, bare as never])).rejects.toThrow(TypeError);
       expect(await queue.get('a')).toBeUndefined();
     },
   );
