@@ -636,6 +636,12 @@ export class Queue<T = unknown, Result = unknown> {
    * Removes all waiting jobs, or only those of one `group` or older than `olderThanMs`. Running jobs and
    * dead-letter jobs are not affected. Works while etcd is over quota.
    *
+   * Guarantees: the call removes the jobs that were waiting at its first read, even if they move to another waiting
+   * state, and it ends while others keep enqueueing. A job stays if it is enqueued, replaced, given a new value or
+   * retried from the dead-letter queue after that read.
+   *
+   * Not guaranteed: workers can still claim jobs during the call, so `pause` the queue first if none may start.
+   *
    * @returns the number of jobs removed
    * @throws TypeError or RangeError, before any I/O
    * @throws UnavailableError, ClosedError or AuthError, in which case some jobs may have been removed

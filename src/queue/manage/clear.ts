@@ -1,23 +1,34 @@
+import { isDeepStrictEqual } from 'node:util';
 import { abortableWrites } from '../../base/abort-options.js';
 import { toText } from '../../base/bytes.js';
 import { chunks } from '../../base/collections.js';
 import { isConclaveError } from '../../base/errors.js';
 import { checkDuration } from '../../base/numbers.js';
 import { checkOptions, checkSignal, raceSignal } from '../../base/wait.js';
-import { get, prefix, txn } from '../../store/model/operations.js';
+import { get, txn } from '../../store/model/operations.js';
 import type { KeyValue } from '../../store/model/results.js';
-import { ReadPacer } from '../../store/read/read-pacer.js';
-import { scan } from '../../store/read/scan.js';
+import { type ReadItem, ReadPacer } from '../../store/read/read-pacer.js';
 import { fastBackoff, isUnavailableOrUnknown, retry } from '../../store/request/retry.js';
 import { jobsPerTransaction, type Move } from '../model/batch.js';
 import type { QueueContext } from '../model/context.js';
 import type { GroupFilter } from '../model/group-filter.js';
+import { readHistory } from '../model/history.js';
+import { ifReadable } from '../model/if-readable.js';
 import { idIn } from '../model/lane.js';
 import { locate } from '../model/locate.js';
-import { isWaiting, type JobLocation, nextRunIn, waitingAt, withBody } from '../model/location.js';
+import {
+  isWaiting,
+  type JobLocation,
+  nextRunIn,
+  waitingAt,
+  type WaitingLocation,
+  withBody,
+} from '../model/location.js';
 import { groupToChange } from '../model/options.js';
+import { bodyIn, decode, type HeldRecord, type NewBody } from '../model/records.js';
 import { transition } from '../model/transition.js';
 import { GroupReader } from '../read/group-reader.js';
+import { BulkScan, reportCount } from './bulk-scan.js';
 import type { GroupScope } from './limits.js';
 
 export interface ClearOptions extends GroupScope {
@@ -29,6 +40,9 @@ export interface ClearOptions extends GroupScope {
    */
   readonly olderThanMs?: number | undefined;
 }
+
+/** Jobs that were enqueued after the wall-clock time `latest` are kept. */
+type CheckedOptions = GroupFilter & { readonly latest: number };
 
 /** The removal of a waiting job or of a pending next run. */
 interface Removal {
@@ -58,7 +72,7 @@ export async function clear(
   const olderThanMs = checkDuration(options.olderThanMs ?? 0, `${what}: olderThanMs`);
   const signal = checkSignal(options, what);
   const latest = olderThanMs === 0 ? Infinity : client.runtime.wallNow() - olderThanMs;
-  const clearing = new Clearing(context, { group, latest, signal }, onGroup);
+  const clearing = new Clearing(context, { ...options, group, latest, signal }, onGroup);
   await abortableWrites(
     { signal, what },
     () => clearing.hasSent,
@@ -74,91 +88,127 @@ class Clearing {
   readonly #bodies: ReadPacer;
   /** Set if only one group is cleared. */
   readonly #reader: GroupReader | undefined;
-  /** The keys of the grouped jobs that were kept, whose bodies a second scan need not read. */
-  readonly #kept = new Set<string>();
-  readonly #latest: number;
-  readonly #signal: AbortSignal | undefined;
+  readonly #scan: BulkScan;
+  readonly #options: CheckedOptions;
   readonly #onGroup: (group: string) => void;
 
-  /** @param options jobs that were enqueued after the wall-clock time `latest` are kept */
-  constructor(
-    context: QueueContext,
-    { group, latest, signal }: GroupFilter & { readonly latest: number },
-    onGroup: (group: string) => void,
-  ) {
+  constructor(context: QueueContext, options: CheckedOptions, onGroup: (group: string) => void) {
+    const { group } = options;
     this.#context = context;
     this.#bodies = new ReadPacer(context.client.store);
     this.#reader =
       group === undefined ? undefined : new GroupReader(context.client.store, context.layout, group);
-    this.#latest = latest;
-    this.#signal = signal;
+    this.#scan = new BulkScan(context.client.store, `${context.layout.title}: clear`);
+    this.#options = options;
     this.#onGroup = onGroup;
   }
 
   /** Sends no write after the signal aborts. */
   async run(): Promise<void> {
     const { layout } = this.#context;
-    const grouped = this.#reader ? layout.group(this.#reader.group).prefix : layout.grouped;
-    // In this order, a job that advances is found in its next state, and dependents are removed before the
-    // removal of their dependencies could dead-letter them.
-    for (const start of [layout.held, layout.delayed, grouped]) await this.#clearAt(start);
-    await this.#clearReady();
-    // A ready job moves back to its group's lane if a limit holds it back, for example right after a pause.
-    const before = this.count;
-    await this.#clearAt(grouped);
-    if (this.count > before) await this.#clearReady();
+    const reader = this.#reader;
+    const before = { count: this.count, revision: this.#scan.revision };
+    // Dependents are removed before the removal of their dependencies could start or dead-letter them.
+    await this.#clear(await this.#heldKeys());
+    await this.#clearAt(layout.delayed);
+    await this.#clearAt(reader ? layout.group(reader.group).prefix : layout.grouped);
+    if (reader) await this.#clear((await this.#scan.read((at) => reader.slotHolders(at))).ready);
+    else await this.#clearAt(layout.ready.prefix);
+    // After a compaction, a job may have moved to a key that the scan had already passed.
+    const wasCompacted = this.#scan.revision !== (before.revision || this.#scan.start);
+    if (wasCompacted && this.count > before.count) await this.run();
+  }
+
+  /** Returns the newest key first, because a flow writes each job after its dependencies. */
+  async #heldKeys(): Promise<readonly string[]> {
+    const held = [];
+    for await (const page of this.#pages(this.#context.layout.held)) {
+      for (const kv of page) {
+        const { index = 0 }: Partial<HeldRecord> = ifReadable(() => decode(kv)) ?? {};
+        held.push({ key: toText(kv.key), revision: Number(kv.createRevision), index });
+      }
+    }
+    return held.sort((a, b) => b.revision - a.revision || b.index - a.index).map(({ key }) => key);
   }
 
   async #clearAt(start: string): Promise<void> {
-    const pageSize = this.#reader?.pageSizeAt(start) ?? jobsPerTransaction;
+    for await (const page of this.#pages(start)) await this.#clear(page.map(({ key }) => toText(key)));
+  }
+
+  /** Only a value in `held` can be large. */
+  async *#pages(start: string): AsyncGenerator<readonly KeyValue[]> {
+    const pageSize = jobsPerTransaction * (start === this.#context.layout.held ? 1 : 12);
     this.#throwIfStopped();
-    for await (const page of scan(this.#context.client.store, prefix(start), { pageSize })) {
-      const unseen = page.filter(({ key }) => !this.#kept.has(toText(key)));
-      const own = this.#reader ? await this.#reader.filter(unseen) : unseen;
-      for (const some of chunks(own, jobsPerTransaction)) await this.#clear(some);
+    for await (const page of this.#scan.pages(start, { pageSize })) {
+      yield this.#reader ? await this.#reader.filter(page) : page;
       this.#throwIfStopped();
     }
   }
 
-  async #clearReady(): Promise<void> {
-    if (!this.#reader) return this.#clearAt(this.#context.layout.ready.prefix);
-    const { ids } = await this.#reader.slots();
-    for (const some of chunks(ids, jobsPerTransaction))
-      await this.#remove(await readable(some.map((id) => this.#locateRemoval(id, false))));
-  }
-
   #throwIfStopped(): void {
     this.#context.client.closing.throwIfAborted();
-    this.#signal?.throwIfAborted();
+    this.#options.signal?.throwIfAborted();
   }
 
-  async #clear(page: readonly KeyValue[]): Promise<void> {
+  /** Removes the jobs that the scan found at these keys, wherever they wait now. */
+  async #clear(keys: readonly string[]): Promise<void> {
     const { layout } = this.#context;
-    const reads = page.map(({ key }) => [get(layout.job(idIn(toText(key))))]);
-    const results = await this.#bodies.readAll(reads);
-    await this.#remove(await readable(page.map((kv, i) => this.#removalAt(kv, results[i]?.kvs[0]))));
+    for (const some of chunks(keys, jobsPerTransaction)) {
+      this.#throwIfStopped();
+      const found = await this.#bodies.readAll(some.map((key) => [get(key), get(layout.job(idIn(key)))]));
+      await this.#remove(await readable(some.map((key, i) => this.#removalAt(key, found[i]?.kvs ?? []))));
+    }
   }
 
   async #remove(found: readonly Removal[]): Promise<void> {
     let removals = found;
-    for (let retries = 0; removals.length > 0; retries++) {
-      const moved = await this.#commit(removals);
-      if (retries === maxRetries) return;
-      removals = await readable(moved.map(({ id, isNextRun }) => this.#locateRemoval(id, isNextRun)));
+    for (let retries = 0; removals.length > 0 && retries <= maxRetries; retries++) {
+      const { failed, isInDoubt } = await this.#commit(removals);
+      const moved = await readable(failed.map(({ id, isNextRun }) => this.#locateRemoval(id, isNextRun)));
+      // After a lost response, a failed comparison may mean that the first request removed the job.
+      this.count += removals.length - (isInDoubt ? moved : failed).length;
+      reportCount(this.#options, this.count);
+      removals = moved;
     }
   }
 
-  async #removalAt(kv: KeyValue, body: KeyValue | undefined): Promise<Removal | undefined> {
-    const key = toText(kv.key);
+  async #removalAt(key: string, [kv, body]: ReadItem['kvs']): Promise<Removal | undefined> {
+    if (!kv) return body && this.#locateRemoval(idIn(key), false);
     if (nextRunIn(kv)) return this.#locateRemoval(idIn(key), true);
     const location = waitingAt(this.#context.layout, key, kv);
-    const removal = location && this.#removal(withBody(location, body), false);
-    if (!removal && location?.state === 'grouped') this.#kept.add(key);
-    return removal;
+    return location && this.#jobRemoval(withBody(location, body), body);
   }
 
   async #locateRemoval(id: string, isNextRun: boolean): Promise<Removal | undefined> {
-    return this.#removal((await locate(this.#context, id)).location, isNextRun);
+    const also = get(this.#context.layout.job(id), { keysOnly: true });
+    const { location, also: body } = await locate(this.#context, id, { also });
+    if (!isNextRun || !location.nextRun) return this.#jobRemoval(location, body);
+    return location.nextRun.modRevision > this.#scan.start ? undefined : this.#removal(location, true);
+  }
+
+  async #jobRemoval(from: JobLocation, body: KeyValue | undefined): Promise<Removal | undefined> {
+    if (!isWaiting(from)) return undefined;
+    const isOlder = !body || body.modRevision <= this.#scan.start || (await this.#wasAccepted(from, body));
+    return isOlder ? this.#removal(from, false) : undefined;
+  }
+
+  /**
+   * Checks whether a body that was written during the call had been accepted before it, as a job or as a pending
+   * next run. Only history shows that, because older releases do not mark a `replace`. If it is compacted, the job stays.
+   */
+  async #wasAccepted({ id, body, record }: WaitingLocation, { createRevision }: KeyValue): Promise<boolean> {
+    const { client, layout } = this.#context;
+    const { start, revision } = this.#scan;
+    if (!body || revision !== start) return false;
+    const isCreated = createRevision > start;
+    if (isCreated && record.because === 'retried') return false;
+    const read = get(isCreated ? layout.heldOf(id) : layout.job(id), { revision: start });
+    const kv = (await readHistory(this.#context, [read], this.#options.signal ?? client.closing))?.[0].kvs[0];
+    const past = isCreated ? nextRunIn(kv)?.body : bodyIn(kv);
+    // The replace of an early build can write the same body again.
+    if (!past || isDeepStrictEqual(past, body)) return false;
+    const content = (each: NewBody): object => ({ ...each, place: 0, priority: 0, steps: 0 });
+    return isDeepStrictEqual(content(past), content(body));
   }
 
   /** The move compares what was read, so it spares a job that has changed its group since. */
@@ -168,18 +218,17 @@ class Clearing {
     const routing = isNextRun ? nextRun?.body : isWaiting(from) ? from.routing : undefined;
     if (this.#reader && routing?.group !== this.#reader.group) return undefined;
     if (isNextRun) {
-      if (!nextRun || nextRun.body.enqueuedAt > this.#latest) return undefined;
+      if (!nextRun || nextRun.body.enqueuedAt > this.#options.latest) return undefined;
       return { id, isNextRun, group: undefined, move: transition(layout, { cause: 'dropNextRun', from }) };
     }
-    if (!isWaiting(from) || (from.body?.enqueuedAt ?? 0) > this.#latest) return undefined;
+    if (!isWaiting(from) || (from.body?.enqueuedAt ?? 0) > this.#options.latest) return undefined;
     const move = transition(layout, { cause: 'clear', from, to: { kind: 'absent' } });
     return { id, isNextRun, group: from.routing.group, move };
   }
 
-  /** @returns the removals whose jobs had moved */
-  async #commit(removals: readonly Removal[]): Promise<readonly Removal[]> {
+  async #commit(removals: readonly Removal[]): Promise<{ failed: readonly Removal[]; isInDoubt: boolean }> {
     const { store, runtime, closing } = this.#context.client;
-    this.#signal?.throwIfAborted();
+    this.#options.signal?.throwIfAborted();
     this.hasSent = true;
     const then = removals.map(({ move }) => txn(move));
     const request = { isRepeated: false };
@@ -188,16 +237,16 @@ class Clearing {
       shouldRetry: (error) => {
         request.isRepeated ||= isConclaveError(error, 'OUTCOME_UNKNOWN');
         return (
-          request.isRepeated && isUnavailableOrUnknown(error) && !closing.aborted && !this.#signal?.aborted
+          request.isRepeated &&
+          isUnavailableOrUnknown(error) &&
+          !closing.aborted &&
+          !this.#options.signal?.aborted
         );
       },
     });
     for (const group of new Set(removals.flatMap(({ group }) => group ?? []))) this.#onGroup(group);
-    // After a lost response, a failed comparison may mean that the first request removed the job.
-    const moved =
-      request.isRepeated || !result ? [] : removals.filter((_, i) => !result.responses[i]?.succeeded);
-    this.count += removals.length - moved.length;
-    return moved;
+    const failed = removals.filter((_, i) => !result?.responses[i]?.succeeded);
+    return { failed, isInDoubt: request.isRepeated || !result };
   }
 }
 

@@ -30,6 +30,7 @@ import { type Dependency, freshRecord, type JobRecord } from '../model/records.j
 import type { JobTarget } from '../model/target.js';
 import { transition } from '../model/transition.js';
 import { type DeadLetter, type DeadLetterOf, letterIn } from '../read/dead-letter.js';
+import { BulkScan, reportCount } from './bulk-scan.js';
 import type { GroupScope } from './limits.js';
 
 export interface DropOptions extends GroupScope {
@@ -79,8 +80,13 @@ export class DeadLetters<Input = unknown> {
   /** The signature without options, for use as a callback. @hidden */
   list(): AsyncGenerator<DeadLetter, void, undefined>;
   async *list(options?: GroupFilter): AsyncGenerator<DeadLetter, void, undefined> {
-    const filter = checkGroupFilter(options, this.#title('list'));
-    for await (const page of this.#pages(filter)) yield* page.map(letterIn);
+    const { client, layout } = this.#context;
+    const { group, signal } = checkGroupFilter(options, this.#title('list'));
+    client.closing.throwIfAborted();
+    for await (const page of scan(client.store, prefix(layout.dead), { pageSize, signal })) {
+      yield* page.filter((kv) => isInGroup(kv, group)).map(letterIn);
+      client.closing.throwIfAborted();
+    }
   }
 
   /**
@@ -126,11 +132,12 @@ export class DeadLetters<Input = unknown> {
     return this.#retryOne(id, { what, signal: signalOf(options, what) });
   }
 
-  #retryOne(id: string, call: AbortableCall & GroupFilter): Promise<boolean> {
+  /** @param only the mod revision of the only dead letter that may be retried */
+  #retryOne(id: string, call: AbortableCall, only?: bigint): Promise<boolean> {
     return this.#withStoreTimeout(call, async (signal) => {
       while (true) {
         const kv = await this.#read(id, signal);
-        if (!kv || !isInGroup(kv, call.group)) return false;
+        if (!kv || kv.modRevision !== (only ?? kv.modRevision)) return false;
         const dead = deadAt(kv);
         if (!dead.letter)
           throw new ConflictError(
@@ -143,7 +150,10 @@ export class DeadLetters<Input = unknown> {
 
   /**
    * Moves all readable dead-letter jobs, or those of one `group`, back to the queue, with one or a few
-   * transactions per page. Jobs that are dead-lettered during the call may be skipped.
+   * transactions per page.
+   *
+   * Guarantees: only the jobs that were dead at the call's first read are retried, each at most once. A job that
+   * is dead-lettered later stays, even if this call has retried it.
    *
    * @returns the number of jobs retried
    * @throws TypeError or RangeError for an invalid or misspelled `group`, before any I/O
@@ -156,7 +166,7 @@ export class DeadLetters<Input = unknown> {
     const { layout } = this.#context;
     const what = this.#title('retryAll');
     const call = { what, ...lenientScope(options, what) };
-    return this.#countOverPages(call, async (page, count) => {
+    return this.#countOverPages(call, options, async (page, count) => {
       const jobs = page.flatMap((kv) => {
         const dead = leniently(kv);
         if (!dead.letter) return [];
@@ -167,7 +177,8 @@ export class DeadLetters<Input = unknown> {
           this.#retry(batch, signal).catch(unlessTooLarge),
         );
         if (isDone) count(batch.length);
-        else for (const { id } of batch) if (await this.#retryOne(id, call)) count(1);
+        else
+          for (const { id, modRevision } of batch) if (await this.#retryOne(id, call, modRevision)) count(1);
       }
     });
   }
@@ -196,6 +207,9 @@ export class DeadLetters<Input = unknown> {
    * per page. Works while etcd is over quota. An unreadable job has no age or group, so it is deleted only when
    * you delete all jobs.
    *
+   * Guarantees: only the jobs that were dead at the call's first read are deleted. A job that is dead-lettered
+   * later stays, including a dependent of a deleted job.
+   *
    * @returns the number of jobs that this call deleted
    * @throws TypeError or RangeError for invalid options, before any I/O
    * @throws the same errors as `retry`. Jobs from earlier pages are already deleted.
@@ -209,7 +223,7 @@ export class DeadLetters<Input = unknown> {
     const call = { what, group: groupToChange(options, what), signal: checkSignal(options, what) };
     const drop = (jobs: readonly DeadLocation[]): Promise<boolean> =>
       this.#withStoreTimeout(call, (signal) => this.#drop(jobs, signal));
-    return this.#countOverPages(call, async (page, count) => {
+    return this.#countOverPages(call, options, async (page, count) => {
       const old = page.map(leniently).filter(({ letter }) => (letter?.at ?? Infinity) <= latest);
       if (old.length === 0) return;
       if (await drop(old).catch(unlessTooLarge)) count(old.length);
@@ -217,14 +231,22 @@ export class DeadLetters<Input = unknown> {
     });
   }
 
-  /** Calls `act` with each page. @returns the number of jobs that it reported as changed */
+  /** Calls `act` with each page of the jobs that were dead at the start. @returns the number of jobs that it reported as changed */
   #countOverPages(
     call: AbortableCall & GroupFilter,
+    options: unknown,
     act: (page: readonly KeyValue[], count: (jobs: number) => void) => Promise<void>,
   ): Promise<number> {
+    const { client, layout } = this.#context;
+    const bulk = new BulkScan(client.store, call.what);
+    const isIncluded = (kv: KeyValue): boolean => kv.modRevision <= bulk.start && isInGroup(kv, call.group);
     let total = 0;
     const run = async (): Promise<number> => {
-      for await (const page of this.#pages(call)) await act(page, (jobs) => (total += jobs));
+      client.closing.throwIfAborted();
+      for await (const page of bulk.pages(layout.dead, { pageSize, signal: call.signal })) {
+        await act(page.filter(isIncluded), (jobs) => reportCount(options, (total += jobs)));
+        client.closing.throwIfAborted();
+      }
       return total;
     };
     return abortableWrites(call, () => total > 0, run);
@@ -291,15 +313,6 @@ export class DeadLetters<Input = unknown> {
   async #read(id: string, signal: AbortSignal): Promise<KeyValue | undefined> {
     const { client, layout } = this.#context;
     return (await client.store.get(layout.deadOf(id), { signal })).kvs[0];
-  }
-
-  async *#pages({ group, signal }: GroupFilter): AsyncGenerator<readonly KeyValue[], void, undefined> {
-    const { client, layout } = this.#context;
-    client.closing.throwIfAborted();
-    for await (const page of scan(client.store, prefix(layout.dead), { pageSize, signal })) {
-      yield page.filter((kv) => isInGroup(kv, group));
-      client.closing.throwIfAborted();
-    }
   }
 
   #withStoreTimeout<T>(
