@@ -39,6 +39,7 @@ const layers = {
     'base/keys.ts',
     'base/lookalikes.ts',
     'base/quota.ts',
+    'queue/manage/bulk-scan.ts',
     'queue/model/keys.ts',
     'queue/read/job-search.ts',
     'queue/queue.ts',

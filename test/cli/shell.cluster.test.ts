@@ -81,6 +81,30 @@ it('a result is worded for people on a terminal, and keeps its released wording 
   expect(terminal.shown).toContain('0 retried');
 });
 
+it.each([
+  ['clear q', 'removed'],
+  ['retry q --all', 'retried'],
+  ['drop q --all', 'dropped'],
+])('conclave queue %s shows its progress only on a terminal, and not with --json', async (line, verb) => {
+  await using conclave = await connect(server.address);
+  const queue = conclave.queue('q');
+  const addJob = async (): Promise<void> => {
+    await queue.enqueue(0);
+    if (verb !== 'removed') await (await queue.receive()).fail('no');
+  };
+  const onTerminal = async (command: string): Promise<string> => {
+    await addJob();
+    await using terminal = new Terminal(command, [server.address], 80);
+    await terminal.ended;
+    return terminal.shown;
+  };
+
+  expect(await onTerminal(`queue ${line}`)).toBe(`\r${verb} 1 job\x1b[K\r\r\x1b[K1 ${verb}\r\n`);
+  expect(await onTerminal(`queue ${line} --json`)).toMatch(/^\{.*:1\}\r\n$/);
+  await addJob();
+  expect(await shell(`conclave queue ${line}`)).toMatch(/^1 [a-z ]+\nexit 0\n$/);
+});
+
 it('conclave inspect shows how long a lock has been held and how long its waiters have waited', async () => {
   // `heldSince` is recorded at the first renewal after 5 s, and a session is renewed every third of its TTL.
   await using conclave = await connect({ endpoints: server.address, sessionTtlMs: 18_000 });

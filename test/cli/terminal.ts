@@ -11,10 +11,11 @@ export class Terminal implements AsyncDisposable {
   readonly ended: Promise<unknown>;
   shown = '';
 
-  constructor(command: string, endpoints: readonly string[]) {
+  /** @param columns the width, which is 0 for a pseudo-terminal whose size was never set */
+  constructor(command: string, endpoints: readonly string[], columns = 0) {
     // Without `exec`, some shells stay alive and also report the Ctrl-C.
     const conclave = `exec "${process.execPath}" "${join(root, 'dist/cli/main.js')}" ${command}`;
-    this.#script = spawn('script', ['-qec', conclave, '/dev/null'], {
+    this.#script = spawn('script', ['-qec', `stty cols ${columns}; ${conclave}`, '/dev/null'], {
       env: { ...process.env, CONCLAVE_ENDPOINTS: endpoints.join(',') },
     });
     this.#script.stdout?.setEncoding('utf8').on('data', (text: string) => (this.shown += text));

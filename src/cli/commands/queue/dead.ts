@@ -5,6 +5,7 @@ import { oneLine, usageError } from '../../failure.js';
 import { printJson, printTable, warn, wording } from '../../io/printing.js';
 import { notFoundInQueue, warnIfUnknown } from '../../hints/unknown-resource.js';
 import { defined } from '../../args/option.js';
+import { withProgress } from './bulk-progress.js';
 import { groupOption, inGroup } from './group-option.js';
 
 /** A queue, or one of its groups. */
@@ -79,7 +80,9 @@ export const queueDrop: Command = command({
   prepare: ({ operands: [name, id], options }) => checkSelection({ name, id, ...options }, 'delete'),
   async run(conclave, { name, id, group }, context) {
     if (id !== undefined) return settle(conclave, { name, id, did: 'drop' }, context);
-    const dropped = await conclave.queue(name).deadLetters.dropAll(defined({ group }));
+    const dropped = await withProgress(context, 'dropped', (progress) =>
+      conclave.queue(name).deadLetters.dropAll({ ...defined({ group }), ...progress }),
+    );
     context.print({ dropped }, `${dropped} dropped`);
     if (dropped === 0) await warnIfUnknown(conclave, { kind: 'queue', name, group });
   },
@@ -101,9 +104,11 @@ function checkSelection(selection: Selection, verb: string): Selection {
   return selection;
 }
 
-async function retryAll(conclave: Conclave, { name, group }: Scope, { print }: Context): Promise<void> {
-  const retried = await conclave.queue(name).deadLetters.retryAll(defined({ group }));
-  print({ retried }, wording({ terminal: `${retried} retried`, piped: `${retried} put back` }));
+async function retryAll(conclave: Conclave, { name, group }: Scope, context: Context): Promise<void> {
+  const retried = await withProgress(context, 'retried', (progress) =>
+    conclave.queue(name).deadLetters.retryAll({ ...defined({ group }), ...progress }),
+  );
+  context.print({ retried }, wording({ terminal: `${retried} retried`, piped: `${retried} put back` }));
   if (retried === 0) await warnIfUnknown(conclave, { kind: 'queue', name, group });
 }
 

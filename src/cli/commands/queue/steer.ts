@@ -3,13 +3,15 @@ import { parseDuration } from '../../args/option-values.js';
 import { printJson, printTable, warn, wording } from '../../io/printing.js';
 import { notFoundInQueue, warnIfUnknown } from '../../hints/unknown-resource.js';
 import { defined } from '../../args/option.js';
+import { withProgress } from './bulk-progress.js';
 import { groupOption } from './group-option.js';
 
 export const queueClear: Command = command({
   name: 'queue clear',
   description: `Delete the waiting jobs of a queue or group.
 
-Running jobs and dead-letter jobs are not affected. This command works even while etcd is over quota.`,
+Running jobs, dead-letter jobs and jobs that arrive during the command are not affected. This command works even while
+etcd is over quota.`,
   examples: ['conclave queue clear mails', 'conclave queue clear mails --group acme --older-than 24h'],
   operands: ['NAME'],
   options: {
@@ -20,10 +22,12 @@ Running jobs and dead-letter jobs are not affected. This command works even whil
       parse: parseDuration,
     },
   },
-  async run(conclave, { operands: [name], options }, { print }) {
+  async run(conclave, { operands: [name], options }, context) {
     const { group, 'older-than': olderThanMs } = options;
-    const removed = await conclave.queue(name).clear(defined({ group, olderThanMs }));
-    print({ name, group, removed }, `${removed} removed`);
+    const removed = await withProgress(context, 'removed', (progress) =>
+      conclave.queue(name).clear({ ...defined({ group, olderThanMs }), ...progress }),
+    );
+    context.print({ name, group, removed }, `${removed} removed`);
     if (removed === 0) await warnIfUnknown(conclave, { kind: 'queue', name, group });
   },
 });
