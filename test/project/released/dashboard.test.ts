@@ -65,6 +65,15 @@ const addedIn26dedad = {
   ],
 };
 
+const addedIn6248ebd = {
+  views: [
+    { view: 'queue', thing: resource('queue', 'unknown type'), state: 'ready', type: 'resize' },
+    { view: 'queue', thing: resource('queue', 'jobs'), state: 'dead', search: 'nobody' },
+    { view: 'job', thing: resource('queue', 'expiring'), id: 'dependency' },
+  ],
+  actions: [],
+};
+
 it.each(releasesSince('eed2243'))(
   'the dashboard keeps the routes, status codes, JSON fields and Prometheus series of %s',
   async (_, release) => {
@@ -100,6 +109,7 @@ async function responsesOf(library: Package, release: Release): Promise<string[]
     { views, actions },
     ...(release.isAtLeast('5411ad2') ? [addedIn5411ad2] : []),
     ...(release.isAtLeast('26dedad') ? [addedIn26dedad] : []),
+    ...(release.isAtLeast('6248ebd') ? [addedIn6248ebd] : []),
   ];
   try {
     for (const view of offered.flatMap((each) => each.views))

@@ -58,7 +58,7 @@ describe.each(releasesSince())('%s', (commit, release) => {
   });
 });
 
-describe.each(releasesSince('eed2243'))('the maintenance of %s', (commit) => {
+describe.each(releasesSince('eed2243'))('the maintenance of %s', (commit, release) => {
   it.each([0, keepDeadMs])('dead-letters the dependent of a job that expires after %i ms', async (ms) => {
     await using world = await World.open();
     const released = open(world, commit);
@@ -69,7 +69,7 @@ describe.each(releasesSince('eed2243'))('the maintenance of %s', (commit) => {
         { id: 'b', value: 0, after: ['a'] },
       ]),
     );
-    const outcome = old.waitFor('a');
+    const outcomes = Promise.all([old.waitFor('a'), old.waitFor('b')]);
     await world.advance(1_000);
     const worker = await world.client();
     await failNext(world, worker.queue('q', { keepDeadMs: ms }));
@@ -77,8 +77,10 @@ describe.each(releasesSince('eed2243'))('the maintenance of %s', (commit) => {
 
     await world.advance(4 * keepDeadMs);
 
-    expect(await outcome).toMatchObject({ state: 'dead' });
-    expect(await world.run(old.inspect())).toMatchObject({ ready: 0, held: 0, dead: 1 });
+    expect(await outcomes).toMatchObject([{ state: 'dead' }, { state: 'dead' }]);
+    // A release that knows keepDeadMs passes it on to the dependent.
+    const dead = release.isAtLeast('6248ebd') ? 0 : 1;
+    expect(await world.run(old.inspect())).toMatchObject({ ready: 0, held: 0, dead });
     await world.run(released.close());
   });
 });

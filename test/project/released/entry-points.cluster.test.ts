@@ -5,6 +5,14 @@ import { everyUse } from './every-use.js';
 import { missingFrom } from './fields.js';
 import { current, oldest, type Package, releasesSince } from './released.js';
 
+// Uses that the release itself rejects while the types of the queue are type parameters.
+const genericQueueUses = [
+  // An earlier overload matches, whose result is a conditional type.
+  /^Queue: takes<Promise<JobEnd<Expected>>>\(it\.waitFor(\.bind\(null\))?<Expected>/,
+  // The generated value has only `type`, because its other fields are unknown.
+  /^TypedQueue: takes<Parameters<typeof it\.enqueue>>/,
+];
+
 const exceptions: Readonly<Record<string, readonly RegExp[]>> = {
   // Uses that eed2243 already rejected. No signature accepts both them and what that release added.
   '493d73e': [
@@ -13,13 +21,8 @@ const exceptions: Readonly<Record<string, readonly RegExp[]>> = {
     // A third argument is another error code, so a callback cannot ignore it.
     /^isConclaveError: .*, extra: /,
   ],
-  // Uses that the release itself rejects while the types of the queue are type parameters.
-  '26dedad': [
-    // An earlier overload matches, whose result is a conditional type.
-    /^Queue: takes<Promise<JobEnd<Expected>>>\(it\.waitFor(\.bind\(null\))?<Expected>/,
-    // The generated value has only `type`, because its other fields are unknown.
-    /^TypedQueue: takes<Parameters<typeof it\.enqueue>>/,
-  ],
+  '26dedad': genericQueueUses,
+  '6248ebd': genericQueueUses,
 };
 
 describe.each(releasesSince())('the entry points of %s', (commit, release) => {

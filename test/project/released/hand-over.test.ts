@@ -3,11 +3,11 @@ import type { Conclave } from '../../../src/index.js';
 import { World } from '../../../src/testing/index.js';
 import { libraryOf } from '../../evidence/simulation/released.js';
 import { handOverKeys, takeTurns } from '../../lock/take-turns.js';
-import { releases } from './released.js';
+import { releasesSince } from './released.js';
 
-it.each(releases.map(({ commit }) => commit))(
-  '%s takes turns with clients that hand a mutex over, and receives no notice',
-  async (commit) => {
+it.each(releasesSince())(
+  '%s takes turns with clients that hand a mutex over, and receives notices only if it knows them',
+  async (commit, release) => {
     await using world = await World.open({ trace: false });
     const { transport, runtime } = world.peer();
     await using released = libraryOf(commit).open(transport, { runtime });
@@ -20,6 +20,6 @@ it.each(releases.map(({ commit }) => commit))(
     await world.run(takeTurns(clients, 'm', 10));
 
     expect(handOvers).toBeGreaterThan(5);
-    expect(await handOverKeys(world.store)).toHaveLength(3);
+    expect(await handOverKeys(world.store)).toHaveLength(release.isAtLeast('6248ebd') ? 4 : 3);
   },
 );

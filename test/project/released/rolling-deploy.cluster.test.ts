@@ -709,6 +709,31 @@ describe.each(deploys)('in the rolling deploy %s', (namespace, { release, one, o
     stop.abort();
     await working;
   });
+
+  if (!release.isAtLeast('6248ebd')) return;
+
+  it('a dead letter of one version expires, and the other version dead-letters its dependent', async () => {
+    const [mine, theirs] = [first.queue('expiring', { keepDeadMs: 0 }), second.queue('expiring')];
+    await theirs.enqueueFlow([
+      { id: 'dependency', value: 'x' },
+      { id: 'dependent', value: 'x', after: ['dependency'] },
+    ]);
+    await (await mine.receive(longWait)).fail('no');
+    expect(await theirs.waitFor('dependent', longWait)).toMatchObject({ state: 'dead' });
+    expect(await theirs.get('dependency')).toBeUndefined();
+  });
+
+  it('a job of a type that one version does not know reaches the other version with all its attempts', async () => {
+    const rejecting = first.queue('new type', { types: { mail: one.load('conclave').jobType() } });
+    const knowing = second.queue('new type');
+    await knowing.enqueue({ type: 'resize' }, { id: 'job', attempts: 1 });
+    const stop = new AbortController();
+    const working = rejecting.work({ mail: () => {} }, { signal: stop.signal, onError: () => stop.abort() });
+    await working;
+    const delivery = await knowing.receive(longWait);
+    expect(delivery).toMatchObject({ id: 'job', attempt: 1, isLastAttempt: true });
+    await delivery.ack();
+  });
 });
 
 describe.each(releasesSince())('parties of %s', (namespace, release) => {

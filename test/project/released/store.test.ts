@@ -6,6 +6,7 @@ import { outcome } from '../../lock/observe.js';
 import { current, type Release, releasesSince } from './released.js';
 import { OldStore, storedBy } from './stored.js';
 
+const { jobType } = current.load('conclave');
 const { runCoordinator } = current.load('conclave/node-cron');
 const { instrument } = current.load('conclave/otel');
 const { relayOutbox } = current.load('conclave/outbox');
@@ -583,6 +584,41 @@ describe.each(releasesSince('26dedad'))('with the features of %s, the current ve
     const tryTake = (perMs: number): Promise<boolean> =>
       old.world.run(old.client.rateLimiter('changed', { max: 1, perMs }).tryTake());
     expect([await tryTake(500_000), await tryTake(1_000)]).toEqual([false, true]);
+  });
+});
+
+describe.each(releasesSince('6248ebd'))('with the features of %s, the current version', (_, release) => {
+  it('lets a dead letter expire, and then dead-letters its dependent', async () => {
+    await using old = await OldStore.open(release);
+    const queue = old.client.queue('expiring');
+    expect(await drain(old, queue, ({ id }) => id)).toEqual([]);
+    expect(await queue.inspect()).toMatchObject({ dead: 1, held: 1 });
+    await old.expireLeases();
+    expect(await drain(old, queue, ({ id }) => id)).toEqual([]);
+    expect([await queue.get('dependency'), await queue.get('dependent')]).toMatchObject([
+      undefined,
+      { state: 'dead' },
+    ]);
+  });
+
+  it.each([
+    [0, undefined],
+    [3_660_000, 'dead'],
+  ])('continues the hour of grace of a job of an unknown type after %i ms', async (laterMs, state) => {
+    await using old = await OldStore.open(release);
+    await old.endOldProcesses();
+    old.world.jumpWall(old.client, laterMs);
+    const queue = old.client.queue('unknown type', { types: { mail: jobType() } });
+    await old.world.run(outcome(queue.receive({ timeoutMs: 200 })));
+    expect((await queue.deadLetters.get('resize')) && 'dead').toBe(state);
+  });
+
+  it('waits for the turn of a stalled call, and then deletes it', async () => {
+    await using old = await OldStore.open(release);
+    const startedAt = old.world.now();
+    expect(await old.world.run(old.client.queue('contended').cancel('doc'))).toBe('waiting');
+    expect(old.world.now() - startedAt).toBeGreaterThanOrEqual(1_000);
+    expect((await old.world.store.get(prefix('conclave/queue/contended/turn/'))).count).toBe(0);
   });
 });
 

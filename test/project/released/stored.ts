@@ -59,7 +59,8 @@ export class OldStore implements AsyncDisposable {
       const puts = due.map(({ key, value, lease = 0 }) => put(key, value, { lease: BigInt(lease) }));
       await store.txn({ then: puts.length > 0 ? puts : [put('nothing', '')] });
     }
-    const sessions = leasesOf(stored.keys.filter(({ key }) => /^\w+\/session\//.test(key)));
+    // A maintenance ticket can be on a role lease, which ends with its process.
+    const sessions = leasesOf(stored.keys.filter(({ key }) => /^\w+\/session\/|\/keepers\//.test(key)));
     return new OldStore(world, await world.client(), sessions);
   }
 

@@ -124,6 +124,12 @@ async function exercise(library: Package): Promise<void> {
   stop.abort();
   await world.run(working);
 
+  if (Reflect.has(library.load('conclave'), 'jobType')) {
+    const typed = client.queue('typed', { types: { mail: library.load('conclave').jobType() } });
+    await typed.enqueue({ type: 'mail' }, { group: 'ann' });
+    await (await world.run(typed.receive())).fail('no');
+  }
+
   world.dropRequest(client, { method: 'get' });
   await world.run(client.store.get('anything'));
   await client.mutex('m').acquire();
