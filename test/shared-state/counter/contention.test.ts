@@ -85,7 +85,11 @@ describe('a contended counter', () => {
 
   it.each([
     ['under a low limit on operations', 32, ['current']],
-    ['beside the released versions', 128, ['current', 'eed2243', 'current', '5411ad2', 'current', '26dedad']],
+    [
+      'beside the released versions',
+      128,
+      ['current', 'eed2243', 'current', '5411ad2', 'current', '26dedad', 'current', '6248ebd'],
+    ],
   ])('counts a burst exactly %s', async (_, maxTxnOps, versions) => {
     await using world = await World.open({ trace: false });
     world.engine.maxTxnOps = maxTxnOps;
