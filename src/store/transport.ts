@@ -132,6 +132,13 @@ export interface Stream<Command> {
 export interface StreamListener<Message> {
   message(message: Message): void;
   ended(error: TransportError): void;
+  /**
+   * Called if the member is shutting down, to send the last commands. The stream ends after their responses,
+   * or immediately without this method.
+   *
+   * @internal
+   */
+  stopping?(): void;
 }
 
 /** The request and response types of each unary method. */

@@ -141,7 +141,7 @@ export class GuardedTransport implements Transport {
     const start = (failure?: TransportError): void => {
       if (failure) ended(unsent(failure));
       if (isClosed) return;
-      inner = open({ message, ended });
+      inner = open({ ...listener, message, ended });
       for (const command of buffered.splice(0)) inner.send(command);
     };
     if (this.#mustChoose) void this.#identity.choose(endpoint).then(start);

@@ -310,6 +310,11 @@ export class KeepAlive {
         if (lease) this.#refused(lease, error);
         else this.#broken(error);
       },
+      // Other clients may delay the member's exit, so start the outage with a full TTL.
+      stopping: () => {
+        for (const lease of this.#leases.values()) if (lease.rejections === 0) this.#send(lease);
+        this.#schedule();
+      },
     });
     this.#stream = { endpoint, stream };
     // Responses to renewals sent on an earlier stream cannot be matched, so those renewals are discarded.

@@ -1,8 +1,9 @@
 import type { Socket } from 'node:net';
 
 import { isUntrusted } from '../../store/request/outcome.js';
+import { clockWithoutStalls } from '../../store/request/stall-timer.js';
 import { memberProbe } from '../../store/model/operations.js';
-import { TransportError } from '../../store/transport.js';
+import { type StreamListener, TransportError } from '../../store/transport.js';
 import { Authenticator, type Token, type Tokens } from './authenticator.js';
 import type { ActiveCall, ActiveCalls, RequestHeaders } from './calls.js';
 import type { CredentialGate } from './credential-gate.js';
@@ -19,6 +20,8 @@ import { loginRpc, type RpcDefinition, toFrame, unaryRpcs } from './wire/rpcs.js
 
 /** How long a login stays in flight after its callers have timed out. */
 const lateLoginMs = 30_000;
+/** How much longer than the first handshake a probe may take. A relay can hold it for seconds while it retries. */
+const probeGraceMs = 1_000;
 
 /** What the connections of one transport share. */
 export interface ConnectionContext {
@@ -46,6 +49,8 @@ export class EtcdConnection implements Tokens {
   #http2: Promise<Http2Connection> | undefined;
   /** The socket of each address that was dialed. Once the connection is open, it uses one of them. */
   readonly #sockets: Socket[] = [];
+  /** For each open stream, the function that ends it if the member is stopping. */
+  readonly #streams = new Set<() => void>();
   #isOpen = false;
   #latestLogin: ActiveCall | undefined;
   /** Aborts the connection attempt. */
@@ -123,10 +128,10 @@ export class EtcdConnection implements Tokens {
     call: ActiveCall,
     definition: RpcDefinition<Command, Message>,
     headers: RequestHeaders,
-    received: (message: Message) => void,
+    listener: Omit<StreamListener<Message>, 'ended'>,
   ): Promise<GrpcCall> {
     const http2 = await this.#connect();
-    return this.#start(http2, call, definition.path, headers, {
+    const rpc = this.#start(http2, call, definition.path, headers, {
       message: (bytes) => {
         if (call.isDone) return;
         let message: Message;
@@ -137,10 +142,18 @@ export class EtcdConnection implements Tokens {
           return;
         }
         this.#context.proxyErrors.hasReachedEtcd = true;
-        received(message);
+        listener.message(message);
       },
       ended: (error) => call.fail(error ?? new TransportError('unavailable', 'the server closed the stream')),
     });
+    const leave = (): void => {
+      if (!listener.stopping) return call.abort('unavailable', 'the server is shutting down');
+      listener.stopping();
+      rpc.end(new Uint8Array());
+    };
+    this.#streams.add(leave);
+    call.onDone(() => this.#streams.delete(leave));
+    return rpc;
   }
 
   /** Stops accepting calls. Calls in flight run to completion, and then the socket is closed. */
@@ -197,13 +210,18 @@ export class EtcdConnection implements Tokens {
   }
 
   async #handshake(tls: TlsOptions): Promise<Http2Connection> {
+    const { runtime } = this.#context.settings;
+    const startedAt = runtime.now();
+    let probeMs = probeGraceMs;
     try {
       const http2 = await this.#context.dialer.open(this.endpoint, {
         tls,
         signal: this.#dial.signal,
         onSocket: (socket) => this.#sockets.push(socket),
         onDown: this.#onDown,
+        onDraining: (probe) => void this.#leaveIfStopping(probe, probeMs),
       });
+      probeMs += runtime.now() - startedAt;
       this.#isOpen = true;
       return http2;
     } catch (cause) {
@@ -212,6 +230,28 @@ export class EtcdConnection implements Tokens {
         ? `TLS handshake with ${this.endpoint}`
         : 'connection';
       throw new TransportError('unavailable', `${step} failed: ${detail}`, { neverSent: true, cause });
+    }
+  }
+
+  /**
+   * Ends the streams if the server accepts no new connection after its GOAWAY, because a stopping etcd waits 7 s
+   * for them. A proxy that only rotates its connections accepts one. Requests always run to completion.
+   */
+  async #leaveIfStopping(probe: (signal: AbortSignal) => Promise<unknown>, timeoutMs: number): Promise<void> {
+    if (this.#streams.size === 0) return;
+    const { calls, settings } = this.#context;
+    const done = new AbortController();
+    const timer = clockWithoutStalls(settings.runtime).setTimer(timeoutMs, () => done.abort());
+    try {
+      await calls.runUntil(done.signal, this.endpoint, () => probe(done.signal));
+    } catch (error) {
+      // If TLS fails, as after a certificate has expired, these streams are the only ones that still work.
+      const { detail } = asTransportError(error);
+      if (isUntrusted({ neverSent: true, detail }) || detail.includes(' alert ')) return;
+      for (const leave of this.#streams) leave();
+    } finally {
+      timer.cancel();
+      done.abort();
     }
   }
 

@@ -10,7 +10,11 @@ import { staggeredRace } from './staggered-race.js';
 export interface OpenOptions extends Pick<DialOptions, 'tls' | 'signal'>, Pick<Http2Options, 'onDown'> {
   /** Called with the socket of each attempt. */
   readonly onSocket: (socket: Socket) => void;
+  /** Like `Http2Options.onDraining`. `probe` repeats the handshake with the same address and certificates. */
+  readonly onDraining: (probe: (signal: AbortSignal) => Promise<unknown>) => void;
 }
+
+const ignore = (): void => {};
 
 /** How long one address may take before the next one is dialed too. RFC 8305 recommends this value. */
 const attemptDelayMs = 250;
@@ -54,13 +58,17 @@ export class Dialer {
 
   #handshake(
     endpoint: string,
-    { tls, signal, onSocket, onDown }: OpenOptions,
+    { tls, signal, onSocket, onDown, onDraining }: OpenOptions,
     route: Pick<DialOptions, 'proxied' | 'ip'> = {},
   ): Promise<Http2Connection> {
     const { runtime, connection } = this.#settings;
     const everyMs = this.#pingEveryMs;
     const socket = dial(endpoint, { tls, connection, signal, ...route });
     onSocket(socket);
+    const probe = (probeSignal: AbortSignal): Promise<unknown> => {
+      const options = { tls, signal: probeSignal, onSocket: ignore, onDown: ignore, onDraining: ignore };
+      return route.proxied ? this.open(endpoint, options) : this.#handshake(endpoint, options, route);
+    };
     return openHttp2(socket, {
       authority: connection.authority ?? authorityOf(endpoint),
       runtime,
@@ -68,6 +76,7 @@ export class Dialer {
       onDown: () => {
         if (!signal.aborted) onDown(); // an attempt that lost the race must not retire the winner
       },
+      onDraining: () => onDraining(probe),
       // gRPC's keepalive specification (proposal A8) doubles the interval for new connections.
       onTooManyPings: () =>
         (this.#pingEveryMs = Math.max(this.#pingEveryMs, Math.min(2 * everyMs, maxPingEveryMs))),

@@ -171,6 +171,18 @@ export class Cluster implements AsyncDisposable {
   }
 
   /**
+   * Sends SIGTERM, and starts the member again as soon as it has exited, as a service manager does. Resolves
+   * when it is serving, with the milliseconds that it took to exit.
+   */
+  async restartGracefully(member: number): Promise<number> {
+    const signaledAt = performance.now();
+    await this.end(member);
+    const exitMs = performance.now() - signaledAt;
+    await this.restart(member);
+    return exitMs;
+  }
+
+  /**
    * Shuts a member down gracefully, and starts another etcd version with the same data and ports. Resolves
    * when it is serving.
    */

@@ -439,6 +439,7 @@ describe('a connection', () => {
       runtime: systemRuntime,
       keepalive: { everyMs: 10_000, timeoutMs: 5_000 },
       onDown: () => {},
+      onDraining: () => {},
       onTooManyPings: () => {},
     });
     const ignore = { headers: () => {}, data: () => {}, closed: () => {} };
