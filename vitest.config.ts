@@ -18,7 +18,7 @@ const clusterTests = (...names: string[]): string[] => names.map((name) => `test
 /** These kill or pause etcd members, or need a whole core or a process of their own. */
 const serial = clusterTests(
   '**/*{outage,faults,failures,takeover,loss,endpoints,long-watch}',
-  '**/{rig,demo,nest-11,tls}',
+  '**/{rig,demo,nest-11,tls,ordinary-day}',
 );
 
 /** The unit tests that `npm test` leaves to `.ci/run`: tools, compatibility, fault matrices and large fleets. */
@@ -30,7 +30,7 @@ const slow = [
 
 /** The tests that only `npm run verify` runs, by part. `.ci/run` runs all others. */
 const verify = {
-  'etcd-versions': clusterTests('store/{newer,configured}-etcd', 'operations/upgrade'),
+  'etcd-versions': clusterTests('store/{newer,configured}-etcd', 'operations/{upgrade,stopping-member}'),
   runtimes: clusterTests('project/runtimes/*', 'project/{bundlers,tsx,hot-reload,git-install,publishing}'),
   interop: clusterTests('**/go', 'dev-server/{clients,languages}'),
   migration: clusterTests('migration/*'),
@@ -51,6 +51,7 @@ const multiVersion = clusterTests(
   'transport/memory/differential',
   'cli/unconfirmed-release',
   'dashboard/overview/workers',
+  'operations/ordinary-day',
   'operations/restore',
   'store/failover',
   'store/group-commit-user',

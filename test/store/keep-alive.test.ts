@@ -84,6 +84,21 @@ describe('a lease that is kept alive', () => {
     expect(contacted()).toEqual(['a']);
   });
 
+  it('is renewed once more by a member that is stopping, and then moves to another', async () => {
+    const kept = keep(1n);
+    await runtime.advance(2_000);
+    stream().renewed(1n, 6);
+    await runtime.advance(1_900);
+
+    stream().stopping();
+    stream().renewed(1n, 6);
+    stream().end();
+    await runtime.advance(0);
+
+    expect(kept.renewals.map(({ sentAt }) => sentAt)).toEqual([2_000, 3_900]);
+    expect(contacted()).toEqual(['a', 'b']);
+  });
+
   it('counts as renewed from the send time on both clocks, however late the response is', async () => {
     const kept = keep(1n);
     await runtime.advance(2_000);

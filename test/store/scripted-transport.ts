@@ -93,6 +93,10 @@ export class ScriptedStream<Command, Message> implements Stream<Command> {
     this.#listener.message(message);
   }
 
+  stopping(): void {
+    this.#listener.stopping?.();
+  }
+
   end(error: TransportError = unavailable()): void {
     this.#listener.ended(error);
   }
