@@ -10,6 +10,9 @@ import { reservePort } from '../support/rig/ports.js';
 
 export type ProxyName = 'nginx' | 'haproxy';
 
+/** Changes the configuration from the manual. */
+export type Edit = (block: string) => string;
+
 interface Program {
   /** Finds the configuration in the manual. */
   readonly block: RegExp;
@@ -27,14 +30,15 @@ const programs: Record<ProxyName, Program> = {
       const paths = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'].map(
         (kind) => `${kind}_temp_path temp;`,
       );
-      return `daemon off; master_process off; pid pid; events {} http { access_log off; ${paths.join(' ')} ${block} }`;
+      const http = `http { access_log off; ${paths.join(' ')}`;
+      return `daemon off; master_process off; pid pid; ${block.replace('http {', http)}`;
     },
     args: ['-p', '.', '-e', 'stderr', '-c', 'proxy.conf'],
   },
   haproxy: {
     block: /# HAProxy\n[^`]+/,
     withoutRoute: (block) => block.replace(/^ +server .*/m, 'http-request deny deny_status 404'),
-    complete: (block) => `global\n  maxconn 200\n${block}`,
+    complete: (block) => `global\n  maxconn 1000\n${block}`,
     args: ['-db', '-f', 'proxy.conf'],
   },
 };
@@ -45,20 +49,29 @@ export class ReverseProxy implements AsyncDisposable {
   readonly #name: ProxyName;
   readonly #port: number;
   readonly #upstream: string;
+  readonly #edit: Edit;
   readonly #directory = mkdtempSync(join(tmpdir(), 'conclave-proxy-'));
   readonly #kill = (): boolean => this.#child?.kill('SIGKILL') ?? false;
   #child: ChildProcess | undefined;
 
-  private constructor(name: ProxyName, port: number, upstream: string) {
+  private constructor(name: ProxyName, port: number, { upstream, edit }: { upstream: string; edit: Edit }) {
     this.endpoint = `127.0.0.1:${port}`;
     this.#name = name;
     this.#port = port;
     this.#upstream = upstream;
+    this.#edit = edit;
     process.once('exit', this.#kill);
   }
 
-  static async start(name: ProxyName, etcdEndpoint: string): Promise<ReverseProxy> {
-    const proxy = new ReverseProxy(name, (await reservePort()).port, new URL(etcdEndpoint).host);
+  static async start(
+    name: ProxyName,
+    etcdEndpoint: string,
+    edit: Edit = (block) => block,
+  ): Promise<ReverseProxy> {
+    const proxy = new ReverseProxy(name, (await reservePort()).port, {
+      upstream: new URL(etcdEndpoint).host,
+      edit,
+    });
     await proxy.restart({ hasRoute: true });
     return proxy;
   }
@@ -66,7 +79,7 @@ export class ReverseProxy implements AsyncDisposable {
   /** Resolves when the new process accepts connections. Without a route, it responds with HTTP status 404. */
   async restart({ hasRoute }: { readonly hasRoute: boolean }): Promise<void> {
     const { withoutRoute, complete, args } = programs[this.#name];
-    const block = this.#documentedBlock();
+    const block = this.#edit(this.#documentedBlock());
     writeFileSync(join(this.#directory, 'proxy.conf'), complete(hasRoute ? block : withoutRoute(block)));
     await this.#stop();
     let log = '';
