@@ -60,12 +60,18 @@ export function checkJson(value: unknown, call?: string): unknown {
 /** Serializes a value that is to be stored. It warns and throws like `checkJson`. */
 export function toJsonText(value: unknown, call?: string): string {
   const text = asJson(value);
-  if (text === undefined) throw new TypeError(`cannot serialize this value as JSON: ${typeof value}`);
-  const bytes = Buffer.byteLength(text);
-  if (bytes > maxJsonBytes)
-    throw new RangeError(`the value is ${bytes} bytes of JSON, which exceeds the limit of ${maxJsonBytes}`);
+  checkJsonSize(text, maxJsonBytes, call === undefined ? 'the value' : `${call}: the value`);
   if (call !== undefined) warnOfJsonLoss(value, call);
   return text;
+}
+
+/** @returns the size in bytes @throws RangeError if it exceeds `maxBytes` */
+export function checkJsonSize(json: string, maxBytes: number, what: string): number {
+  const bytes = Buffer.byteLength(json);
+  if (bytes <= maxBytes) return bytes;
+  throw new RangeError(
+    `${what} is ${bytes} bytes of JSON, which exceeds the limit of ${maxBytes}. Store large data elsewhere and pass a reference to it`,
+  );
 }
 
 /** etcd's default request limit of 1.5 MiB, minus room for the rest of the transaction. */
@@ -77,20 +83,20 @@ const maxTextBytes = 1_570_000;
  * @throws RangeError if it is too large once it is escaped
  */
 export function checkTextSize(text: string, what: string): void {
-  const bytes = Buffer.byteLength(JSON.stringify(text));
-  if (bytes <= maxTextBytes) return;
-  throw new RangeError(
-    `${what} is ${bytes} bytes of JSON, which exceeds the limit of ${maxTextBytes}. Store large data elsewhere and pass a reference to it`,
-  );
+  checkJsonSize(JSON.stringify(text), maxTextBytes, what);
 }
 
-function asJson(value: unknown): string | undefined {
+/** Serializes a value of any size. @throws TypeError if JSON cannot represent it */
+export function asJson(value: unknown): string {
+  let text: string | undefined;
   try {
-    return JSON.stringify(value);
+    text = JSON.stringify(value);
   } catch (error) {
     const reason = error instanceof Error ? error.message : String(error);
     throw new TypeError(`cannot serialize this value as JSON: ${reason}`, { cause: error });
   }
+  if (text === undefined) throw new TypeError(`cannot serialize this value as JSON: ${typeof value}`);
+  return text;
 }
 
 /**

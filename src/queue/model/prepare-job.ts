@@ -1,5 +1,5 @@
 import { warnOfJsonLoss } from '../../base/json-loss.js';
-import { toJsonText } from '../../base/json.js';
+import { asJson, checkJsonSize } from '../../base/json.js';
 import { encodeName } from '../../base/keys.js';
 import { toWallMs } from '../../base/runtime.js';
 import { validate } from '../../base/schema.js';
@@ -137,7 +137,7 @@ class SerializedValue {
 
   constructor(original: unknown) {
     this.original = original;
-    this.text = toJsonText(original);
+    this.text = asJson(original);
   }
 }
 
@@ -169,11 +169,10 @@ export async function snapshotValue(
   return snapshot;
 }
 
-function snapshotOf(value: unknown, maxBytes: number, { call, what }: Names): Snapshot {
+function snapshotOf(value: unknown, maxBytes: number, { call }: Names): Snapshot {
   const { text, original } = value instanceof SerializedValue ? value : new SerializedValue(value);
   warnOfJsonLoss(original, call);
-  const bytes = Buffer.byteLength(text);
-  if (bytes > maxBytes) throw new RangeError(`${what}: ${bytes} bytes exceeds the maximum of ${maxBytes}`);
+  const bytes = checkJsonSize(text, maxBytes, `${call}: the value`);
   return { value: JSON.parse(text), bytes };
 }
 
