@@ -4,8 +4,8 @@ import { gateKey, type Place, placeText } from '../base/keys.js';
 import { checkOptions, checkSignal, type Wait, type WaitOptions } from '../base/wait.js';
 import { commitIdempotent } from '../core/commit/commit-idempotent.js';
 import {
-  commitExactlyOnce,
   commitExactlyOnceAcrossSessions,
+  commitInSession,
   type ExactlyOnceResult,
 } from '../core/commit/exactly-once.js';
 import { writeInOrder } from '../core/commit/write-in-order.js';
@@ -165,7 +165,7 @@ export class Gate {
     });
     if (!whileAlive) return commitExactlyOnceAcrossSessions(this.#client, closing(0n), wait.signal);
     const session = await wait.race(this.#client.session());
-    const committing = commitExactlyOnce(session, closing(session.leaseId), wait.signal);
+    const committing = commitInSession(session, closing(session.leaseId), wait.signal);
     return this.#client.track(committing).catch((error: unknown) => {
       if (isConclaveError(error, 'SESSION_LOST')) this.#client.closing.throwIfAborted();
       throw error;

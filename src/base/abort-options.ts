@@ -1,6 +1,7 @@
 import { OutcomeUnknownError } from './errors.js';
 import { warnOfIgnoredOptions } from './ignored-options.js';
-import { checkSignal, raceSignal } from './wait.js';
+import { nameCall, namedCall } from './name-call.js';
+import { checkSignal } from './wait.js';
 import { warnOnce } from './warnings.js';
 
 /** The options of a call that does not wait for other processes, and so needs no timeout of its own. */
@@ -46,7 +47,7 @@ export async function abortableRead<T>(
   read: () => Promise<T>,
 ): Promise<T> {
   const signal = signalOf(options, call);
-  return raceSignal(read(), signal);
+  return namedCall(call, read(), signal);
 }
 
 export interface AbortableCall extends AbortOptions {
@@ -70,7 +71,7 @@ export async function abortableWrites<T>(
   try {
     return await work();
   } catch (error) {
-    if (!signal?.aborted || error !== signal.reason || !hasWritten()) throw error;
+    if (!signal?.aborted || error !== signal.reason || !hasWritten()) throw nameCall(error, what, signal);
     const message = `${what} was aborted after it had started to write. ${advice}.`;
     throw new OutcomeUnknownError(message, { cause: error });
   }

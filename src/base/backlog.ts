@@ -5,9 +5,15 @@ export interface BacklogCall {
   /** Called at the timeout. The call must start no further write, and rejects unless one is in flight. */
   onTimeout(): void;
   /** Called if the call is still pending after a grace period. It rejects with an unknown outcome. */
-  onGraceElapsed(): void;
+  onGraceElapsed?(): void;
   /** See `Backlog.runCallback`. @default false */
   readonly waitsForCallbacks?: boolean | undefined;
+}
+
+/** The progress of a queue in which the calls of many backlogs wait. It advances all of them. */
+interface SharedProgress {
+  /** The time of the latest progress, as a value of `Clock.now()`. */
+  readonly advancedAt: number;
 }
 
 /** How long a call that has timed out waits for the outcome of its write: one ordinary request timeout. */
@@ -26,6 +32,7 @@ const stepsPerTimeout = 5;
 export class Backlog {
   readonly #clock: Clock;
   readonly #timeoutMs: number;
+  readonly #shared: SharedProgress;
   /** The calls that have not timed out, oldest first. */
   readonly #calledAt = new Map<BacklogCall, number>();
   /** The calls in their grace period, oldest first. */
@@ -35,8 +42,9 @@ export class Backlog {
   #advancedAt = 0;
   #callbacks = 0;
 
-  constructor(clock: Clock, timeoutMs: number) {
+  constructor(clock: Clock, timeoutMs: number, shared: SharedProgress = { advancedAt: -Infinity }) {
     this.#clock = clock;
+    this.#shared = shared;
     this.#timeoutMs = timeoutMs;
   }
 
@@ -51,6 +59,11 @@ export class Backlog {
   /** Restarts all timeouts, because etcd has served a call or a step of one. */
   advance(): void {
     this.#advancedAt = this.#now();
+  }
+
+  /** Returns the time until a call times out, unless the backlog advances first. */
+  remainingMs(call: BacklogCall): number {
+    return this.#deadlineOf(this.#calledAt.get(call) ?? 0) - this.#now();
   }
 
   /** Awaits application code, such as a schema. Calls with `waitsForCallbacks` cannot time out until it ends. */
@@ -74,7 +87,17 @@ export class Backlog {
   }
 
   #now(): number {
-    return this.#step ? this.#step.time - Math.max(0, this.#step.clockTime - this.#clock.now()) : 0;
+    return this.#timeAt(this.#clock.now());
+  }
+
+  #timeAt(clockTime: number): number {
+    return this.#step ? this.#step.time - Math.max(0, this.#step.clockTime - clockTime) : 0;
+  }
+
+  #deadlineOf(calledAt: number): number {
+    // The time is kept, because after a later stall, the same progress would convert to an earlier time.
+    this.#advancedAt = Math.max(this.#advancedAt, this.#timeAt(this.#shared.advancedAt));
+    return Math.max(calledAt, this.#advancedAt) + this.#timeoutMs;
   }
 
   #startStep(now: number, deadline: number): void {
@@ -92,7 +115,7 @@ export class Backlog {
   /** @returns the time of the next timeout */
   #timeOut(now: number): number {
     for (const [call, calledAt] of this.#calledAt) {
-      const deadline = Math.max(calledAt, this.#advancedAt) + this.#timeoutMs;
+      const deadline = this.#deadlineOf(calledAt);
       if (deadline > now) return deadline;
       if (call.waitsForCallbacks && this.#callbacks > 0) continue;
       this.#calledAt.delete(call);
@@ -107,7 +130,7 @@ export class Backlog {
     for (const [call, timedOutAt] of this.#timedOutAt) {
       if (timedOutAt + graceMs > now) return timedOutAt + graceMs;
       this.#remove(call);
-      call.onGraceElapsed();
+      call.onGraceElapsed?.();
     }
     return Infinity;
   }

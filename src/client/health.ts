@@ -5,6 +5,7 @@ import type { DatabaseUsage } from '../base/quota.js';
 import type { Runtime, Timer } from '../base/runtime.js';
 import { checkOptions, checkSignal, checkTimeout } from '../base/wait.js';
 import type { ClientContext } from '../core/context/client-context.js';
+import { unthrottled } from '../store/request/caller.js';
 
 export interface HealthOptions extends AbortOptions {
   /** How long to wait for etcd to respond, in milliseconds. @default `dialTimeoutMs` */
@@ -45,9 +46,10 @@ export async function healthOf(client: ClientContext, options: HealthOptions): P
   const tried = store.endpoint;
   if (closing.aborted) return { connected: false, endpoint: tried, sessionRemainingMs: undefined, lagMs: 0 };
   const lag = new LagMeter(runtime);
+  const limits = { timeoutMs, signal, ...unthrottled };
   // The key never exists. The read only proves that the cluster has a quorum.
-  const read = store.get(sessionKey(namespace, 0n), { countOnly: true, timeoutMs, signal });
-  const usage = store.storage.usage({ timeoutMs, signal });
+  const read = store.get(sessionKey(namespace, 0n), { countOnly: true, ...limits });
+  const usage = store.storage.usage(limits);
   const connected = await read.then(
     () => true,
     () => false,

@@ -1,6 +1,7 @@
 import { abortableRead, type AbortOptions, signalOf } from '../base/abort-options.js';
 import { toText } from '../base/bytes.js';
 import { type Place, placeName } from '../base/keys.js';
+import { namedCall } from '../base/name-call.js';
 import { checkNumber } from '../base/numbers.js';
 import { serializable } from '../base/serializable.js';
 import { checkOptions, type WaitOptions } from '../base/wait.js';
@@ -161,7 +162,8 @@ export class Election {
   async leader(options?: AbortOptions): Promise<Leader | undefined> {
     this.#client.closing.throwIfAborted();
     const oldest = get(prefix(this.#waitQueue.prefix), { sort: ['create', 'ascend'], limit: 1 });
-    const { kvs } = await this.#client.store.do(oldest, { signal: signalOf(options, 'election.leader') });
+    const signal = signalOf(options, 'election.leader');
+    const { kvs } = await namedCall('election.leader', this.#client.store.do(oldest, { signal }), signal);
     return kvs[0] && this.#leaderOf(kvs[0]);
   }
 

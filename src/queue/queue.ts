@@ -1,8 +1,9 @@
 import { abortableRead, type AbortOptions, signalOf } from '../base/abort-options.js';
 import type { Json, NotJson } from '../base/json.js';
+import { namedCall } from '../base/name-call.js';
 import { keepProcessAlive } from '../base/runtime.js';
 import type { InputOf, OutputOf } from '../base/schema.js';
-import { checkOptions, checkSignal, raceSignal, type WaitOptions } from '../base/wait.js';
+import { checkOptions, checkSignal, type WaitOptions } from '../base/wait.js';
 import type { ClientContext } from '../core/context/client-context.js';
 import { handledOnClose } from '../core/context/handled-on-close.js';
 import { perClient } from '../core/context/per-client.js';
@@ -530,7 +531,7 @@ export class Queue<T = unknown, Result = unknown> {
    * @throws the same errors as `limits`
    */
   groupLimits(options: AbortOptions = {}): Promise<readonly StoredGroupLimits[]> {
-    return this.#limits.listGroups(options);
+    return namedCall(this.#title('groupLimits'), this.#limits.listGroups(options));
   }
 
   /**
@@ -544,12 +545,11 @@ export class Queue<T = unknown, Result = unknown> {
   /** The signature without options, for use as a callback. @hidden */
   inspect(): Promise<QueueState>;
   async inspect(options?: GroupFilter): Promise<QueueState> {
-    const { group, signal } = checkGroupFilter(options, this.#title('inspect'));
-    const context = this.#context;
-    return raceSignal(
-      group === undefined ? inspectQueue(context) : inspectGroup(context, group, signal),
-      signal,
-    );
+    const what = this.#title('inspect');
+    const { group, signal } = checkGroupFilter(options, what);
+    const state =
+      group === undefined ? inspectQueue(this.#context) : inspectGroup(this.#context, group, signal);
+    return namedCall(what, state, signal);
   }
 
   // The methods that read stored values have a type parameter `Value`, because TypeScript ignores those when it
@@ -581,7 +581,7 @@ export class Queue<T = unknown, Result = unknown> {
     const { details = false } = options ?? {};
     if (typeof details !== 'boolean') throw new TypeError(`${what}: details must be true or false`);
     const signal = signalOf(options, what, ['details', 'signal']);
-    return raceSignal(getJob(this.#context, toJobId(id, what), { details }), signal);
+    return namedCall(what, getJob(this.#context, toJobId(id, what), { details }), signal);
   }
 
   /**
@@ -610,7 +610,7 @@ export class Queue<T = unknown, Result = unknown> {
     checkOptions(options, ['state', 'group', 'after', 'limit', 'signal'], what);
     const { signal, ...page } = options;
     checkSignal({ signal }, what);
-    return raceSignal(listJobs(this.#client.store, this.#context.layout, page), signal);
+    return namedCall(what, listJobs(this.#client.store, this.#context.layout, page), signal);
   }
 
   /**

@@ -56,6 +56,7 @@ import { GroupCommit, type GroupCommitOptions } from './request/group-commit.js'
 import { HighWater } from './request/high-water.js';
 import { NestedPermissions } from './request/nested-permissions.js';
 import { clockWithoutStalls } from './request/stall-timer.js';
+import type { Throttle } from './request/throttle.js';
 import { TxnLimit } from './request/txn-limit.js';
 import { StorageMonitor } from './storage-monitor.js';
 import type { Transport } from './transport.js';
@@ -84,6 +85,8 @@ export interface CommitOptions extends CallOptions, GroupCommitOptions {
    * @default false
    */
   readonly isUrgent?: boolean;
+  /** @internal */
+  readonly request?: Pick<Request<unknown>, 'attemptTimeoutMs' | 'isWanted'>;
 }
 
 const call = ['signal', 'timeoutMs'];
@@ -129,6 +132,8 @@ export class Store {
   /** @internal */
   readonly txnLimit: TxnLimit;
   /** @internal */
+  readonly throttle: Throttle;
+  /** @internal */
   readonly storage: StorageMonitor;
   /** @internal */
   readonly failures: CallFailures;
@@ -164,6 +169,7 @@ export class Store {
     const context = { ...shared, transport };
     this.context = context;
     this.#caller = new Caller(context, timeoutMs);
+    this.throttle = this.#caller.throttle;
     this.storage = new StorageMonitor(context, this.#caller);
     const permissions = new NestedPermissions(transport);
     this.txnLimit = new TxnLimit(transport, permissions);
@@ -190,6 +196,12 @@ export class Store {
   /** The clock to use when `timeoutMs` is a single timeout for several requests. @internal */
   get limitClock(): Clock {
     return this.#caller.skipsStalls ? clockWithoutStalls(this.runtime) : this.runtime;
+  }
+
+  /** Explains the timeout of a call whose requests have not failed yet. @internal */
+  get timeoutReason(): string {
+    const { lastFailure } = this.#caller;
+    return `etcd is not responding${lastFailure ? ` (${lastFailure})` : ''}`;
   }
 
   /** See `Transport.mayDuplicate`. @internal */
@@ -320,6 +332,7 @@ export class Store {
       isRecoverable: true,
       requireLeader: true,
       proof: 'logged',
+      ...options.request,
       send: (endpoint, unaryOptions) =>
         options.isUrgent
           ? this.#groups.sendUrgent(endpoint, op, unaryOptions, options)

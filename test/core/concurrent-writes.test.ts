@@ -1,5 +1,6 @@
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import type { Conclave } from '../../src/index.js';
+import { slots } from '../../src/store/request/throttle.js';
 import { World } from '../../src/testing/index.js';
 
 let world: World;
@@ -19,14 +20,14 @@ const callMany = <T>(length: number, call: (name: string) => Promise<T>): Promis
 const setLimits = (group: string, signal?: AbortSignal): Promise<void> =>
   client.queue('q').setLimits({ group, concurrency: 2, signal });
 
-it('writes 100 keys at a time, and the others do not time out while etcd responds', async () => {
+it('writes a limited number of keys at a time, and the others do not time out while etcd responds', async () => {
   const [startedAt, sent] = [world.now(), world.calls(client).length];
   world.latency(client, { requestMs: 250, replyMs: 250 });
 
-  const writes = Promise.all(callMany(800, setLimits));
+  const writes = Promise.all(callMany(2_000, setLimits));
 
   await world.advance(100);
-  expect(world.calls(client).length - sent).toBe(100);
+  expect(world.calls(client).length - sent).toBe(slots.initial);
   await world.run(writes);
   expect(world.now() - startedAt).toBeGreaterThan(1.5 * client.store.timeoutMs);
 });
@@ -48,7 +49,7 @@ it('fails all waiting writes after one timeout in an outage, and frees their slo
 it('keeps the call order of a key that waits for a slot, and skips an aborted write', async () => {
   const queue = client.queue('q');
   const controller = new AbortController();
-  const others = callMany(100, setLimits);
+  const others = callMany(slots.max, setLimits);
   const aborted = setLimits('aborted', controller.signal).catch((reason: unknown) => reason);
   const ordered = [3, 4].map((concurrency) => queue.setLimits({ group: 'g', concurrency }));
   controller.abort('stop');
@@ -60,13 +61,15 @@ it('keeps the call order of a key that waits for a slot, and skips an aborted wr
   expect(await queue.limits({ group: 'g' })).toMatchObject({ concurrency: 4 });
 });
 
-it('does not deadlock if more than 100 writes make writes of their own', async () => {
+it('does not deadlock if more writes than there are slots make writes of their own', async () => {
   const settings = client.settings('s');
   const update = (name: string) => settings.update(name, () => settings.set(`${name}/inner`, 1).then(String));
-  await world.run(Promise.all(callMany(101, update)));
+  await world.run(Promise.all(callMany(slots.max + 1, update)));
 
   const entries = [{ name: 's', when: '@yearly' }];
   for (const set of [entries, []])
-    await world.run(Promise.all(callMany(101, (name) => client.queue(name).scheduleAll('set', set))));
+    await world.run(
+      Promise.all(callMany(slots.max + 1, (name) => client.queue(name).scheduleAll('set', set))),
+    );
   expect(await client.queue('n100').schedules()).toEqual([]);
 });

@@ -18,8 +18,10 @@ export async function commitIdempotent(
   let unknown: OutcomeUnknownError | undefined;
   // Leaves time to try other cluster members if one does not respond.
   const timeoutMs = Math.ceil(store.timeoutMs / 3);
+  const send = (): Promise<unknown> =>
+    store.throttle.run({ signal }, () => store.commitAlone(parts, { timeoutMs }));
   try {
-    await retry(runtime, () => store.commitAlone(parts, { timeoutMs }), {
+    await retry(runtime, send, {
       signal,
       shouldRetry: (error) => {
         if (isConclaveError(error, 'OUTCOME_UNKNOWN')) unknown = error;

@@ -1,6 +1,5 @@
 import type { Backlog } from '../../base/backlog.js';
 import type { CallOrder } from '../../base/call-order.js';
-import { weakMemo } from '../../base/collections.js';
 import type { Wait } from '../../base/wait.js';
 import type { ClientContext } from '../context/client-context.js';
 import { type QueuedCall, type TimedWork, withBacklogTimeout } from '../context/with-store-timeout.js';
@@ -8,24 +7,12 @@ import { type QueuedCall, type TimedWork, withBacklogTimeout } from '../context/
 export interface OrderedWrite extends QueuedCall {
   /** @default the call order of the client */
   readonly callOrder?: CallOrder | undefined;
-  /** The write may wait for other writes, so it must not take one of their slots. @default false */
-  readonly mayNest?: boolean;
 }
-
-/** Thousands of concurrent requests would block the event loop until they all time out. */
-const slotsPerClient = 100;
-const slotsOf = weakMemo((_client: ClientContext) => ({
-  /** The number of writes that have a slot or wait for one. */
-  writes: 0,
-  /** The functions that hand a slot to the waiting writes, oldest first. */
-  waiting: new Map<() => void, Backlog>(),
-  advancedAt: -Infinity,
-}));
 
 /** Runs the writes for one key sequentially, each with the timeout and errors of `withBacklogTimeout`. */
 export function writeInOrder<T>(client: ClientContext, call: OrderedWrite, write: TimedWork<T>): Promise<T> {
   return withBacklogTimeout(client, call, (wait, backlog) =>
-    afterEarlierWrites(client, call, wait, () => inSlot(client, call, write)(wait, backlog)),
+    afterEarlierWrites(client, call, wait, () => write(wait, backlog)),
   );
 }
 
@@ -49,7 +36,7 @@ export function writeValidatedInOrder<Input, Output>(
       wait.waitReason = '; the schema has not finished validating the value';
       const input = await (isValid ? validating : backlog.runCallback(() => wait.race(validating)));
       wait.waitReason = '';
-      return inSlot(client, call, () => write(input, wait, backlog))(wait, backlog);
+      return write(input, wait, backlog);
     });
   });
 }
@@ -65,33 +52,4 @@ function afterEarlierWrites<T>(
     wait.waitReason = '';
     return write();
   });
-}
-
-/** Makes a write wait for a free slot. Its timeout keeps restarting while the writes ahead of it succeed. */
-function inSlot<T>(client: ClientContext, { mayNest }: OrderedWrite, write: TimedWork<T>): TimedWork<T> {
-  if (mayNest) return write;
-  const slots = slotsOf(client);
-  const { waiting } = slots;
-  return async (wait, backlog) => {
-    let start = (): void => {};
-    try {
-      if (++slots.writes > slotsPerClient)
-        await wait.race(new Promise<void>((resolve) => waiting.set((start = resolve), backlog)));
-      const result = await write(wait, backlog);
-      // Advancing after every write would take quadratic time.
-      if (client.runtime.now() - slots.advancedAt > client.store.timeoutMs / 10) {
-        slots.advancedAt = client.runtime.now();
-        for (const each of waiting.values()) each.advance();
-      }
-      return result;
-    } finally {
-      slots.writes--;
-      const hadSlot = !waiting.delete(start);
-      const [next] = waiting.keys();
-      if (hadSlot && next) {
-        waiting.delete(next);
-        next();
-      }
-    }
-  };
 }

@@ -1,6 +1,7 @@
 import type { AbortOptions } from '../../base/abort-options.js';
 import { Backlog } from '../../base/backlog.js';
 import { OutcomeUnknownError, UnavailableError } from '../../base/errors.js';
+import { nameCall } from '../../base/name-call.js';
 import { Wait } from '../../base/wait.js';
 import type { ClientContext } from './client-context.js';
 import { perClient } from './per-client.js';
@@ -24,7 +25,7 @@ const backlogs = perClient<Backlog>();
 
 /**
  * Runs a non-blocking call. The store's timeout bounds the whole call, including all its requests and opening
- * a session.
+ * a session. It restarts while the `Throttle` works through a burst.
  *
  * @param what describes the call in messages
  * @throws UnavailableError on timeout, or OutcomeUnknownError if `work` does not stop; ClosedError; the reason
@@ -61,11 +62,11 @@ export function withBacklogTimeout<T>(
 
 /** Creates a backlog with the store's timeout. */
 export function newBacklog({ store }: ClientContext): Backlog {
-  return new Backlog(store.limitClock, store.timeoutMs);
+  return new Backlog(store.limitClock, store.timeoutMs, store.throttle);
 }
 
 async function runTimed<T>(
-  { runtime, closing }: ClientContext,
+  { runtime, store, closing }: ClientContext,
   backlog: Backlog,
   { what, signal, waitsForCallbacks = true }: TimedCall,
   work: TimedWork<T>,
@@ -83,8 +84,8 @@ async function runTimed<T>(
       work(wait, backlog).then(resolve, reject);
     });
   } catch (error) {
-    if (!wait.isOwnTimeout(error)) throw error;
-    const why = wait.describe() === '' ? ': etcd is not responding' : '';
+    if (!wait.isOwnTimeout(error)) throw nameCall(error, what, signal);
+    const why = wait.describe() === '' ? `: ${store.timeoutReason}` : '';
     throw new UnavailableError(`${error.message}${why}`, { cause: error });
   } finally {
     remove();

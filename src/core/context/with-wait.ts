@@ -13,18 +13,29 @@ import type { ClientContext } from './client-context.js';
  * @throws TypeError, RangeError for invalid options, before `work` starts; any error from `work`
  */
 export async function withWait<T>(
-  { runtime, store, closing }: ClientContext,
+  client: ClientContext,
   options: WaitOptions,
   what: string,
   work: (wait: Wait) => Promise<T>,
 ): Promise<T> {
-  const wait = Wait.start(runtime, options, what, store.timeoutMs);
-  wait.abortOn(closing);
+  const wait = Wait.start(client.runtime, options, what);
+  wait.abortOn(client.closing);
+  if (wait.immediate) limitAttempt(client, wait);
   try {
     return await work(wait);
   } finally {
     wait.end();
   }
+}
+
+/** Limits a wait that makes a single attempt to the store's timeout, which restarts while a burst is served. */
+export function limitAttempt({ store }: ClientContext, wait: Wait): void {
+  wait.mayTimeOut = true;
+  const onTimeout = (): void => {
+    if (wait.describe() === '') wait.waitReason = `; ${store.timeoutReason}`;
+    wait.ended.abort(wait.timeout());
+  };
+  wait.onEnd(store.throttle.backlog.add({ onTimeout }));
 }
 
 /** Without it, a leader that cannot get a lease, as when etcd is over quota, would look like a standby. */

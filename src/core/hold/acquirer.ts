@@ -1,11 +1,12 @@
 import { TracedActivity, type LockFacts } from '../../base/activity.js';
 import { whenAborted } from '../../base/cancellation.js';
 import { AlreadyHeldError, UnavailableError, WaitTimeoutError } from '../../base/errors.js';
+import { nameCall } from '../../base/name-call.js';
 import { checkOptions, Wait, type WaitOptions, withOwnSignal } from '../../base/wait.js';
 import { isSpaceExceeded } from '../../store/request/outcome.js';
 import type { ClientContext } from '../context/client-context.js';
 import { bypassSlot, type LocalQueue, type LocalSlot, type LocalWait } from '../context/local-queue.js';
-import { sessionForWait } from '../context/with-wait.js';
+import { limitAttempt, sessionForWait } from '../context/with-wait.js';
 import { withLeaseCapacity } from '../session/lease-pool.js';
 import type { Session } from '../session/session.js';
 import { untilAdmitted } from '../wait-queue/admission.js';
@@ -48,6 +49,8 @@ export interface AcquirerOptions {
   readonly isReentrant?: boolean | undefined;
   /** Selects the `RoleLease` for a ticket of `acquire`. @default the session's lease @internal */
   readonly roleLeaseOf?: (session: Session) => TicketRequest['roleLease'];
+  /** Whether `acquire` waits for the `Throttle`, because any call may start it in the background. @default false */
+  readonly isThrottled?: boolean;
   /** Replaces the standard way to wait. @default waits until the spec's rule admits the ticket */
   readonly admission?: Admission;
   /** Receives the wait of each call when it starts. */
@@ -158,7 +161,9 @@ export class Acquirer {
   ): Promise<H | undefined> {
     checkOptions(options, ['signal'], `${this.#options.title}: tryAcquire`);
     const { signal } = options;
-    const wait = this.#startWait({ signal, timeoutMs: this.client.store.timeoutMs });
+    const what = `${this.#what}: tryAcquire`;
+    const wait = this.#startWait({ signal }, what);
+    limitAttempt(this.client, wait);
     try {
       const turning = this.client.runtime.untilLoopTurns?.(); // a local grant or rejection needs no I/O
       if (turning) await wait.race(turning);
@@ -175,8 +180,8 @@ export class Acquirer {
       void slot.end();
       return undefined;
     } catch (error) {
-      if (signal?.aborted || !(error instanceof WaitTimeoutError)) throw error;
-      throw new UnavailableError(`${error.message}: etcd is not responding`, { cause: error });
+      if (signal?.aborted || !(error instanceof WaitTimeoutError)) throw nameCall(error, what, signal);
+      throw new UnavailableError(error.message, { cause: error });
     } finally {
       wait.end();
     }
@@ -214,8 +219,8 @@ export class Acquirer {
   }
 
   /** Starts the timeout of a blocking call. @throws ClosedError, RangeError, the signal's reason */
-  #startWait(options: WaitOptions): Wait {
-    const wait = Wait.start(this.client.runtime, options, this.#what);
+  #startWait(options: WaitOptions, what = this.#what): Wait {
+    const wait = Wait.start(this.client.runtime, options, what);
     wait.abortOn(this.client.closing);
     this.#options.onWait?.(wait);
     return wait;
@@ -244,11 +249,14 @@ export class Acquirer {
   async #enter(session: Session, spec: TicketSpec, wait: Wait, slot: LocalSlot): Promise<Ticket> {
     const admission: Admission = this.#options.admission ?? ((ticket) => untilRuleAdmits(ticket, wait, slot));
     const options = { keys: this.#options.waitQueues.length, signal: wait.ended, retriesUnavailable: true };
-    let creating = slot.ticket
-      ? Promise.resolve(slot.ticket)
-      : withLeaseCapacity(session, options, (owner) =>
-          createTicket(this.#request(owner, spec, this.#options.roleLeaseOf?.(owner)), options),
-        );
+    const create = (): Promise<Ticket> =>
+      withLeaseCapacity(session, options, (owner) =>
+        createTicket(this.#request(owner, spec, this.#options.roleLeaseOf?.(owner)), options),
+      );
+    let creating: Promise<Ticket>;
+    if (slot.ticket) creating = Promise.resolve(slot.ticket);
+    else if (!this.#options.isThrottled) creating = create();
+    else creating = session.store.throttle.run({ signal: wait.ended, timeoutMs: Infinity }, create);
     try {
       while (true) {
         wait.waitReason = noResponse;
@@ -271,8 +279,10 @@ export class Acquirer {
     slot: LocalSlot,
   ): Promise<Ticket | undefined> {
     const options = { keys: this.#options.waitQueues.length, signal: wait.ended };
-    const creating = withLeaseCapacity(session, options, (owner) =>
-      createUnlessDelayed(this.#request(owner, spec), wait.ended),
+    const creating = session.store.throttle.run({ signal: wait.ended }, () =>
+      withLeaseCapacity(session, options, (owner) =>
+        createUnlessDelayed(this.#request(owner, spec), wait.ended),
+      ),
     );
     try {
       return await wait.race(creating);

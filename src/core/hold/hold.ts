@@ -10,6 +10,7 @@ import {
 } from '../../base/errors.js';
 import { warnOfIgnoredOptions } from '../../base/ignored-options.js';
 import type { Link } from '../../base/linked-list.js';
+import { nameCall } from '../../base/name-call.js';
 import { inspectedAsJson } from '../../base/serializable.js';
 import { raceSignal } from '../../base/wait.js';
 import { type Compare, type Op } from '../../store/model/operations.js';
@@ -448,7 +449,7 @@ export class Hold implements AsyncDisposable {
         .deduplicatedTxn({ if: [epoch, ...this.guard()], then: ops, else: [session.epoch.read] })
         .catch((error: unknown) => {
           if (!isConclaveError(error, 'OUTCOME_UNKNOWN') || isSpaceExceeded(error)) this.#commitsInFlight--;
-          throw unknownCommitError(error, this.#title());
+          throw nameCall(unknownCommitError(error, this.#title()), `commit under the ${this.#title()}`);
         });
       this.#commitsInFlight--;
       if (!response)

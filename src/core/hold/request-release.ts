@@ -8,10 +8,9 @@ import { compare, type Op, prefix, put, remove } from '../../store/model/operati
 import type { KeyValue } from '../../store/model/results.js';
 import { isDenied } from '../../store/request/rejections.js';
 import type { Store } from '../../store/store.js';
-import { commitExactlyOnce } from '../commit/exactly-once.js';
+import { commitInSession } from '../commit/exactly-once.js';
 import type { ClientContext } from '../context/client-context.js';
 import { withStoreTimeout } from '../context/with-store-timeout.js';
-import { withLeaseCapacity } from '../session/lease-pool.js';
 import { encodeMessage, type ReleaseMessage } from '../session/release-message.js';
 import { isTicketNameOf } from '../session/ticket-names.js';
 import { checkKind, type LineKind, waitQueueKinds, waitQueueOf } from '../wait-queue/kinds.js';
@@ -184,9 +183,7 @@ async function commitIfTicketExists(
   const puts = notice ? [put(notice.key, encodeMessage(notice.message), { lease })] : [];
   const exists = compare.createRevision(key, '=', createRevision);
   const request = { if: [exists], then: [...removals, ...puts] };
-  const { isDone } = await withLeaseCapacity(session, { keys: 1, signal: wait.ended }, (owner) =>
-    commitExactlyOnce(owner, request, wait.signal),
-  ).catch((error: unknown) => {
+  const { isDone } = await commitInSession(session, request, wait.signal).catch((error: unknown) => {
     if (lease !== session.leaseId || !isConclaveError(error, 'NOT_FOUND')) throw error;
     session.gone(); // the missing lease is the one of the notice
     throw session.signal.reason;

@@ -1,3 +1,4 @@
+import { unthrottled } from '../../store/request/caller.js';
 import type { Store } from '../../store/store.js';
 import { parts } from './rate.js';
 import { Stopwatch } from './stopwatch.js';
@@ -34,7 +35,7 @@ export class BlockLeases {
       return this.#latest;
     }
     const age = new Stopwatch(this.#store.runtime);
-    const { id } = await this.#store.lease.grant({ ttlSeconds: this.#ttlSeconds });
+    const { id } = await this.#store.lease.grant({ ttlSeconds: this.#ttlSeconds }, unthrottled);
     this.#latest = { id, ttlMs: this.#ttlSeconds * 1_000, age, tickets: 1 };
     return this.#latest;
   }

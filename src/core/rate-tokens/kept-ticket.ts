@@ -13,6 +13,7 @@ import {
   txn,
 } from '../../store/model/operations.js';
 import { kvsOf } from '../../store/model/results.js';
+import { unthrottled } from '../../store/request/caller.js';
 import { isUnavailableOrUnknown, retry } from '../../store/request/retry.js';
 import type { ClientContext } from '../context/client-context.js';
 import type { BlockLease, BlockLeases } from './block-leases.js';
@@ -101,7 +102,7 @@ export class KeptTicket {
    */
   async leaveBehind(usage: Usage): Promise<void> {
     const { store } = this.#client;
-    const options = { timeoutMs: this.#ticket.session.requestTimeoutMs };
+    const options = { timeoutMs: this.#ticket.session.requestTimeoutMs, ...unthrottled };
     const ttlSeconds = Math.ceil(usage.keepMs / 1_000);
     const isShorter = ttlSeconds * 1_000 + minLeaseGainMs <= this.remainingMs();
     try {

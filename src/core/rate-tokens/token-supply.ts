@@ -190,10 +190,9 @@ export class TokenSupply {
       // The fewer tokens are free, the more likely it is that spare tokens are missed by another process.
       const ahead = Math.min(this.#expectedDemand(), Math.ceil(waitQueue.free / parts));
       const size = Math.max(count, ahead, Math.min(wanted, waitQueue.free));
-      const taking = waitQueue.tryTake(
-        size,
-        conflicts < maxConflicts ? 'if unchanged' : 'regardless',
-        wait.ended,
+      const strategy = conflicts < maxConflicts ? 'if unchanged' : 'regardless';
+      const taking = this.#client.store.throttle.run({ signal: wait.ended }, () =>
+        waitQueue.tryTake(size, strategy, wait.ended),
       );
       const ticket = await wait.race(taking).catch((error: unknown) => {
         taking.then((late) => late?.remove()).catch(() => {});

@@ -3,7 +3,7 @@ import type { Probe } from '../../base/probes.js';
 import type { Compare, Op } from '../../store/model/operations.js';
 import { kvsOf, type OpResult } from '../../store/model/results.js';
 import type { GroupCommitOptions } from '../../store/request/group-commit.js';
-import { tryAgain } from '../../store/request/retry.js';
+import { isUnavailable, tryAgain } from '../../store/request/retry.js';
 import type { Session } from './session.js';
 
 /** etcd's response to a transaction. */
@@ -26,6 +26,11 @@ export interface SettledCommit<Result> extends GroupCommitOptions {
   readonly else: readonly Op[];
   /** Whether `then` refers to leases other than the session's lease. @default false */
   readonly usesOtherLeases?: boolean;
+  /**
+   * If set, a request that cannot have been applied is resent for the store's timeout, as long as this returns
+   * true. @default it is resent for one request timeout
+   */
+  readonly isWanted?: () => boolean;
   /**
    * Builds the result of a successful transaction. If it throws, the caller is responsible for undoing the
    * writes.
@@ -60,7 +65,7 @@ export interface SettledCommit<Result> extends GroupCommitOptions {
  *
  * Call it inside `retry`.
  *
- * @throws `tryAgain` if the epoch has advanced, or the request was not applied and never will be
+ * @throws `tryAgain` if the epoch has advanced, the request was not applied and never will be, or it is no longer wanted
  * @throws SessionLostError; the error that etcd rejected the request with; any error from `settle`
  */
 export async function commitAndSettle<Result>(
@@ -68,20 +73,26 @@ export async function commitAndSettle<Result>(
   commit: SettledCommit<Result>,
 ): Promise<Result> {
   const { runtime } = session.options;
-  const { exclusiveRanges, waitsForBatch, unordered } = commit;
+  const { store, requestTimeoutMs } = session;
+  const { exclusiveRanges, waitsForBatch, unordered, isWanted } = commit;
   const [sending, responded] = commit.probes;
   session.assertAlive();
   runtime.probe(sending);
   const epoch = session.epoch.guard();
+  const timeoutMs = isWanted ? Math.max(store.timeoutMs, requestTimeoutMs) : requestTimeoutMs;
+  const request = {
+    attemptTimeoutMs: requestTimeoutMs,
+    isWanted: () => session.isAlive() && (isWanted?.() ?? true),
+  };
   try {
-    const response = await session.store.commit(
+    const response = await store.commit(
       {
         kind: 'txn',
         if: [epoch, ...commit.if],
         then: commit.then,
         else: [session.epoch.read, ...commit.else],
       },
-      { timeoutMs: session.requestTimeoutMs, exclusiveRanges, waitsForBatch, unordered },
+      { timeoutMs, exclusiveRanges, waitsForBatch, unordered, request },
     );
     runtime.probe(responded);
     const { revision } = response.header;
@@ -110,7 +121,7 @@ export async function commitAndSettle<Result>(
       else session.gone();
     }
     session.assertAlive();
-    throw error;
+    if (!isUnavailable(error) || request.isWanted()) throw error;
   }
   throw tryAgain;
 }

@@ -7,7 +7,8 @@ import type { Renewal } from '../../store/lease/keep-alive.js';
 import type { Lease } from '../../store/lease/lease.js';
 import { compare, get, put } from '../../store/model/operations.js';
 import type { KeyValue } from '../../store/model/results.js';
-import { retry } from '../../store/request/retry.js';
+import { unthrottled } from '../../store/request/caller.js';
+import { isUnavailableOrUnknown, retry } from '../../store/request/retry.js';
 import type { Store } from '../../store/store.js';
 import type { Holder } from './holder.js';
 import type { KeepAliveThread } from './keep-alive-thread.js';
@@ -40,29 +41,36 @@ export type SessionKeyRevisions = Pick<KeyValue, 'createRevision' | 'modRevision
  * chooses the lease id and the put only creates the key. The session must not send any request before the
  * revisions of its key are known.
  *
- * @param extended the lease of the session that the new lease extends. Only monitoring reads it.
+ * `extended` is the lease of the session that the new lease extends. Only monitoring reads it.
+ *
  * @throws UnavailableError if this does not succeed within the store's timeout. Anything left behind expires
  *   with the lease.
  */
 export async function openLease(
   store: Store,
   options: SessionOptions,
-  extended?: bigint,
+  {
+    extended,
+    deadline = options.runtime.now() + store.timeoutMs,
+  }: { extended?: bigint | undefined; deadline?: number } = {},
 ): Promise<{ lease: Lease; kv: SessionKeyRevisions }> {
   const { runtime, namespace, ttlMs, holder } = options;
-  const deadline = runtime.now() + store.timeoutMs;
-  const lease = await store.lease.grant({ ttlSeconds: ttlMs / 1_000 }).catch((error: unknown) => {
-    throw asUnavailable(error);
-  });
+  const lease = await store.lease
+    .grant({ ttlSeconds: ttlMs / 1_000 }, unthrottled)
+    .catch((error: unknown) => {
+      throw asUnavailable(error);
+    });
   const key = sessionKey(namespace, lease.id);
   const value = JSON.stringify({ v: 1, holder, extends: extended?.toString(16).padStart(16, '0') });
   runtime.probe('session.granted');
   try {
     const kv = await retry(runtime, () => createKey(store, key, value, lease.id, deadline - runtime.now()), {
-      shouldRetry: (error) => isConclaveError(error, 'OUTCOME_UNKNOWN') && runtime.now() < deadline,
+      shouldRetry: (error) => isUnavailableOrUnknown(error) && runtime.now() < deadline,
     });
     return { lease, kv };
   } catch (error) {
+    const hasExpired = isConclaveError(error, 'NOT_FOUND') && runtime.now() - lease.sentAt >= ttlMs;
+    if (hasExpired && runtime.now() < deadline) return openLease(store, options, { extended, deadline });
     store.lease.revoke(lease.id).catch(() => {}); // if this fails, the lease expires after one TTL
     throw asUnavailable(error);
   }
@@ -79,7 +87,7 @@ export async function openExtension(
   options: SessionOptions,
   extended: bigint,
 ): Promise<{ lease: Lease; kv: SessionKeyRevisions }> {
-  const { lease, kv } = await openLease(store, options, extended);
+  const { lease, kv } = await openLease(store, options, { extended });
   const isFresh = ({ sentAt }: Renewal): boolean => options.runtime.now() - sentAt <= options.ttlMs / 3;
   if (isFresh(lease)) return { lease, kv };
   try {

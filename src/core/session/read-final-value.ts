@@ -2,6 +2,7 @@ import { isConclaveError } from '../../base/errors.js';
 import { sleep } from '../../base/runtime.js';
 import type { Answer, GetResult, KeyValue } from '../../store/model/results.js';
 import { bisectDeletion, ignoreCompacted } from '../../store/read/bisect-deletion.js';
+import { unthrottled } from '../../store/request/caller.js';
 import { retry } from '../../store/request/retry.js';
 import type { Session } from './session.js';
 
@@ -47,7 +48,7 @@ function read(
   revision: bigint,
   signal: AbortSignal,
 ): Promise<Answer<GetResult>> {
-  return retry(options.runtime, () => store.get(key, { revision, signal }), {
+  return retry(options.runtime, () => store.get(key, { revision, signal, ...unthrottled }), {
     signal,
     shouldRetry: (error) => isConclaveError(error, 'UNAVAILABLE', 'FUTURE_REVISION'),
   });

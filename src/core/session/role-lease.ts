@@ -1,6 +1,7 @@
 import { Cancellation } from '../../base/cancellation.js';
 import { ConflictError } from '../../base/errors.js';
 import type { KeptLease } from '../../store/lease/keep-alive.js';
+import { unthrottled } from '../../store/request/caller.js';
 import type { Store } from '../../store/store.js';
 
 /**
@@ -52,7 +53,7 @@ export class RoleLease {
 
   async #grant(): Promise<bigint> {
     const { lease, runtime } = this.#store;
-    const { id, ttlSeconds, sentAt } = await lease.grant({ ttlSeconds: this.#ttlMs / 1_000 });
+    const { id, ttlSeconds, sentAt } = await lease.grant({ ttlSeconds: this.#ttlMs / 1_000 }, unthrottled);
     if (this.ended.aborted) await lease.revoke(id).catch(() => {}); // on failure, the lease expires
     this.ended.throwIfAborted();
     const granted = { ttlMs: ttlSeconds * 1_000, sentAt };

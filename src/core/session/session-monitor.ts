@@ -11,6 +11,7 @@ import type { Link, LinkedList } from '../../base/linked-list.js';
 import type { Runtime, Timer } from '../../base/runtime.js';
 import { get, prefix, type TxnOp } from '../../store/model/operations.js';
 import type { KeyValue, StoreEvent } from '../../store/model/results.js';
+import { unthrottled } from '../../store/request/caller.js';
 import { maxBatchOps } from '../../store/request/txn-limit.js';
 import type { Store } from '../../store/store.js';
 import type { Watch } from '../../store/watch/watch.js';
@@ -115,7 +116,7 @@ export class SessionMonitor {
     const due = dependents.map(({ value: { note } }) => (note?.isDue ? note : undefined));
     const ops = dependents.map(({ value }, i) => get(value.key, { keysOnly: !due[i] }));
     const response = await this.#store
-      .txn({ then: [get(prefix(`${key}/`)), get(key, { keysOnly: true }), ...ops] })
+      .txn({ then: [get(prefix(`${key}/`)), get(key, { keysOnly: true }), ...ops] }, unthrottled)
       .catch((error: unknown) => (isConclaveError(error, 'AUTH') ? ('denied' as const) : undefined));
     if (!response || this.#stopped.signal.aborted) return undefined;
     if (response === 'denied') return this.#resyncPermitted(dependents);

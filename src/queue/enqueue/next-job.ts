@@ -1,6 +1,7 @@
 import { TracedActivity } from '../../base/activity.js';
 import { chunks } from '../../base/collections.js';
 import { txn } from '../../store/model/operations.js';
+import { unthrottled } from '../../store/request/caller.js';
 import { Footprint } from '../../store/request/footprint.js';
 import { jobsPerTransaction, maxRequestBytes, type Move, noMove } from '../model/batch.js';
 import type { QueueContext } from '../model/context.js';
@@ -105,7 +106,7 @@ export async function enqueueWith(
 export async function nextJobsMove(jobs: readonly PreparedNextJob[]): Promise<Move> {
   const [first] = jobs;
   if (!first) return noMove;
-  return enqueueAll(jobs, await readFloors(first.context.client.store, lanesOfAll(jobs)));
+  return enqueueAll(jobs, await readFloors(first.context.client.store, lanesOfAll(jobs), unthrottled));
 }
 
 /** Measures the largest move that `nextJobsMove` can build, which is the move that creates every floor. */

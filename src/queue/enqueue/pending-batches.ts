@@ -195,7 +195,7 @@ export class EnqueueTimeout implements BacklogCall {
 
   #message(effect: string): string {
     const { client, layout } = this.#context;
-    return `${layout.title}: enqueue: timed out after ${client.store.timeoutMs} ms: etcd is not responding. ${effect}`;
+    return `${layout.title}: enqueue: timed out after ${client.store.timeoutMs} ms: ${client.store.timeoutReason}. ${effect}`;
   }
 }
 

@@ -31,8 +31,9 @@
  * |                      | response was lost and the receipt, read after a fence,  | request timeout to await   |
  * |                      | shows that nothing was applied                          | the fence                  |
  * |----------------------|---------------------------------------------------------|----------------------------|
- * | `Caller`             | The request, with failover, if etcd was unavailable.    | The request timeout. For a |
- * |                      | A write is resent only if it cannot have been applied.  | read, the store timeout.   |
+ * | `Caller`             | The request, with failover, if etcd was unavailable.    | The store timeout, a lost  |
+ * |                      | A write is resent only if it cannot have been applied,  | session, or a withdrawn    |
+ * |                      | and each attempt waits for one request timeout.         | batch                      |
  * |----------------------|---------------------------------------------------------|----------------------------|
  * | `GroupCommit`        | The transaction alone, if a shared request was rejected | Once each, per attempt of  |
  * | `TxnLimit`           | In nested form, if it had too many operations           | the layer above            |
@@ -329,11 +330,12 @@ export class Producer {
     const { client } = this.#context;
     const { batches } = txn;
     const { maxOps } = client.store.txnLimit;
+    const isWanted = (): boolean => !batches.some((batch) => batch.isWithdrawn);
     // Runs again for each resend, because the known revision (`reached`) comes from the receipt and the epoch.
     const build: ExactlyOnceRequest = (reached, latest) => {
-      if (batches.some((batch) => batch.isWithdrawn)) return undefined;
+      if (!isWanted()) return undefined;
       for (const batch of batches) batch.mayBeApplied = true; // an abort now has an unknown outcome
-      return txn.build(reached, latest);
+      return { ...txn.build(reached, latest), isWanted };
     };
     // `close` waits for this attempt, and refuses a session to the next one.
     const result = await client
@@ -345,10 +347,10 @@ export class Producer {
           return 'rejected' as const;
         throw error;
       });
-    if (result === 'session lost' || result === 'too many operations') return result;
-    if (result === 'rejected' || !result.isDone) {
+    if (typeof result === 'string' || !result.isDone) {
       for (const batch of batches) batch.mayBeApplied = false;
-      if (result === 'rejected') return result;
+      rejectWithdrawn(batches); // the next attempt may have to wait for a session
+      if (typeof result === 'string') return result;
       if (result.isWithdrawn) return 'withdrawn';
       txn.recordConflict(result);
       return 'conflict';

@@ -90,6 +90,7 @@ export class Campaign {
       waitQueues: [new WaitQueue({ prefix, title })],
       title,
       views: client.idleViews,
+      isThrottled: true,
       roleLeaseOf: (session) => session.roleLease(),
       admission: (ticket, wait) => this.#untilFirst(ticket, wait, attempt),
     });

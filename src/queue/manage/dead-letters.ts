@@ -8,6 +8,7 @@ import { toText } from '../../base/bytes.js';
 import { chunks } from '../../base/collections.js';
 import { ConflictError, isConclaveError } from '../../base/errors.js';
 import { encodeName } from '../../base/keys.js';
+import { namedCall } from '../../base/name-call.js';
 import { checkDuration } from '../../base/numbers.js';
 import { checkOptions, checkSignal } from '../../base/wait.js';
 import { commitExactlyOnceAcrossSessions, removeAllExactlyOnce } from '../../core/commit/exactly-once.js';
@@ -107,7 +108,8 @@ export class DeadLetters<Input = unknown> {
     client.closing.throwIfAborted();
     const what = this.#title('get');
     const key = layout.deadOf(toJobId(id, what));
-    const { kvs } = await client.store.get(key, { signal: signalOf(options, what) });
+    const signal = signalOf(options, what);
+    const { kvs } = await namedCall(what, client.store.get(key, { signal }), signal);
     return kvs[0] && letterIn(kvs[0]);
   }
 

@@ -3,8 +3,9 @@ import { type AbortOptions } from '../../base/abort-options.js';
 import { toText } from '../../base/bytes.js';
 import { isConclaveError } from '../../base/errors.js';
 import { mapInTurns } from '../../base/in-turns.js';
+import { namedCall } from '../../base/name-call.js';
 import { checkDuration, checkIntegerRange } from '../../base/numbers.js';
-import { checkOptions, checkSignal, raceSignal } from '../../base/wait.js';
+import { checkOptions, checkSignal } from '../../base/wait.js';
 import {
   commitExactlyOnceAcrossSessions,
   removeAllExactlyOnce,
@@ -143,7 +144,7 @@ export class LimitControl {
     const signal = checkSignal(scope, what);
     client.closing.throwIfAborted();
     const reads = [get(layout.overridesOf(group)), get(layout.pauseOf(group))] as const;
-    const { results } = await raceSignal(readTogether(client.store, reads), signal);
+    const { results } = await namedCall(what, readTogether(client.store, reads), signal);
     return storedLimits(results[0].kvs[0], results[1].kvs[0]);
   }
 

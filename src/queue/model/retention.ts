@@ -1,5 +1,6 @@
 import { weakMemo } from '../../base/collections.js';
 import type { ClientContext } from '../../core/context/client-context.js';
+import { unthrottled } from '../../store/request/caller.js';
 
 /** etcd blocks all writes while it deletes the keys of an expired lease. */
 const maxKeysPerLease = 1_000;
@@ -58,7 +59,7 @@ export class Retention {
     const wallNow = runtime.wallNow();
     const ageMs = Math.max(now - this.#grantedAt, Math.abs(wallNow - this.#grantedAtWall));
     if (this.#lease && ageMs < this.keepMs / 10 && ++this.#keys <= keysPerLease) return this.#lease;
-    const lease = store.lease.grant({ ttlSeconds: this.ttlSeconds }).then(({ id }) => id);
+    const lease = store.lease.grant({ ttlSeconds: this.ttlSeconds }, unthrottled).then(({ id }) => id);
     lease.catch(() => this.forget(lease)); // the next call requests a new lease
     this.#grantedAt = now;
     this.#grantedAtWall = wallNow;

@@ -120,7 +120,7 @@ export class Schedules {
     const { client, layout } = this.#context;
     const what = `${layout.title}: scheduleAll`;
     const validate = (): Promise<Definitions> => this.#definitions(set, schedules, what);
-    const call = { key: layout.schedules, what, validate, signal, mayNest: true };
+    const call = { key: layout.schedules, what, validate, signal };
     const stored: Schedule[] = [];
     let hasRemoved = false;
     const write = async (definitions: Definitions, wait: Wait, backlog: Backlog): Promise<Schedule[]> => {

@@ -1,6 +1,7 @@
 import { weakMemo } from '../../base/collections.js';
 import { isConclaveError } from '../../base/errors.js';
 import type { Session } from '../../core/session/session.js';
+import { unthrottled } from '../../store/request/caller.js';
 import { isUnreachableOrUnknown, retry } from '../../store/request/retry.js';
 import type { QueueContext } from '../model/context.js';
 import { encode } from '../model/records.js';
@@ -38,10 +39,11 @@ async function writeMarker({ client, layout }: QueueContext, session: Session): 
   const { runtime, store, closed: signal } = client;
   const retention = Retention.of(client, keepMs);
   const key = layout.interruptionOf(session.id);
-  const put = async (): Promise<unknown> => store.put(key, encode({}), { lease: await retention.lease() });
+  const put = async (): Promise<unknown> =>
+    store.put(key, encode({}), { lease: await retention.lease(), ...unthrottled });
   const write = async (): Promise<void> => {
     // An interrupted write leaves its lease behind, so it starts only once etcd responds, and `close` awaits it.
-    if ((await store.get(key, { signal })).count === 0) await client.track(put());
+    if ((await store.get(key, { signal, ...unthrottled })).count === 0) await client.track(put());
   };
   const shouldRetry = (error: unknown): boolean => {
     if (!isConclaveError(error, 'NOT_FOUND')) return isUnreachableOrUnknown(error);

@@ -7,6 +7,7 @@ import { defaultDrainTimeoutMs } from '../../core/context/client-context.js';
 import { get } from '../../store/model/operations.js';
 import type { KeyValue } from '../../store/model/results.js';
 import { type ReadItem, ReadPacer } from '../../store/read/read-pacer.js';
+import { unthrottled } from '../../store/request/caller.js';
 import { backoffMs, retry } from '../../store/request/retry.js';
 import { failureText, withFailure } from '../model/attempts.js';
 import type { QueueContext } from '../model/context.js';
@@ -264,7 +265,7 @@ export class BodyReader {
     ]);
     // Without a timeout, the attempts get longer until even a very slow link delivers one body.
     const attempt = (): Promise<readonly ReadItem[]> =>
-      this.#pacer.readSome(items, { signal, timeoutMs: Infinity });
+      this.#pacer.readSome(items, { signal, timeoutMs: Infinity, ...unthrottled });
     return retry(client.runtime, attempt, { signal, shouldRetry: () => !signal.aborted });
   }
 }

@@ -1,8 +1,6 @@
 import type { Cancellation, Signal } from '../../base/cancellation.js';
 import { ResourceExhaustedError } from '../../base/errors.js';
-import type { Timer } from '../../base/runtime.js';
 import { Wait } from '../../base/wait.js';
-import type { ClientContext } from '../../core/context/client-context.js';
 import type { Hold } from '../../core/hold/hold.js';
 import type { Reservation } from '../../core/rate-tokens/token-block.js';
 import type { TokenSupply } from '../../core/rate-tokens/token-supply.js';
@@ -320,21 +318,4 @@ export function noteRetry({ wait, worker }: ReceiveCall, queue: string, cause: u
     'See "etcd is over quota" in docs/operations/runbooks.md.';
   wait.waitReason = `; ${text}`;
   worker?.onError(new ResourceExhaustedError(`${queue}: ${text}`, { cause }));
-}
-
-/**
- * Limits the single attempt of `timeoutMs: 0` to the store's timeout. While etcd is over quota, the outcome of
- * a claim can stay unknown until there is space.
- */
-export function limitAttempt({ runtime, store }: ClientContext, wait: Wait): Timer {
-  const over = new AbortController();
-  wait.abortOn(over.signal);
-  return runtime.setTimer(
-    store.timeoutMs,
-    () => {
-      if (wait.waitReason === '') wait.waitReason = '; etcd is not responding';
-      over.abort(wait.timeout());
-    },
-    { isLimit: true },
-  );
 }

@@ -26,6 +26,7 @@ import { isConclaveError } from '../../base/errors.js';
 import { keepProcessAlive, sleep } from '../../base/runtime.js';
 import { raceSignal, Wait, type WaitOptions } from '../../base/wait.js';
 import { isTransient } from '../../core/context/is-transient.js';
+import { limitAttempt } from '../../core/context/with-wait.js';
 import type { Hold } from '../../core/hold/hold.js';
 import type { Session } from '../../core/session/session.js';
 import { get } from '../../store/model/operations.js';
@@ -54,7 +55,6 @@ import { Permits } from './permits.js';
 import type { Settlements } from './prefetch/settlements.js';
 import { BodyReader, type ReadContext, type ReadJob, readJob } from './read-job.js';
 import {
-  limitAttempt,
   noteRetry,
   type PendingReceive,
   PendingReceives,
@@ -230,7 +230,7 @@ export class Consumer {
     const wait = Wait.start(client.runtime, options, `${layout.title}: receive`);
     wait.abortOn(client.closing);
     const keeper = worker ? undefined : keepProcessAlive(client.runtime); // a supervisor has its own
-    const limit = wait.immediate ? limitAttempt(client, wait) : undefined;
+    if (wait.immediate) limitAttempt(client, wait);
     const token = worker?.token ?? new StartToken(this.#context);
     let endUse = (): void => {};
     try {
@@ -256,7 +256,6 @@ export class Consumer {
       }
     } finally {
       endUse();
-      limit?.cancel();
       keeper?.cancel();
       wait.end();
     }

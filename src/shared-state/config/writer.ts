@@ -142,7 +142,6 @@ export class ConfigWriter {
       what: `${this.#title}: ${verb}`,
       signal,
       waitsForCallbacks,
-      mayNest: verb === 'update',
       callOrder: nestedOrders.around().at(-1),
     };
   }

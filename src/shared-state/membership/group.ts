@@ -1,4 +1,5 @@
 import { type AbortOptions, signalOf } from '../../base/abort-options.js';
+import { namedCall } from '../../base/name-call.js';
 import { checkIntegerRange } from '../../base/numbers.js';
 import { checkSchema, type InputOf, type OutputOf, type StandardSchema } from '../../base/schema.js';
 import { serializable } from '../../base/serializable.js';
@@ -117,7 +118,8 @@ export class Group<T = StandardSchema<string>> {
   async members(options?: AbortOptions): Promise<MemberList<OutputOf<T>>> {
     this.#client.closing.throwIfAborted();
     const signal = signalOf(options, 'group.members');
-    const { revision, kvs } = await readAll(this.#client.store, this.#layout.range, { signal });
+    const reading = readAll(this.#client.store, this.#layout.range, { signal });
+    const { revision, kvs } = await namedCall('group.members', reading, signal);
     const { members, unreadable } = await this.#reader().reset(revision, kvs);
     return serializable({ revision, members, unreadable });
   }

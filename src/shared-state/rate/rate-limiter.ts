@@ -156,8 +156,8 @@ class TokenSource {
   async tryTake(tokens: number, signal?: Signal): Promise<boolean> {
     this.#client.closing.throwIfAborted();
     if (this.supply.takeReserved(tokens)) return true;
-    const { prefix: key, title: what } = this.#waitQueue;
-    return withBacklogTimeout(this.#client, { key, what }, (wait) => {
+    const { prefix: key, title } = this.#waitQueue;
+    return withBacklogTimeout(this.#client, { key, what: `${title}: tryTake` }, (wait) => {
       if (signal) wait.abortOn(signal);
       return wait.race(this.#attempts.add({ tokens, signal }, wait));
     });
@@ -183,7 +183,7 @@ class TokenSource {
   async #requestTokens({ tokens, signal }: Attempt, wanted: number): Promise<boolean> {
     const client = this.#client;
     try {
-      return await withStoreTimeout(client, this.#waitQueue.title, (wait) => {
+      return await withStoreTimeout(client, `${this.#waitQueue.title}: tryTake`, (wait) => {
         if (signal) wait.abortOn(signal);
         return retry(client.runtime, () => this.supply.tryTake(tokens, wanted, wait), {
           signal: wait.ended,

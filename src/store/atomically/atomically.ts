@@ -1,5 +1,6 @@
 import { ConflictError, InvalidRequestError, isConclaveError } from '../../base/errors.js';
 import { plural } from '../../base/format.js';
+import { nameCall } from '../../base/name-call.js';
 import { checkIntegerRange } from '../../base/numbers.js';
 import { checkOptions, raceSignal, Wait, type WaitOptions } from '../../base/wait.js';
 import type { ChangeSet } from './change-set.js';
@@ -101,6 +102,8 @@ export async function runAtomically<T>(
         return true;
       },
     });
+  } catch (error) {
+    throw nameCall(error, 'atomically', signal);
   } finally {
     wait.end();
   }

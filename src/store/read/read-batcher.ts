@@ -4,6 +4,7 @@ import type { GetOp } from '../model/operations.js';
 import { maxBatchOps } from '../request/txn-limit.js';
 import { readTogether } from './read-together.js';
 import type { GetResult } from '../model/results.js';
+import { unthrottled } from '../request/caller.js';
 import type { Store } from '../store.js';
 
 export interface Reading {
@@ -56,7 +57,7 @@ export class ReadBatcher {
   #send(batch: readonly PendingRead[]): void {
     if (batch.length === 0) return;
     const ops = batch.flatMap((pendingRead) => pendingRead.ops);
-    const reading = readTogether(this.#store, ops);
+    const reading = readTogether(this.#store, ops, unthrottled);
     let next = 0;
     for (const pendingRead of batch) {
       const first = next;
@@ -67,7 +68,7 @@ export class ReadBatcher {
         (error: unknown) => {
           // The denied read may belong to another caller in the batch, so retry these reads separately.
           if (batch.length === 1 || !isConclaveError(error, 'AUTH')) throw error;
-          return readTogether(this.#store, pendingRead.ops);
+          return readTogether(this.#store, pendingRead.ops, unthrottled);
         },
       );
       pendingRead.resolve(own);

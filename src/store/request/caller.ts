@@ -15,6 +15,7 @@ import { type HighWater, type Proof, proofOf } from './high-water.js';
 import { blamesEndpoint, isSpaceExceeded, outcomeOf, toConclaveError } from './outcome.js';
 import { defaultBackoff, fastBackoff, retry, type RetryLoopOptions } from './retry.js';
 import { clockWithoutStalls } from './stall-timer.js';
+import { Throttle } from './throttle.js';
 import { TriedEndpoints } from './tried-endpoints.js';
 
 export interface CallOptions {
@@ -33,7 +34,12 @@ export interface RepeatableCallOptions extends CallOptions {
   readonly isRepeatable?: boolean;
   /** Called before each attempt, as long as no earlier attempt may have been applied. */
   readonly onSend?: () => void;
+  readonly [skipsThrottle]?: true;
 }
+
+const skipsThrottle: unique symbol = Symbol('skips throttle');
+/** The options of a request that is sent without waiting for earlier ones. See `Throttle`. */
+export const unthrottled: RepeatableCallOptions = { [skipsThrottle]: true };
 
 /** An internal option of reads. Each retry sends the result of this function, which may request less. */
 export const rebuild: unique symbol = Symbol('rebuild');
@@ -56,6 +62,10 @@ export interface Request<T> {
    * early. Never set for the application's own writes. @default false
    */
   readonly isRecoverable?: boolean;
+  /** How long each attempt of a write waits for its response. @default the rest of the call's timeout */
+  readonly attemptTimeoutMs?: number | undefined;
+  /** Returns whether the sender still needs the request. If not, it is no longer retried. @default true */
+  readonly isWanted?: (() => boolean) | undefined;
   /** Whether an etcd member that cannot reach a Raft leader should reject the request. */
   readonly requireLeader: boolean;
   /**
@@ -83,6 +93,8 @@ interface Call<T> extends RetryLoopOptions {
   readonly skipsStalls: boolean;
   /** Whether a duplicate of the request could do harm. */
   readonly isUnsafeToRepeat: boolean;
+  /** Whether the call needs a slot of the `Throttle`. */
+  readonly isThrottled: boolean;
   /** Whether `Failover` may abandon an attempt. */
   readonly mayBeAbandoned: boolean;
   /**
@@ -132,6 +144,9 @@ export class Caller {
    * paused.
    */
   skipsStalls = false;
+  readonly throttle: Throttle;
+  /** Why the latest attempt of any call failed. Undefined after a response. */
+  lastFailure: string | undefined;
   readonly #transport: Transport;
   readonly #runtime: Runtime;
   readonly #reporter: Reporter;
@@ -145,6 +160,7 @@ export class Caller {
 
   constructor(context: StoreContext, defaultTimeoutMs: number) {
     const { transport, runtime, reporter, endpoints, highWater } = context;
+    this.throttle = new Throttle(runtime, defaultTimeoutMs);
     this.#failover = new Failover(context);
     this.#transport = transport;
     this.#runtime = runtime;
@@ -191,6 +207,8 @@ export class Caller {
       until: this.#runtime.now() + limitMs,
       skipsStalls: this.skipsStalls && options.timeoutMs === undefined,
       isUnsafeToRepeat: request.isMutation && !isRepeatable,
+      // Requests that are pinned to an unresponsive member must not block those for other members.
+      isThrottled: !options[skipsThrottle] && !request.isRecoverable && request.endpoint === undefined,
       mayBeAbandoned: isRepeatable || request.isRecoverable === true,
       backoff: request.isRecoverable ? fastBackoff : defaultBackoff,
       signal: new Cancellation(),
@@ -204,7 +222,13 @@ export class Caller {
     };
     const forget = signal && whenAborted(signal, () => call.signal.abort(signal.reason));
     const link = this.#inFlight.add(call);
+    let hasSlot = call.isThrottled && this.throttle.tryAcquire();
     try {
+      if (call.isThrottled && !hasSlot) {
+        const waiting = { what: request.what, signal: call.signal, timeoutMs: options.timeoutMs };
+        call.until = (await this.throttle.acquire(waiting)) + this.#runtime.now();
+        hasSlot = true;
+      }
       const response = await retry(this.#runtime, () => this.#attempt(call), call);
       if (call.proxiedError && reportsNoEffect(response)) throw call.proxiedError;
       return response;
@@ -212,6 +236,7 @@ export class Caller {
       signal?.throwIfAborted();
       throw this.#explain(error, call, limitMs);
     } finally {
+      if (hasSlot) this.throttle.release();
       forget?.();
       this.#inFlight.remove(link);
     }
@@ -233,7 +258,7 @@ export class Caller {
     const sentAt = this.#runtime.now();
     const remainingMs = call.until - sentAt;
     // The backoff used up the remaining time. The previous error is more informative than a timeout.
-    if (lastError && remainingMs <= 0) throw lastError;
+    if (lastError && (remainingMs <= 0 || request.isWanted?.() === false)) throw lastError;
     if (!call.unknownOutcomeError) call.onSend?.();
     const endpoint = request.endpoint ?? (call.tried ?? this.#endpoints).pick();
     const timeoutMs = Math.min(remainingMs, this.#attemptTimeoutMs(call));
@@ -262,12 +287,15 @@ export class Caller {
       }
       this.#endpoints.succeeded(endpoint, wroteAt);
       if (requireLeader) this.#failover.served(endpoint);
+      this.#served(call, sentAt);
       return response;
     } catch (error) {
       if (!(error instanceof TransportError) || call.signal.aborted) throw error;
+      if (outcomeOf(error) === 'refused') this.#served(call, sentAt);
       const isTimeout = signal.aborted && error.status === 'cancelled';
       if (isTimeout && whyAbandoned !== undefined)
         throw new TransportError('unavailable', whyAbandoned, { neverSent: error.neverSent, cause: error });
+      if (blamesEndpoint(error) && !isTimeout) this.lastFailure = error.detail;
       if (blamesEndpoint(error)) this.#endpoints.failed(endpoint, isTimeout ? wroteAt : undefined);
       if (request.endpoint === undefined) {
         call.tried ??= new TriedEndpoints({ endpoints: this.#endpoints, highWater: this.#highWater });
@@ -285,6 +313,12 @@ export class Caller {
     }
   }
 
+  /** A probe proves no progress, because a member can serve reads while all writes hang. */
+  #served({ isThrottled, request }: Call<unknown>, sentAt: number): void {
+    this.lastFailure = undefined;
+    if (isThrottled || request.isMutation) this.throttle.advance(sentAt);
+  }
+
   #limit(call: Call<unknown>, timeoutMs: number, onDue: () => void): Timer {
     if (!call.skipsStalls) return this.#runtime.setTimer(timeoutMs, onDue, { isLimit: true });
     return clockWithoutStalls(this.#runtime, (ms) => (call.until += ms)).setTimer(timeoutMs, onDue);
@@ -298,12 +332,12 @@ export class Caller {
     const now = this.#runtime.now();
     if (now - this.#clusterCheckedAt < clusterCheckIntervalMs || this.#closed) return;
     this.#clusterCheckedAt = now;
-    this.call('txn', raftNoOpTxn).catch(() => (this.#clusterCheckedAt = -Infinity));
+    this.call('txn', raftNoOpTxn, unthrottled).catch(() => (this.#clusterCheckedAt = -Infinity));
   }
 
   /** Returns how long to wait for one member before failing over to another. */
   #attemptTimeoutMs({ request, isUnsafeToRepeat, timeouts }: Call<unknown>): number {
-    if (isUnsafeToRepeat || request.endpoint !== undefined) return Infinity;
+    if (isUnsafeToRepeat || request.endpoint !== undefined) return request.attemptTimeoutMs ?? Infinity;
     // If every member has timed out, the request may simply need more time.
     return readAttemptMs * 2 ** Math.floor(timeouts / this.#endpoints.all.length);
   }
@@ -325,6 +359,7 @@ export class Caller {
     if (
       !isSafeToResend(error, isUnsafeToRepeat) ||
       this.#runtime.now() >= call.until ||
+      request.isWanted?.() === false ||
       isPermanent(error, call)
     ) {
       // If an earlier attempt of a write may have been applied, report that unknown outcome. For a read, the

@@ -52,6 +52,17 @@ describe('a process that blocks its event loop', () => {
     },
   );
 
+  it('completes a tryAcquire whose request was in flight', async () => {
+    world.latency(client, { requestMs: 1, replyMs: 1 });
+    const trying = client.mutex('n').tryAcquire();
+    await world.advance(1);
+
+    await compute(20_000);
+    world.resume(client);
+
+    expect((await world.run(trying))?.isHeld()).toBe(true);
+  });
+
   it('keeps its lock through repeated stalls just below the limit #session-5', async () => {
     for (let i = 0; i < 3; i++) {
       await world.advance(990);

@@ -1,0 +1,238 @@
+import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { toText } from '../../src/base/bytes.js';
+import { type Conclave, prefix } from '../../src/index.js';
+import { slots } from '../../src/store/request/throttle.js';
+import { World } from '../../src/testing/index.js';
+import { limitThroughput } from '../support/slow-etcd.js';
+
+let world: World;
+let client: Conclave;
+
+beforeEach(async () => {
+  world = await World.open({ trace: false });
+  world.allowKeys('');
+  client = await world.client();
+});
+
+afterEach(async () => {
+  await world[Symbol.asyncDispose]();
+});
+
+/** Resolves with the number of calls for each error code, or for `ok`. */
+async function burst(length: number, call: (i: number) => Promise<unknown>): Promise<Record<string, number>> {
+  const counts: Record<string, number> = {};
+  const count = (outcome: string) => void (counts[outcome] = (counts[outcome] ?? 0) + 1);
+  const calls = Array.from({ length }, (_, i) => call(i));
+  await Promise.all(
+    calls.map((each) =>
+      each.then(
+        () => count('ok'),
+        (error) => count(error.code ?? error),
+      ),
+    ),
+  );
+  return counts;
+}
+
+const read = () => client.store.get('k');
+const write = (i: number) => client.store.put(`data/${i}`, '');
+const stored = async () => (await world.store.get(prefix('data/'), { countOnly: true })).count;
+
+async function timeOf(promise: Promise<unknown>): Promise<number> {
+  const startedAt = world.now();
+  await world.run(promise);
+  return world.now() - startedAt;
+}
+
+describe('a burst on a healthy etcd', () => {
+  it('sends each read once', async () => {
+    limitThroughput(world, client, { serviceMs: 4 });
+
+    expect(await world.run(burst(2_000, read))).toEqual({ ok: 2_000 });
+
+    expect(world.calls(client).filter(({ method }) => method === 'get')).toHaveLength(2_000);
+  });
+
+  it.each([
+    { name: 'reads', call: read, serviceMs: 8 },
+    { name: 'writes', call: write, serviceMs: 32 },
+  ])('uses fewer slots while $name are slow', async ({ call, serviceMs }) => {
+    limitThroughput(world, client, { serviceMs });
+
+    expect(await world.run(burst(1_000, call))).toEqual({ ok: 1_000 });
+  });
+
+  it('uses more slots while responses are fast, and starts over with the next burst', async () => {
+    world.latency(client, { requestMs: 50, replyMs: 50 });
+
+    for (let i = 0; i < 2; i++)
+      expect(await timeOf(burst(slots.initial + 3 * slots.max + 1, read))).toBe(500);
+  });
+
+  it('is sent in call order', async () => {
+    world.latency(client, { requestMs: 1, replyMs: 1 });
+
+    await world.run(burst(1_000, (i) => client.store.put('k', `${i}`)));
+
+    expect(toText((await world.store.get('k')).kvs[0]!.value)).toBe('999');
+  });
+
+  it('continues if etcd rejects every request', async () => {
+    limitThroughput(world, client, { serviceMs: 4 });
+
+    expect(await world.run(burst(2_000, () => client.store.lease.revoke(1n)))).toEqual({ NOT_FOUND: 2_000 });
+  });
+
+  it('loses only its requests in flight if the process is paused for longer than the timeout', async () => {
+    world.latency(client, { requestMs: 50, replyMs: 50 });
+    const cancels = burst(2_000, (i) => client.queue('q').cancel(`${i}`));
+    await world.advance(250);
+
+    world.pause(client);
+    await world.advance(8_000);
+    world.resume(client);
+
+    expect(await world.run(cancels)).toEqual({ ok: 2_000 - slots.max, UNAVAILABLE: slots.max });
+  });
+
+  it('needs a receipt only for each slot', async () => {
+    world.latency(client, { requestMs: 1, replyMs: 1 });
+
+    await world.run(burst(1_000, (i) => client.counter(`${i}`).set(1)));
+
+    const receipts = await world.store.get(prefix('conclave/did/'), { countOnly: true });
+    expect(receipts.count).toBeLessThanOrEqual(slots.max);
+  });
+});
+
+describe('behind a burst', () => {
+  /** Every request takes 100 ms, so the reads take 2 s. */
+  function startBurst(): Promise<unknown> {
+    world.latency(client, { requestMs: 50, replyMs: 50 });
+    return burst(5_000, read);
+  }
+
+  it('a lock is released, handed over and acquired without delay', async () => {
+    const other = await world.client();
+    const [mine, theirs] = [await client.mutex('a').acquire(), await other.mutex('b').acquire()];
+    const waiting = client.mutex('b').acquire();
+    await world.advance(2_000);
+    const reads = startBurst();
+
+    expect(await timeOf(mine.release())).toBe(100);
+    expect(await timeOf(Promise.all([theirs.release(), waiting]))).toBeLessThanOrEqual(150);
+    expect(await timeOf(client.mutex('c').acquire())).toBe(100);
+    await world.run(reads);
+  });
+
+  it.each([
+    ['ack', 200, (job) => job.ack('result')],
+    ['ack with a next job', 300, (job) => job.ack(undefined, { next: client.queue('r').nextJob(0) })],
+    ['retry', 200, (job) => job.retry({ delayMs: 0 })],
+    ['postpone with a pause', 200, (job) => job.postpone({ delayMs: 1_000, pause: 'queue' })],
+  ] as [string, number, (job: any) => Promise<void>][])(
+    '%s settles a job without delay',
+    async (_, ms, settle) => {
+      await client.queue('q').enqueue(0, { id: 'a' });
+      const job = await client.queue('q').receive();
+      const reads = startBurst();
+
+      expect(await timeOf(settle(job))).toBeLessThanOrEqual(ms);
+      await world.run(reads);
+    },
+  );
+
+  it('the client is healthy, and opens and closes a session without delay', async () => {
+    const reads = startBurst();
+
+    expect(await world.run(client.health({ timeoutMs: 150 }))).toMatchObject({ connected: true });
+    expect(await timeOf(client.withSession().then((session) => session.close()))).toBe(300);
+    await world.run(reads);
+  });
+
+  it('a timeoutMs does not restart, and the write is never sent', async () => {
+    const reads = startBurst();
+
+    const failing = client.store.put('data/late', '', { timeoutMs: 1_000 }).catch((error) => error);
+
+    expect(await timeOf(failing)).toBe(1_000);
+    expect(await failing).toMatchObject({
+      code: 'UNAVAILABLE',
+      message: expect.stringContaining('timeoutMs'),
+    });
+    await world.run(reads);
+    expect(await stored()).toBe(0);
+  });
+
+  it('an aborted write rejects immediately, and is never sent', async () => {
+    const reads = startBurst();
+    const controller = new AbortController();
+    const aborted = client.store.put('data/late', '', { signal: controller.signal }).catch((why) => why);
+
+    controller.abort('stop');
+
+    expect(await aborted).toBe('stop');
+    await world.run(reads);
+    expect(await stored()).toBe(0);
+  });
+
+  it('closing the client rejects the waiting calls', async () => {
+    const reads = startBurst();
+
+    await world.run(client.close());
+
+    expect(await reads).toEqual({ CLOSED: 5_000 });
+  });
+});
+
+describe('a burst in an outage', () => {
+  it('fails after one timeout, and only the writes that were sent are unknown', async () => {
+    world.partition(client, { blocks: 'replies' });
+
+    const writes = burst(1_000, write);
+
+    expect(await timeOf(writes)).toBe(5_000);
+    expect(await writes).toEqual({ OUTCOME_UNKNOWN: slots.initial, UNAVAILABLE: 1_000 - slots.initial });
+    world.heal(client);
+    await world.run(read());
+    expect(await stored()).toBe(slots.initial);
+  });
+
+  it('fails one timeout after the last response', async () => {
+    world.latency(client, { requestMs: 250, replyMs: 250 });
+    const cancels = burst(5_000, (i) => client.queue('q').cancel(`${i}`));
+    await world.advance(6_000);
+
+    world.partition(client);
+
+    expect(await timeOf(cancels)).toBe(5_000);
+    expect(Object.keys(await cancels)).toEqual(['ok', 'UNAVAILABLE']);
+    world.heal(client);
+  });
+
+  it('fails after one timeout if writes hang while health checks succeed', async () => {
+    for (let i = 0; i < 1_000; i++) world.dropRequest(client, { method: 'put', isSilent: true });
+    const writes = burst(1_000, write);
+
+    for (let i = 0; i < 5; i++) {
+      expect(await client.health()).toMatchObject({ connected: true });
+      await world.advance(1_000);
+    }
+
+    expect(await timeOf(writes)).toBe(0);
+  });
+
+  it('determines the outcomes of all slots after the session has ended', async () => {
+    await client.counter('opens the session').add();
+    world.latency(client, { requestMs: 1, replyMs: 1 });
+    for (let i = 0; i < 2; i++) world.dropReply(client, { method: 'txn' }); // the first call, and a batch
+    const enqueues = burst(400, (i) => client.queue(`${i}`).enqueue(0));
+    await world.advance(1);
+
+    for (const id of (await world.store.lease.list()).leases) await world.store.lease.revoke(id);
+
+    expect(await world.run(enqueues)).toEqual({ ok: 400 });
+    const { kvs } = await world.store.get(prefix('conclave/queue/'), { keysOnly: true });
+    expect(kvs.filter(({ key }) => toText(key).includes('/job/'))).toHaveLength(400);
+  });
+});
