@@ -63,7 +63,7 @@ const multiVersion = clusterTests(
 
 /** These read `isFullSize`: `.ci/run` runs a smaller size, and `npm run verify` the full size. */
 const scaled = [
-  'test/contract/bounded-calls.test.ts',
+  'test/contract/{bounded-calls,bursts}.test.ts',
   'test/size/*.test.ts',
   'test/shared-state/membership/scale.test.ts',
   ...clusterTests('transport/memory/differential'),

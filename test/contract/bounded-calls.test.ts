@@ -1,7 +1,7 @@
 import { describe, it } from 'vitest';
 import { isFullSize } from '../support/full-size.js';
-import { methods, queuedMethods } from './calls.js';
-import { checkBurst, checkOutage, outages } from './outage.js';
+import { methods, nonBlockingMethods, queuedMethods } from './calls.js';
+import { checkLatency, checkOutage, checkRestart, outages } from './outage.js';
 
 const count = isFullSize ? 1_000 : 20;
 
@@ -10,10 +10,16 @@ describe.each(outages)('while the network $network and the session $session', (o
   it.each(sample)('$name ends in time or keeps waiting', (method) => checkOutage(method, outage, count));
 });
 
+describe.each([15_000, 60_000])('with a long timeout and a TTL of %d ms', (sessionTtlMs) => {
+  it.each(nonBlockingMethods)('$name outlasts a restart of etcd', (method) =>
+    checkRestart(method, sessionTtlMs),
+  );
+});
+
 describe('calls that wait for each other', () => {
   it.each(queuedMethods)('$name does not pile up in an outage', (method) =>
     checkOutage(method, { network: 'drops responses', session: 'expires' }, isFullSize ? count : 200),
   );
 
-  it.each(queuedMethods)('$name succeeds on a slow etcd', (method) => checkBurst(method, count));
+  it.each(queuedMethods)('$name succeeds on a distant etcd', (method) => checkLatency(method, count));
 });

@@ -1,6 +1,6 @@
 import type { Conclave } from '../../src/client/conclave.js';
 import type { Delivery } from '../../src/queue/worker/delivery.js';
-import { prefix, put } from '../../src/store/model/operations.js';
+import { get, prefix, put, remove } from '../../src/store/model/operations.js';
 
 /** The `timeoutMs` of the calls that take one. */
 export const timeoutMs = 7_000;
@@ -132,6 +132,10 @@ export const methods: readonly Method[] = [
   ...queuedMethods,
   ...blocking('mutex: run', 'session', (c, options) => c.mutex('x').run(nothing, options)),
   nonBlocking('mutex: tryAcquire', async (c) => (await c.mutex('x').tryAcquire())?.release()),
+  nonBlocking('mutex: tryAcquire with a lock delay', async (c) =>
+    (await c.mutex('x', { lockDelayMs: 1_000 }).tryAcquire())?.release(),
+  ),
+  nonBlocking('mutex: requestRelease', (c) => c.requestRelease('mutex', 'x')),
   nonBlocking('mutex: inspect', (c) => c.mutex('x').inspect()),
   nonBlocking('mutex: forceRelease', (c) => c.forceRelease('mutex', 'x')),
   on(
@@ -147,6 +151,8 @@ export const methods: readonly Method[] = [
     (hold) => hold.release(),
   ),
   ...blocking('rwLock: run', 'session', (c, options) => c.rwLock('x').read.run(nothing, options)),
+  nonBlocking('rwLock: inspect', (c) => c.rwLock('x').inspect()),
+  nonBlocking('semaphore: inspect', (c) => c.semaphore('x', { limit: 3 }).inspect()),
   ...blocking('semaphore: run', 'session', (c, options) =>
     c.semaphore('x', { limit: 3 }).run(nothing, options),
   ),
@@ -154,6 +160,9 @@ export const methods: readonly Method[] = [
     (await c.semaphore('x', { limit: 3 }).tryAcquire())?.release(),
   ),
   ...blocking('multiLock: run', 'session', (c, options) => c.multiLock(['x', 'y']).run(nothing, options)),
+  nonBlocking('multiLock: inspect', (c) => c.multiLock(['x', 'y']).inspect()),
+  nonBlocking('election: leader', (c) => c.election('x').leader()),
+  nonBlocking('election: candidates', (c) => c.election('x').candidates()),
   ...blocking('election: campaign', 'session', async (c, options) =>
     (await c.election('x').campaign('', options)).resign(),
   ),
@@ -167,6 +176,11 @@ export const methods: readonly Method[] = [
     once((stop, signal) => c.election('x').lead(stop, { signal })),
   ),
   ...blocking('gate: wait', 'never', (c, options) => c.gate('x').wait(options)),
+  nonBlocking('gate: wait with timeoutMs 0', (c) => c.gate('x').wait({ timeoutMs: 0 })),
+  nonBlocking('gate: close while alive', async (c, id) => {
+    await c.gate(`x/${id}`).close({ whileAlive: true });
+    await c.gate(`x/${id}`).open();
+  }),
   ...blocking('doubleBarrier: run', 'session', (c, options, id) =>
     c.doubleBarrier(`${Math.floor(id / 10)}`, { parties: 10 }).run(nothing, options),
   ),
@@ -178,6 +192,7 @@ export const methods: readonly Method[] = [
   ...blocking('once: once', 'never', (c, options) => c.once('x', nothing, options)),
   ...blocking('once: resetOnce', 'session', (c, options) => c.resetOnce('x', options)),
   ...blocking('group: join', 'session', async (c, options) => (await c.group('x').join('', options)).leave()),
+  nonBlocking('group: members', (c) => c.group('x').members()),
   nonBlocking('shards: inspect', (c) => c.group('x').shards(1).inspect()),
   ...blocking('config: ready', 'never', (c, options) => c.config('x', { fallback: 0 }).ready(options)),
   nonBlocking(
@@ -185,14 +200,35 @@ export const methods: readonly Method[] = [
     (c, id) => c.settings('x').set(`s${id}`, id, { force: true }),
     keysIn('config/'),
   ),
+  nonBlocking('config: clear', (c) => c.config('x').clear({ force: true })),
+  nonBlocking('settings: update', (c) => c.settings<number>('x').update('s', (n) => (n ?? 0) + 1)),
+  nonBlocking('counter: get', (c) => c.counter('x').get()),
+  nonBlocking('counter: compareAndSet', (c) => c.counter('x').compareAndSet(0n, 1n)),
+  nonBlocking('ids: nextMany', (c) => c.ids('x').nextMany(2)),
   ...blocking('rateLimiter: take', 'never', (c, options) => c.rateLimiter('x', rate).take(options)),
   method('queue: receive with timeoutMs', 'timeoutMs', (c) => c.queue('x').receive({ timeoutMs })),
-  nonBlocking('queue: poll', (c) => c.queue('x').receive({ timeoutMs: 0 })),
+  nonBlocking('queue: receive with timeoutMs 0', (c) =>
+    c.queue('x').receive({ timeoutMs: 0 }).catch(ignoreEmptyQueue),
+  ),
   method('queue: waitFor with timeoutMs', 'timeoutMs', (c) => c.queue('x').waitFor('a', { timeoutMs })),
   nonBlocking('queue: get', (c) => c.queue('x').get('a')),
+  nonBlocking('queue: inspect', (c) => c.queue('x').inspect()),
+  nonBlocking('queue: jobs', (c) => c.queue('x').jobs()),
+  nonBlocking('queue: limits', (c) => c.queue('x').limits()),
+  nonBlocking('queue: groupLimits', (c) => c.queue('x').groupLimits()),
+  nonBlocking('queue: schedules', (c) => c.queue('x').schedules()),
+  nonBlocking('queue: forceRelease', (c) => c.queue('x').forceRelease('a')),
   nonBlocking('queue: cancel', (c) => c.queue('x').cancel('a')),
+  nonBlocking('queue: enqueue, cancel', async (c, id) => {
+    await c.queue('x').enqueue(id, { id: `${id}` });
+    await c.queue('x').cancel(`${id}`);
+  }),
+  nonBlocking('queue: deadLetters.get', (c) => c.queue('x').deadLetters.get('a')),
+  nonBlocking('queue: deadLetters.retry', (c) => c.queue('x').deadLetters.retry('a')),
+  nonBlocking('queue: deadLetters.drop', (c) => c.queue('x').deadLetters.drop('a')),
+  nonBlocking('queue: deadLetters.dropAll', (c) => c.queue('x').deadLetters.dropAll()),
   nonBlocking('queue: clear', (c) => c.queue('x').clear()),
-  nonBlocking('queue: retryAll', (c) => c.queue('x').deadLetters.retryAll()),
+  nonBlocking('queue: deadLetters.retryAll', (c) => c.queue('x').deadLetters.retryAll()),
   on('queue.work: ack', 'session', delivery, (job) => job.ack()),
   on('queue.work: step', 'session', delivery, (job, id) => job.step(`${id}`, nothing)),
   on('queue.work: progress', 'session', delivery, (job, id) => job.progress(id)),
@@ -204,7 +240,23 @@ export const methods: readonly Method[] = [
     (c, id) => c.atomically((txn) => txn.put(`${c.namespace}/data/${id}`, '')),
     keysIn('data/'),
   ),
+  nonBlocking('store: put', (c, id) => c.store.put(`${c.namespace}/data/${id}`, ''), keysIn('data/')),
+  nonBlocking('store: get', (c) => c.store.get('x')),
+  nonBlocking('store: remove', (c) => c.store.remove('x')),
+  nonBlocking('store: txn', (c) => c.store.txn({ then: [remove('x')] })),
+  nonBlocking('store: do', (c) => c.store.do(get('x'))),
+  nonBlocking('store: lease.grant, lease.revoke', async ({ store }) =>
+    store.lease.revoke((await store.lease.grant({ ttlSeconds: 600 })).id),
+  ),
+  nonBlocking('store: lease.timeToLive', ({ store }) => store.lease.timeToLive(1n)),
 ];
+
+export const nonBlockingMethods: readonly Method[] = methods.filter(({ bound }) => bound === 'dialTimeoutMs');
+
+/** An outage causes the same class of error. */
+function ignoreEmptyQueue(error: Error): void {
+  if (error.name !== 'WaitTimeoutError' || /etcd|Error/.test(error.message)) throw error;
+}
 
 /** Runs a loop such as `lead` until its callback is called. */
 function once(loop: (stop: () => void, signal: AbortSignal) => Promise<void>): Promise<void> {

@@ -11,7 +11,7 @@ const dialTimeoutMs = 5_000;
 const graceMs = 5_000;
 const outageMs = 25_000;
 /** The leased keys that are meant to outlive a call. */
-const longLivedKeys = /\/(session|did|keepers|result|interrupted)\//;
+const longLivedKeys = /\/(session|did|keepers|result|interrupted|gate)\//;
 
 const partitions: Record<Outage['network'], PartitionOptions> = {
   'refuses connections': { refuses: true },
@@ -83,6 +83,7 @@ export async function checkOutage(
 
   const errors = ended.flatMap(({ error }) => (error === undefined ? [] : [error]));
   for (const error of errors) assert.ok(!keepsWaiting && isConclaveError(error, ...codes), String(error));
+  for (const error of errors) checkMessage(method, error);
   const left = (await leasedKeys()).filter((key) => !before.includes(key) && !longLivedKeys.test(key));
   assert.deepEqual(left, []);
   const applied = method.applied ? await world.run(method.applied(client)) : 0;
@@ -91,7 +92,7 @@ export async function checkOutage(
 }
 
 /** Makes `count` concurrent calls, at a latency at which serving them one by one takes many timeouts. */
-export async function checkBurst(method: Method, count: number): Promise<void> {
+export async function checkLatency(method: Method, count: number): Promise<void> {
   await using world = await World.open({ trace: false });
   const client = await world.client();
   world.allowKeys(`${client.namespace}/`);
@@ -105,6 +106,35 @@ export async function checkBurst(method: Method, count: number): Promise<void> {
   if (method.applied) assert.equal(await world.run(method.applied(client)), count);
 }
 
+/**
+ * Makes 20 calls, in two waves, while etcd refuses connections for less than their timeout, but for more than a
+ * request timeout. If `sessionTtlMs` is shorter, the session is lost in the meantime, and only locks give up.
+ */
+export async function checkRestart(method: Method, sessionTtlMs: number): Promise<void> {
+  await using world = await World.open({ trace: false });
+  const client = await world.client({ sessionTtlMs, dialTimeoutMs: 60_000 });
+  world.allowKeys(`${client.namespace}/`);
+  await world.run(client.mutex('opens the session').run(() => {}));
+  const call = await world.run(Promise.resolve(method.prepare(client)));
+
+  world.partition(client, { refuses: true });
+  const calls: Promise<unknown>[] = [];
+  for (let id = 0; id < 20; id++) {
+    if (id === 10) await world.advance(1_000);
+    calls.push(call(id).then(() => undefined, String));
+  }
+  await world.advance(outageMs);
+  world.heal(client);
+
+  const errors = (await world.run(Promise.all(calls))).filter((error) => error !== undefined);
+  const mayGiveUp = sessionTtlMs < outageMs && /tryAcquire|commit|while alive/.test(method.name);
+  assert.deepEqual(
+    errors.filter((error) => !(mayGiveUp && /^(SessionLost|FencedOut)Error/.test(error))),
+    [],
+  );
+  if (method.applied) assert.equal(await world.run(method.applied(client)), calls.length);
+}
+
 const limitsMs: Record<Bound, number> = {
   dialTimeoutMs,
   timeoutMs,
@@ -112,6 +142,29 @@ const limitsMs: Record<Bound, number> = {
   never: Infinity,
 };
 const codes = ['UNAVAILABLE', 'OUTCOME_UNKNOWN', 'WAIT_TIMEOUT', 'SESSION_LOST', 'HOLD_LOST'] as const;
+
+/** The error must name the call and its resource, and not the receipt that a request happens to start with. */
+function checkMessage({ name, bound }: Method, { message }: Error): void {
+  assert.doesNotMatch(message, /\/did\//);
+  if (bound !== 'dialTimeoutMs' || name.startsWith('store:')) return;
+  const calls = namedAs[name] ?? name.match(/(?<=[:,] (\w+\.)?)\w+\b(?!\.)/g)!;
+  assert.ok(
+    calls.some((call) => message.includes(call)),
+    message,
+  );
+  assert.match(message, /["/](x|go|data)\b/);
+}
+
+/** The methods that messages call by another name. */
+const namedAs: Record<string, readonly string[]> = {
+  'atomically: put': ['atomically'],
+  'config: clear': ['delete'],
+  'gate: wait with timeoutMs 0': ['gate'],
+  'ids: next': ['reserve'],
+  'ids: nextMany': ['reserve'],
+  'queue: enqueueAll': ['enqueue'],
+  'queue: enqueueFlow': ['enqueue'],
+};
 
 function isUnknown(error: unknown): boolean {
   return isConclaveError(error, 'OUTCOME_UNKNOWN');
