@@ -18,6 +18,6 @@ it.each<[string, (client: Conclave) => Promise<unknown>]>([
   const error = await world.run(call(client).catch((reason) => reason));
 
   expect(error).toBeInstanceOf(RangeError);
-  expect(error.message).toMatch(new RegExp(`^${what}.*900002 bytes.*pass a reference`));
+  expect(String(error)).toMatch(new RegExp(`^RangeError: ${what}.*900002 bytes.*pass a reference`));
   expect(world.calls(client)).toEqual([]);
 });

@@ -118,7 +118,7 @@ export async function checkRestart(method: Method, sessionTtlMs: number): Promis
   const call = await world.run(Promise.resolve(method.prepare(client)));
 
   world.partition(client, { refuses: true });
-  const calls: Promise<unknown>[] = [];
+  const calls: Promise<string | undefined>[] = [];
   for (let id = 0; id < 20; id++) {
     if (id === 10) await world.advance(1_000);
     calls.push(call(id).then(() => undefined, String));
