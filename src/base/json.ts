@@ -88,14 +88,14 @@ export function checkTextSize(text: string, what: string): void {
 
 /** Serializes a value of any size. @throws TypeError if JSON cannot represent it */
 export function asJson(value: unknown): string {
-  let text: string | undefined;
+  let text: unknown;
   try {
     text = JSON.stringify(value);
   } catch (error) {
     const reason = error instanceof Error ? error.message : String(error);
     throw new TypeError(`cannot serialize this value as JSON: ${reason}`, { cause: error });
   }
-  if (text === undefined) throw new TypeError(`cannot serialize this value as JSON: ${typeof value}`);
+  if (typeof text !== 'string') throw new TypeError(`cannot serialize this value as JSON: ${typeof value}`);
   return text;
 }
 

@@ -15,9 +15,8 @@ it.each<[string, (client: Conclave) => Promise<unknown>]>([
   await using world = await World.open();
   const client = await world.client();
 
-  const error = await world.run(call(client).catch((reason) => reason));
+  const error = await world.run(call(client).catch(String));
 
-  expect(error).toBeInstanceOf(RangeError);
-  expect(String(error)).toMatch(new RegExp(`^RangeError: ${what}.*900002 bytes.*pass a reference`));
+  expect(error).toMatch(new RegExp(`^RangeError: ${what}.*900002 bytes.*pass a reference`));
   expect(world.calls(client)).toEqual([]);
 });

@@ -26,7 +26,7 @@ export async function checkBurst(method: Method, resources: 'one' | 'many'): Pro
   });
 
   world.latency(client, { requestMs: 0, replyMs: 0 }); // closing thousands of resources is not part of the test
-  const errors = results.flatMap((each) => (each.status === 'rejected' ? [each.reason] : []));
+  const errors = results.flatMap((each) => (each.status === 'rejected' ? [String(each.reason)] : []));
   assert.equal(errors.length, 0, `${errors.length} calls failed, the first with ${errors[0]}`);
   if (method.applied && resources === 'one') assert.equal(await world.run(method.applied(client)), count);
 }
@@ -35,10 +35,11 @@ export async function checkBurst(method: Method, resources: 'one' | 'many'): Pro
 function renaming(client: Conclave, id: number): Conclave {
   return new Proxy(client, {
     get(target, name) {
-      const member = Reflect.get(target, name);
+      const member: unknown = Reflect.get(target, name);
       if (typeof member !== 'function') return member;
-      return (...args: unknown[]) =>
-        member.apply(
+      return (...args: unknown[]): unknown =>
+        Reflect.apply(
+          member,
           target,
           args.map((each) => (each === 'x' ? `x${id}` : each)),
         );

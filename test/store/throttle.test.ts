@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { toText } from '../../src/base/bytes.js';
-import { type Conclave, prefix } from '../../src/index.js';
+import { type Conclave, type Delivery, isConclaveError, prefix } from '../../src/index.js';
 import { slots } from '../../src/store/request/throttle.js';
 import { World } from '../../src/testing/index.js';
 import { limitThroughput } from '../support/slow-etcd.js';
@@ -27,7 +27,7 @@ async function burst(length: number, call: (i: number) => Promise<unknown>): Pro
     calls.map((each) =>
       each.then(
         () => count('ok'),
-        (error) => count(error.code ?? error),
+        (error: unknown) => count(isConclaveError(error) ? error.code : String(error)),
       ),
     ),
   );
@@ -125,22 +125,19 @@ describe('behind a burst', () => {
     await world.run(reads);
   });
 
-  it.each([
+  it.each<[string, number, (job: Delivery) => Promise<void>]>([
     ['ack', 200, (job) => job.ack('result')],
     ['ack with a next job', 300, (job) => job.ack(undefined, { next: client.queue('r').nextJob(0) })],
     ['retry', 200, (job) => job.retry({ delayMs: 0 })],
     ['postpone with a pause', 200, (job) => job.postpone({ delayMs: 1_000, pause: 'queue' })],
-  ] as [string, number, (job: any) => Promise<void>][])(
-    '%s settles a job without delay',
-    async (_, ms, settle) => {
-      await client.queue('q').enqueue(0, { id: 'a' });
-      const job = await client.queue('q').receive();
-      const reads = startBurst();
+  ])('%s settles a job without delay', async (_, ms, settle) => {
+    await client.queue('q').enqueue(0, { id: 'a' });
+    const job = await client.queue('q').receive();
+    const reads = startBurst();
 
-      expect(await timeOf(settle(job))).toBeLessThanOrEqual(ms);
-      await world.run(reads);
-    },
-  );
+    expect(await timeOf(settle(job))).toBeLessThanOrEqual(ms);
+    await world.run(reads);
+  });
 
   it('the client is healthy, and opens and closes a session without delay', async () => {
     const reads = startBurst();
@@ -153,13 +150,10 @@ describe('behind a burst', () => {
   it('a timeoutMs does not restart, and the write is never sent', async () => {
     const reads = startBurst();
 
-    const failing = client.store.put('data/late', '', { timeoutMs: 1_000 }).catch((error) => error);
+    const failing = client.store.put('data/late', '', { timeoutMs: 1_000 }).catch(String);
 
     expect(await timeOf(failing)).toBe(1_000);
-    expect(await failing).toMatchObject({
-      code: 'UNAVAILABLE',
-      message: expect.stringContaining('timeoutMs'),
-    });
+    expect(await failing).toMatch(/^UnavailableError: .*timeoutMs/);
     await world.run(reads);
     expect(await stored()).toBe(0);
   });
@@ -167,7 +161,7 @@ describe('behind a burst', () => {
   it('an aborted write rejects immediately, and is never sent', async () => {
     const reads = startBurst();
     const controller = new AbortController();
-    const aborted = client.store.put('data/late', '', { signal: controller.signal }).catch((why) => why);
+    const aborted = client.store.put('data/late', '', { signal: controller.signal }).catch(String);
 
     controller.abort('stop');
 

@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, expect, it } from 'vitest';
-import type { Conclave } from '../../../src/index.js';
+import type { Conclave, ConclaveError } from '../../../src/index.js';
 import { World } from '../../../src/testing/index.js';
 
 let world: World;
@@ -20,11 +20,11 @@ const enqueue = (id: string, signal?: AbortSignal) => client.queue('mails').enqu
 const ready = async () => (await world.run(client.queue('mails').inspect())).ready;
 
 /** Resolves with the error and the time that the call took. */
-function failureOf(call: Promise<unknown>): Promise<{ error: any; tookMs: number }> {
+function failureOf(call: Promise<unknown>): Promise<{ error: ConclaveError; tookMs: number }> {
   const calledAt = world.now();
   return call.then(
     () => Promise.reject(new Error('the call succeeded')),
-    (error) => ({ error, tookMs: world.now() - calledAt }),
+    (error: unknown) => ({ error: error as ConclaveError, tookMs: world.now() - calledAt }),
   );
 }
 
