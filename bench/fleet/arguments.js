@@ -57,14 +57,16 @@ export function parseArguments(args) {
     throw new RangeError('bullmq cannot run in virtual time; add --real');
   const shapes = shapesOf(positionals, mode);
   for (const [label, shape] of shapes) {
-    const { crashed, stalled, etcdMs, kind } = shape;
+    const { crashed, stalled, etcdMs, maxTxnOps, kind } = shape;
     const groups = hasGroups(shape);
-    if (isReal && (crashed || stalled || etcdMs))
+    if (isReal && (crashed || stalled || etcdMs || maxTxnOps !== defaults.maxTxnOps))
       throw new RangeError(
-        `${label}: crashed, stalled and etcdMs need virtual time; omit --real and --production`,
+        `${label}: crashed, stalled, etcdMs and maxTxnOps need virtual time; omit --real and --production`,
       );
     if (peers.includes('bullmq') && (!['queue', 'debounce'].includes(kind) || groups))
       throw new RangeError(`${label}: BullMQ has no ${groups ? 'groups' : kind}; use --peers conclave`);
+    if (peers.includes('bullmq') && shape.batch)
+      throw new RangeError(`${label}: BullMQ has no batches; use --peers conclave`);
   }
   return { shapes, peers, rounds: Number(rounds), isReal, isProduction: values.production };
 }
@@ -108,9 +110,10 @@ function combinationsOf(assignments) {
   return combinations;
 }
 
-function labelOf(suite, { workers, concurrency, handlerMs }, variant) {
+function labelOf(suite, { workers, concurrency, large, largeConcurrency, handlerMs }, variant) {
+  const sizes = `${workers - large}x${concurrency}${large ? `+${large}x${largeConcurrency}` : ''}`;
   const others = Object.entries(variant)
-    .filter(([name]) => !['workers', 'concurrency', 'handlerMs'].includes(name))
+    .filter(([name]) => !['workers', 'concurrency', 'large', 'largeConcurrency', 'handlerMs'].includes(name))
     .map((entry) => entry.join('='));
-  return [suite, `${workers}x${concurrency}`, `${handlerMs}ms`, ...others].join(' ').trim();
+  return [suite, sizes, `${handlerMs}ms`, ...others].join(' ').trim();
 }

@@ -1,5 +1,5 @@
 // Computes the figures of a fleet from its history. table.js explains them. NaN means "not applicable".
-import { hasGroups, planOf, roundTripMsOf } from './shape.js';
+import { concurrencyOf, hasGroups, planOf, roundTripMsOf } from './shape.js';
 
 /** @param {import('./shape.js').Shape} shape @param {import('./fleet.js').History} history */
 export function figuresOf(shape, history) {
@@ -17,6 +17,7 @@ export function figuresOf(shape, history) {
     p50Ms: waits[Math.floor(0.5 * waits.length)] ?? NaN,
     p99Ms: waits[Math.floor(0.99 * waits.length)] ?? NaN,
     ...fairnessOf(shape, starts),
+    leastPercent: 100 * leastShareOf(shape, history),
     faults: faultsOf(shape, history),
   };
 }
@@ -32,8 +33,20 @@ function fractionOfIdeal(shape, { jobs, starts, from, to }, started) {
   if (shape.burst) return started / shape.burst;
   if (shape.load) return started / jobs.filter(({ dueAt }) => dueAt >= from && dueAt < to).length;
   if (shape.rate || shape.throttled) return (1_000 * started) / (to - from) / perSecond;
-  const busyMs = sum(starts.map(({ at, ms }) => Math.max(0, Math.min(to, at + ms) - Math.max(from, at))));
-  return busyMs / ((limit ?? slots) * (to - from));
+  return busyMsOf(starts, { from, to }) / ((limit ?? slots) * (to - from));
+}
+
+function busyMsOf(starts, { from, to }) {
+  return sum(starts.map(({ at, ms }) => Math.max(0, Math.min(to, at + ms) - Math.max(from, at))));
+}
+
+/** A worker's share of the fleet's handler time is in proportion to its concurrency. */
+function leastShareOf(shape, history) {
+  const busyMsPerSlot = Array.from({ length: shape.workers }, (_, index) => {
+    const own = history.starts.filter(({ worker }) => worker === index);
+    return busyMsOf(own, history) / (concurrencyOf(shape, index) * shape.queues);
+  });
+  return Math.min(...busyMsPerSlot) / (busyMsOf(history.starts, history) / planOf(shape).slots);
 }
 
 function fairnessOf(shape, starts) {

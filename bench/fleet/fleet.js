@@ -1,7 +1,7 @@
 // Runs the workers and producers of one shape, in virtual or real time, and records what they do.
 import { isConclaveError } from 'conclave';
 import { Random } from 'conclave/testing';
-import { planOf, roundTripMsOf } from './shape.js';
+import { concurrencyOf, planOf, roundTripMsOf } from './shape.js';
 
 /**
  * The clock and the server that a fleet runs on.
@@ -139,46 +139,70 @@ export class Fleet {
   }
 
   async #warmUpQueues() {
-    const { load, producers, concurrency, warmUpMs } = this.#shape;
-    const { isBacklog, rate, throttle } = this.#plan;
+    const { load, producers, warmUpMs } = this.#shape;
+    const { isBacklog, throttle } = this.#plan;
     this.#producers = await this.#connect(load ? producers : 1);
     if (isBacklog && !throttle) await this.#fillBacklog();
     if (throttle || this.#shape.paused) await this.#environment.run(this.#fillLimitedGroups());
-    const options = { concurrency, onError: this.#onError, ...(rate && { rate }) };
-    await this.#startWorkers((client, worker) => {
-      const handler = ({ value, fencingToken }) =>
-        this.#handle(worker, this.#jobs[Number(value)], fencingToken);
-      for (const queue of this.#queuesOf(client)) queue.work(handler, options).catch(this.#onError);
-    });
+    const start = (client, worker) => {
+      for (const queue of this.#queuesOf(client)) this.#work(queue, worker).catch(this.#onError);
+    };
+    await this.#startWorkers(start);
     if (throttle) await this.#resumeThrottledGroups();
     if (load) {
       await this.#environment.advance(Math.min(warmUpMs, 3_000)); // The workers become idle.
       for (const client of this.#producers) this.#produce(client).catch(this.#onError);
     }
-    await this.#environment.advance(warmUpMs);
+    await this.#joinDuringWarmUp(start);
+  }
+
+  #work(queue, worker) {
+    const { batch } = this.#shape;
+    const { rate } = this.#plan;
+    const concurrency = concurrencyOf(this.#shape, worker) / (batch || 1);
+    const options = { concurrency, onError: this.#onError, ...(rate && { rate }) };
+    const handle = (deliveries) =>
+      this.#handle(
+        worker,
+        deliveries.map(({ value, fencingToken }) => ({
+          job: this.#jobs[Number(value)],
+          token: fencingToken,
+        })),
+      );
+    return batch
+      ? queue.workBatches(handle, { ...options, maxBatchSize: batch })
+      : queue.work((delivery) => handle([delivery]), options);
   }
 
   async #warmUpPrimitive() {
-    const { kind, concurrency, warmUpMs } = this.#shape;
-    await this.#startWorkers((client, worker) => {
-      const use = primitives[kind](client, this.#plan, worker);
-      for (let slot = 0; slot < concurrency; slot++) void this.#keepUsing(use, worker);
-    });
-    await this.#environment.advance(warmUpMs);
+    const start = (client, worker) => {
+      const use = primitives[this.#shape.kind](client, this.#plan, worker);
+      for (let slot = 0; slot < concurrencyOf(this.#shape, worker); slot++) void this.#keepUsing(use, worker);
+    };
+    await this.#startWorkers(start);
+    await this.#joinDuringWarmUp(start);
   }
 
   async #startWorkers(start) {
-    for (const [worker, client] of this.#workers.entries()) {
-      start(client, worker);
-      await this.#environment.advance(rampUpMs / this.#workers.length);
+    const count = this.#shape.workers - this.#shape.joining;
+    for (let worker = 0; worker < count; worker++) {
+      start(this.#workers[worker], worker);
+      await this.#environment.advance(rampUpMs / count);
     }
+  }
+
+  async #joinDuringWarmUp(start) {
+    const { workers, joining, warmUpMs } = this.#shape;
+    await this.#environment.advance(warmUpMs / 2);
+    for (let worker = workers - joining; worker < workers; worker++) start(this.#workers[worker], worker);
+    await this.#environment.advance(warmUpMs / 2);
   }
 
   async #keepUsing(use, worker) {
     while (this.#isProducing) {
       const call = { dueAt: this.#environment.now() };
       try {
-        await use(() => this.#handle(worker, call));
+        await use(() => this.#handle(worker, [{ job: call }]));
       } catch (error) {
         this.#onError(error);
         await this.#environment.sleep(this.#workers[worker], 1); // Time must pass even if every call fails.
@@ -186,9 +210,10 @@ export class Fleet {
     }
   }
 
-  #handle(worker, job, token) {
+  #handle(worker, jobs) {
     const ms = exponential(this.#random.durations, this.#shape.handlerMs);
-    this.#starts.push({ worker, job, token, at: this.#environment.now(), ms });
+    const at = this.#environment.now();
+    for (const { job, token } of jobs) this.#starts.push({ worker, job, token, at, ms });
     const { resultBytes } = this.#shape;
     const working = this.#environment.sleep(this.#workers[worker], ms);
     return resultBytes ? working.then(() => 'x'.repeat(resultBytes)) : working;

@@ -5,10 +5,15 @@ export const defaults = {
   kind: 'queue', // Or mutex, semaphore, limiter, counter or debounce.
   workers: 50, // The number of processes.
   concurrency: 1, // Per process and queue.
+  large: 0, // This many of the workers, which start last,
+  largeConcurrency: 50, // have this concurrency instead.
+  joining: 0, // This many of the workers start halfway through the warm-up, when the others are busy.
+  batch: 0, // The workers use `workBatches` with this size. Their concurrency still counts jobs.
   handlerMs: 200, // The mean of an exponential distribution.
   nearMs: 1, // The round trips of the processes are spread evenly from nearMs to farMs.
   farMs: 10,
   etcdMs: 0, // The simulated etcd serves requests sequentially, and needs this long for each and for every 7 kB.
+  maxTxnOps: 128, // The `--max-txn-ops` of the simulated etcd.
   load: 0, // Random arrivals, as a fraction of the capacity. 0 is a backlog that never runs out, or only `throttled`.
   burst: 0, // Replaces the backlog with this many jobs, which arrive together at idle workers.
   producers: 10,
@@ -42,6 +47,8 @@ const kinds = ['queue', 'mutex', 'semaphore', 'limiter', 'counter', 'debounce'];
 const counts = [
   'workers',
   'concurrency',
+  'largeConcurrency',
+  'maxTxnOps',
   'producers',
   'queues',
   'locks',
@@ -51,6 +58,9 @@ const counts = [
 ];
 const integers = [
   ...counts,
+  'large',
+  'joining',
+  'batch',
   'burst',
   'seed',
   'tenants',
@@ -82,6 +92,16 @@ export function shapeOf(parameters) {
   );
   check(!(load && burst), `use either load or burst, got load=${load} and burst=${burst}`);
   check(kind === 'queue' || !(load || burst), `load and burst require kind=queue, got kind=${kind}`);
+  for (const name of ['large', 'joining'])
+    check(
+      shape[name] < shape.workers,
+      `${name} must be less than workers (${shape.workers}), got ${shape[name]}`,
+    );
+  for (const name of shape.batch ? ['concurrency', ...(shape.large ? ['largeConcurrency'] : [])] : [])
+    check(
+      shape[name] % shape.batch === 0,
+      `${name} must be a multiple of batch (${shape.batch}), got ${shape[name]}`,
+    );
   if (shape.maxRunning || kind === 'semaphore')
     check(limit > 0, `maxRunning=${shape.maxRunning} leaves ${shape.workers} workers no permit; raise it`);
   if (shape.rate || kind === 'limiter')
@@ -91,7 +111,8 @@ export function shapeOf(parameters) {
 
 /** Derives the limits, the ideal rate and the duration of the measurement. @param {Shape} shape */
 export function planOf(shape) {
-  const slots = shape.workers * shape.concurrency * shape.queues;
+  const { workers, concurrency, large, largeConcurrency } = shape;
+  const slots = ((workers - large) * concurrency + large * largeConcurrency) * shape.queues;
   const permits = shape.maxRunning ? Math.round(slots * shape.maxRunning) : undefined;
   const limit = shape.kind === 'mutex' ? Math.min(shape.locks, shape.workers) : permits;
   const capacity = ((limit ?? slots) * 1_000) / shape.handlerMs;
@@ -112,6 +133,11 @@ function rateOf(perSecond) {
 /** @param {Shape} shape */
 export function hasGroups({ groups, tenants, throttled, paused }) {
   return groups + tenants + throttled + paused > 0;
+}
+
+/** @param {Shape} shape */
+export function concurrencyOf({ workers, concurrency, large, largeConcurrency }, index) {
+  return index < workers - large ? concurrency : largeConcurrency;
 }
 
 /** The golden ratio spreads the round trips evenly, and independently of the order in which processes start. */

@@ -12,6 +12,10 @@ const columns = {
   p99Ms: ['p99 ms', 'the 99th percentile of that time'],
   nearPercent: ['near %', 'the jobs of the nearest fifth of the workers, in percent of an equal share'],
   farPercent: ['far %', 'the jobs of the farthest fifth'],
+  leastPercent: [
+    'least %',
+    'the handler time of the least busy worker, in percent of its share by concurrency',
+  ],
   unused: ['unused', 'workers that started no job'],
   requests: ['requests', 'requests to etcd per job'],
   events: ['events', 'watch events per job'],

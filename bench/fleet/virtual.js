@@ -33,10 +33,12 @@ export async function countRevisions(shape) {
   return Number(world.engine.execute('status', {}).header.revision) / count;
 }
 
-function openWorld({ seed }) {
+async function openWorld({ seed, maxTxnOps }) {
   // Draining the microtasks without a turn of the event loop is faster.
   const drain = () => new Promise((resolve) => queueMicrotask(() => process.nextTick(resolve)));
-  return World.open({ seed, members: 1, trace: false, drain });
+  const world = await World.open({ seed, members: 1, trace: false, drain });
+  world.engine.maxTxnOps = maxTxnOps;
+  return world;
 }
 
 /** @returns {import('./fleet.js').Environment} */

@@ -45,12 +45,24 @@ it.each([
   expect(figuresOf(shape, { jobs: [], starts, errors: 0, from: 0, to: 2_000 }).faults).toBe(faults);
 });
 
+it("the fleet benchmark measures a worker's share by its concurrency", () => {
+  const shape = { ...defaults, workers: 2, large: 1, largeConcurrency: 3 };
+  const starts = [0, 1].map((worker) => ({ worker, job: { options: {} }, at: 0, ms: 10 }));
+
+  expect(figuresOf(shape, { jobs: [], starts, errors: 0, from: 0, to: 10 }).leastPercent).toBeCloseTo(
+    200 / 3,
+  );
+});
+
 it.each([
   ['stedy', 'steady'],
   ['worker=5', 'workers'],
   ['workers=5,many', 'many'],
   ['workers=0', 'workers'],
   ['kind=semaphore', 'maxRunning'],
+  ['workers=4 joining=4', 'joining'],
+  ['concurrency=5 batch=2', 'multiple'],
+  ['maxTxnOps=32 --real', 'virtual time'],
   ['--rounds 0', '--rounds'],
   ['--peers conclave+0000000', '5411ad2'],
   ['--peers bullmq', '--real'],

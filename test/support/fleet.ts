@@ -5,10 +5,15 @@ export interface FleetParameters {
   readonly kind?: 'queue' | 'mutex' | 'semaphore' | 'limiter' | 'counter';
   readonly workers?: number;
   readonly concurrency?: number;
+  readonly large?: number;
+  readonly largeConcurrency?: number;
+  readonly joining?: number;
+  readonly batch?: number;
   readonly handlerMs?: number;
   readonly nearMs?: number;
   readonly farMs?: number;
   readonly etcdMs?: number;
+  readonly maxTxnOps?: number;
   readonly load?: number;
   readonly burst?: number;
   readonly producers?: number;
@@ -48,6 +53,7 @@ export interface FleetFigures {
   readonly p99Ms: number;
   readonly nearPercent: number;
   readonly farPercent: number;
+  readonly leastPercent: number;
   readonly unused: number;
   readonly requests: number;
   readonly events: number;
