@@ -472,8 +472,9 @@ export class Consumer {
     const leave = this.#idleWorker.moveToLeave();
     const wanted = receives.length;
     const plan = this.#claimer.plan(found, { wanted, running: this.#running, limits, leave });
-    const { claimed, readAhead } = await this.#sendAndDeliver(receives, plan);
-    const pauseMs = this.#claimer.record(plan, claimed);
+    const result = await this.#sendAndDeliver(receives, plan);
+    const { claimed, readAhead } = result;
+    const pauseMs = this.#claimer.record(plan, result);
     if (claimed.length === 0) {
       if (pauseMs > 0) return { name: 'backing off', ms: pauseMs };
       // Under congestion, retries would slow down etcd, which would make even more claims fail.

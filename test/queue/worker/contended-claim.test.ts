@@ -205,3 +205,52 @@ it('contended claims with permits and ten priorities fit a limit of 32 operation
 
   expect(errors).toEqual([]);
 });
+
+it('a distant worker gets jobs, in order, although others take over 50 per round trip #claim-omitted', async () => {
+  await using world = await World.open({ trace: false });
+  const [near, distant] = [(await world.client()).queue<number>('q'), await world.client()];
+  await near.enqueueAll(Array.from({ length: 1_600 }, (_, value) => ({ value })));
+  world.latency(distant, { requestMs: 150, replyMs: 150 });
+  const claims: { readonly value: number; readonly fencingToken: bigint }[] = [];
+  const stop = new AbortController();
+  let started = 0;
+  const working = distant
+    .queue<number>('q')
+    .work((job) => void (claims.push(job), started++), { concurrency: 50, signal: stop.signal });
+
+  for (let ms = 0; started === 0 && ms < 7_000; ms += 100) {
+    const deliveries = await Promise.all(Array.from({ length: 20 }, () => near.receive()));
+    claims.push(...deliveries);
+    await Promise.all(deliveries.map((delivery) => delivery.ack()));
+    await world.advance(100);
+  }
+  const besideOthers = started;
+  await world.advance(2_000); // the worker still expects the first jobs to be gone
+  stop.abort();
+  await world.run(working);
+
+  expect(besideOthers).toBeGreaterThan(0);
+  expect(started).toBeGreaterThan(besideOthers);
+  const values = claims.toSorted((a, b) => Number(a.fencingToken - b.fencingToken)).map(({ value }) => value);
+  expect(values).toEqual(values.toSorted((a, b) => a - b));
+});
+
+it('large workers with empty handlers rarely send a claim in vain', async () => {
+  await using world = await World.open({ trace: false });
+  const clients = await Promise.all(Array.from({ length: 4 }, () => world.client()));
+  let left = 2_000;
+  await clients[0]!.queue('q').enqueueAll(Array.from({ length: left }, (_, value) => ({ value })));
+  const stop = new AbortController();
+  const handler = (): void => void (--left === 0 && stop.abort());
+
+  const workers = clients.map((client) => {
+    world.latency(client, { requestMs: [0.8, 1.2], replyMs: [0.8, 1.2] });
+    return client.queue('q').work(handler, { concurrency: 50, signal: stop.signal });
+  });
+  await world.run(Promise.all(workers));
+
+  const named = clients
+    .flatMap((client) => world.calls(client))
+    .map((call) => (call.method === 'txn' ? candidatesIn(call.request) : 0));
+  expect(named.reduce((total, count) => total + count) / 2_000).toBeLessThanOrEqual(1.8);
+});
