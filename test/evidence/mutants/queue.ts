@@ -730,6 +730,13 @@ export const queueMutants: readonly Mutant[] = [
     test: 'claim-spare',
   },
   {
+    name: 'queue: a claim omits jobs that are still ready',
+    file: 'src/queue/worker/claimer.ts',
+    find: 'this.#search.isFirst(jobs[0])',
+    replace: '[]',
+    test: 'claim-omitted',
+  },
+  {
     name: 'queue: a claim with an unknown outcome is treated as not applied',
     file: 'src/queue/worker/claim.ts',
     find: 'request.onOverQuota(error);\n      return readClaims(request, candidates, receipt);',
