@@ -5,7 +5,7 @@ import { withStoreTimeout } from '../../core/context/with-store-timeout.js';
 import { combineMoves } from '../model/batch.js';
 import type { QueueContext } from '../model/context.js';
 import { conflict, editJob } from '../model/edit.js';
-import { lanesOf, readFloors } from '../model/floors.js';
+import { lanesOf, pinFloors, readFloors } from '../model/floors.js';
 import type { AtRevision } from '../model/locate.js';
 import {
   isUnfinished,
@@ -116,6 +116,7 @@ async function replaceNextRun(
   const to = whenDue(run, client.runtime.wallNow(), floors.at(0));
   const move = combineMoves([transition(layout, { cause: 'replaceNextRun', from, to, body }), floors]);
   const { isDone } = await commitExactlyOnceAcrossSessions(client, move, signal);
+  if (!isDone) pinFloors(client, floors.if);
   return isDone ? { existing: 'waiting', groups: body.group === undefined ? [] : [body.group] } : undefined;
 }
 

@@ -14,6 +14,7 @@ import {
   floorsIn,
   type LanePosition,
   lanesOf,
+  pinFloors,
 } from '../model/floors.js';
 import type { Lane } from '../model/lane.js';
 import { type KnownJobState, knownStateIn, knownStateReads } from '../model/locate.js';
@@ -143,6 +144,8 @@ export class EnqueueTransaction<Batch extends JobBatch> {
   /** Records that another producer enqueued jobs, a floor moved, or a lane has no floor yet. */
   recordConflict({ revision, responses }: ExactlyOnceResult): void {
     const results = responses as readonly GetResult[];
+    if (this.#seen)
+      pinFloors(this.#context.client, floorsIn(this.#lanes, this.#seen.results, this.#seen.revision).if);
     // A missing floor is not contention.
     if (!this.#seen && results.slice(0, this.#lanes.length).every(({ kvs }) => kvs.length > 0))
       this.#strategy.onConflict(this.#jobs.length, results[this.#reads.length]?.count === 0);

@@ -5,7 +5,7 @@ import { mapInTurns } from '../../base/in-turns.js';
 import { compare, get, type GetOp, put, txn } from '../../store/model/operations.js';
 import type { KeyValue } from '../../store/model/results.js';
 import { readTogether } from '../../store/read/read-together.js';
-import { floorReads, type Floors, floorsIn, lanesOf } from '../model/floors.js';
+import { floorReads, type Floors, floorsIn, lanesOf, pinFloors } from '../model/floors.js';
 import { ifReadable } from '../model/if-readable.js';
 import { encode, type NewBody } from '../model/records.js';
 import { transition } from '../model/transition.js';
@@ -200,8 +200,9 @@ async function fire(
     });
   runtime.probe('queue.fired');
   if (succeeded || store.mayDuplicate) fillGroups();
-  if (!succeeded) return undefined;
-  return updated.map((kv) => ({ ...kv, modRevision: header.revision }));
+  if (succeeded) return updated.map((kv) => ({ ...kv, modRevision: header.revision }));
+  pinFloors(client, floors.if);
+  return undefined;
 }
 
 /** Reads the floors, drops the schedules that have changed, and applies `overlap: 'skip'`. */

@@ -8,7 +8,7 @@ import { readInBatches } from '../../store/read/read-together.js';
 import { maxBatchOps } from '../../store/request/txn-limit.js';
 import { type Move, type Sized, splitForTransactions } from '../model/batch.js';
 import { DeadRetention } from '../model/dead-retention.js';
-import { floorsIn, lanesOf, type LanePosition, readFloors } from '../model/floors.js';
+import { floorsIn, lanesOf, type LanePosition, pinFloors, readFloors } from '../model/floors.js';
 import { ifReadable } from '../model/if-readable.js';
 import type { QueueLayout } from '../model/keys.js';
 import { type RunningLocation, type WaitingLocation, withBody } from '../model/location.js';
@@ -76,7 +76,7 @@ async function commit(
   );
   const floors = lanes.length > 0 ? await readFloors(store, lanes, { signal }) : floorsIn([], [], 0n);
   const moves = batch.map(({ build }, i) => txn(build(floors.at(i), expiries[i])));
-  const { responses } = await store
+  const { succeeded, responses } = await store
     .commitAlone({ if: floors.if, then: [...floors.then, ...moves] }, { signal })
     .catch((error: unknown) => {
       if (isConclaveError(error, 'NOT_FOUND')) for (const retention of retentions) retention?.forget();
@@ -85,6 +85,7 @@ async function commit(
         for (const { routing } of batch) context.groups.promote(routing?.group);
       throw error;
     });
+  if (!succeeded) pinFloors(client, floors.if);
   await Promise.all(batch.map(async ({ id }, i) => retentions[i]?.afterWrite(id)));
   return responses.flatMap((response) => (response.kind === 'txn' ? [response.succeeded] : []));
 }

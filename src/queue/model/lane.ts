@@ -94,6 +94,11 @@ export function idIn(key: string): string {
   return decodeName(key.slice(key.lastIndexOf('/') + 1));
 }
 
+/** Returns the key that pins a floor, or the same key if it is not a floor's. */
+export function pinOf(floorKey: string): string {
+  return floorKey.replace(/\/floor(?=\/(ready|group\/[^/]+)\/\d$)/, '/pin');
+}
+
 /** Decodes a floor. */
 export function floorIn({ value }: KeyValue): bigint {
   return BigInt(`0x${toText(value)}`);

@@ -2,7 +2,7 @@ import { ConflictError } from '../../base/errors.js';
 import { commitExactlyOnceAcrossSessions } from '../../core/commit/exactly-once.js';
 import { combineMoves } from './batch.js';
 import type { QueueContext } from './context.js';
-import { lanesOf, type LanePosition, readFloors } from './floors.js';
+import { lanesOf, type LanePosition, pinFloors, readFloors } from './floors.js';
 import type { AtRevision } from './locate.js';
 import type { WaitingLocation } from './location.js';
 import type { HeldRecord, Routing } from './records.js';
@@ -44,7 +44,9 @@ export async function rewriteWaiting(
   const floors =
     isRerouted || joinsGroup ? [await readFloors(client.store, lanesOf(layout, [routing]), { signal })] : [];
   const move = transition(layout, { ...rewrite, from, to: targetAt(floors[0]?.at(0) ?? { revision }) });
-  const { isDone } = await commitExactlyOnceAcrossSessions(client, combineMoves([move, ...floors]), signal);
+  const guarded = combineMoves([move, ...floors]);
+  const { isDone } = await commitExactlyOnceAcrossSessions(client, guarded, signal);
+  if (!isDone) pinFloors(client, guarded.if);
   return isDone
     ? [...new Set([from.routing.group, routing.group])].flatMap((group) => group ?? [])
     : undefined;
