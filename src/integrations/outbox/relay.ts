@@ -5,6 +5,7 @@ import type { InputOf } from '../../base/schema.js';
 import type { ClientContext } from '../../core/context/client-context.js';
 import type { Hold } from '../../core/hold/hold.js';
 import { nextJobsMove, type PreparedNextJob } from '../../queue/enqueue/next-job.js';
+import { pinFloors } from '../../queue/model/floors.js';
 import { SizeLimit } from '../../queue/enqueue/size-limit.js';
 import { beginSending } from '../../queue/enqueue/tracing.js';
 import { jobsPerTransaction, type Move, splitForTransactions } from '../../queue/model/batch.js';
@@ -213,6 +214,7 @@ export class Relay<T, Id extends OutboxId> {
         { signal: leadership.signal },
       );
       if (succeeded) return { entries, modRevision: header.revision };
+      pinFloors(this.#client, puts.if);
       sending?.fail(
         new ConflictError(
           `${this.#options.title}: a concurrent change in etcd prevented the enqueue, so the rows will be read again`,

@@ -20,7 +20,7 @@ import { scan } from '../../store/read/scan.js';
 import { hasTooManyOps } from '../../store/request/rejections.js';
 import { combineMoves, splitForTransactions } from '../model/batch.js';
 import type { QueueContext } from '../model/context.js';
-import { lanesOf, readFloors } from '../model/floors.js';
+import { lanesOf, pinFloors, readFloors } from '../model/floors.js';
 import { checkGroupFilter, type GroupFilter, lenientScope } from '../model/group-filter.js';
 import { type JobId, toJobId } from '../model/job-id.js';
 import { idIn } from '../model/lane.js';
@@ -280,6 +280,7 @@ export class DeadLetters<Input = unknown> {
       combineMoves([floors, ...moves]),
       signal,
     );
+    if (!isDone) pinFloors(client, floors.if);
     if (isDone) for (const { group } of bodies) if (group !== undefined) this.#onGroup(group);
     return isDone;
   }
