@@ -34,6 +34,7 @@ export const rules: Readonly<Record<string, string>> = {
     'a pause stops all claims, is stored with its postponement, and is neither shortened nor ended early',
   yield: 'a job that yields its slot keeps its position in its group',
   progress: 'if a job may start and a worker has a free slot, a job starts within the documented bound',
+  share: 'beside a backlog, every worker uses at least a third of its slots',
   poll: 'a receive with timeoutMs 0 does not miss a job that has been able to start for longer than that bound',
   FIFO: 'queue calls show none of the four patterns that a FIFO queue cannot produce',
   linearizable: 'some order of the calls explains their results (the algorithm of Wing, Gong and Lowe)',

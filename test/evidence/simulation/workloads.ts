@@ -13,6 +13,7 @@ import { gate } from '../workload/gate.js';
 import { group } from '../workload/group.js';
 import { handOver } from '../workload/hand-over.js';
 import { latch } from '../workload/latch.js';
+import { currentLibrary } from '../workload/library.js';
 import { limitedQueue } from '../workload/limited-queue.js';
 import { managedQueue } from '../workload/managed-queue.js';
 import { mixedQueue } from '../workload/mixed-queue.js';
@@ -34,6 +35,7 @@ import { threadedMutex } from '../workload/threaded-mutex.js';
 import { tryLock } from '../workload/try-lock.js';
 import type { Workload } from '../workload/workload.js';
 import { progressWorkloads } from './progress.js';
+import { sharesOn } from './shares.js';
 import type { SimulatedWorkload } from './simulated-workload.js';
 
 /** The workloads whose clients repeat rounds. */
@@ -79,7 +81,11 @@ export const workloads: readonly Workload[] = [
   ...applicationBarriers,
 ];
 
-export const simulatedWorkloads: readonly SimulatedWorkload[] = [...workloads, ...progressWorkloads];
+export const simulatedWorkloads: readonly SimulatedWorkload[] = [
+  ...workloads,
+  ...progressWorkloads,
+  sharesOn(currentLibrary),
+];
 
 /** @throws RangeError if no workload with rounds has this name */
 export function workloadNamed(name: string): Workload {

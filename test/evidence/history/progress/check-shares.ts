@@ -1,0 +1,37 @@
+import type { Violation } from '../record.js';
+
+/** A handler's start on a job. Jobs are numbered from 0 in the order of the queue. */
+export interface Start {
+  readonly worker: string;
+  readonly job: number;
+  readonly token: bigint;
+  readonly at: number;
+  /** How long the handler ran. */
+  readonly ms: number;
+}
+
+/** The part of its slots that every worker uses beside a backlog. */
+const minUse = 1 / 3;
+
+/** Checks that every worker was busy during a period with a backlog, and that none got its jobs out of turn. */
+export function checkShares(
+  workers: readonly { readonly name: string; readonly slots: number }[],
+  starts: readonly Start[],
+  { from, to }: { readonly from: number; readonly to: number },
+): Violation[] {
+  const shares = workers.flatMap(({ name, slots }) => {
+    const busyMs = starts
+      .filter(({ worker }) => worker === name)
+      .reduce((total, { at, ms }) => total + Math.max(0, Math.min(to, at + ms) - Math.max(from, at)), 0);
+    const use = busyMs / (slots * (to - from));
+    const what = `${name} used ${Math.round(100 * use)}% of its ${slots} slots beside a backlog`;
+    return use < minUse ? [{ rule: 'share', what }] : [];
+  });
+  const order = starts
+    .toSorted((a, b) => Number(a.token - b.token) || a.job - b.job)
+    .flatMap(({ job }, i, all) => {
+      const previous = all[i - 1]?.job ?? -1;
+      return job > previous ? [] : [{ rule: 'I5', what: `job ${job} was claimed after job ${previous}` }];
+    });
+  return [...shares, ...order];
+}

@@ -1,0 +1,92 @@
+/** The workload in which workers of all sizes, near and far, share a backlog. Half of them join while it is busy. */
+import { inspect } from 'node:util';
+import { sleep } from '../../../src/base/runtime.js';
+import type { Delivery, Queue } from '../../../src/index.js';
+import type { World } from '../../../src/testing/index.js';
+import { Random } from '../../../src/testing/random.js';
+import { checkShares, type Start } from '../history/progress/check-shares.js';
+import type { Violation } from '../history/record.js';
+import type { Library } from '../workload/library.js';
+import { hashOf, type Plan } from './plan.js';
+import { ProcessRuntime } from './process-runtime.js';
+import type { Outcome } from './run.js';
+import type { FleetWorkload } from './simulated-workload.js';
+
+const name = 'progress-shares';
+/** The jobs per second that the fleet could run. The handlers take as long as that requires. */
+const perSecond = 300;
+const joinMs = 500;
+/** The time that the workers get to learn the rate of the others. */
+const adaptMs = 2_000;
+
+export function sharesOn(library: Library): FleetWorkload {
+  return {
+    name,
+    weight: 40,
+    draw: (size, seed) => ({
+      workload: name,
+      seed,
+      ttlMs: 10_000,
+      clockRates: Array.from({ length: size === 'full' ? 12 : 6 }, () => 1),
+      lengthMs: joinMs + adaptMs + 1_500,
+      faults: [],
+    }),
+    run: (world, plan) => runFleet(world, plan, library),
+  };
+}
+
+async function runFleet(world: World, plan: Plan, library: Library): Promise<Outcome> {
+  const random = new Random(plan.seed ^ hashOf(name));
+  const pick = <T>(choices: readonly T[]): T => choices[Math.floor(random.between(0, choices.length))]!;
+  const sizes = pick([[50], [4, 4, 40], [8, 40, 100]]);
+  const workers = plan.clockRates.map((_, i) => ({ name: `c${i}`, slots: sizes[i % sizes.length]! }));
+  const slots = workers.reduce((total, worker) => total + worker.slots, 0);
+  const handlerMs = (1_000 * slots) / perSecond;
+  // A worker spends a few round trips between two jobs, which must not be most of its time.
+  const maxRoundTripMs = Math.min(pick([10, 30, 100]), handlerMs / 8);
+  const starts: Start[] = [];
+  const errors: Violation[] = [];
+  const onError = (error: unknown): void => void errors.push({ rule: 'error', what: inspect(error) });
+
+  function open(holder: string, roundTripMs: number): { queue: Queue<number>; runtime: ProcessRuntime } {
+    const peer = world.peer({ name: holder });
+    const oneWayMs = [0.4 * roundTripMs, 0.6 * roundTripMs] as const;
+    world.latency(peer, { requestMs: oneWayMs, replyMs: oneWayMs });
+    const runtime = new ProcessRuntime(peer.runtime, random.split(hashOf(holder)));
+    const options = { runtime, holder, sessionTtlMs: plan.ttlMs, process: { host: holder, pid: 1 } };
+    return { queue: library.open(peer.transport, options).queue<number>('q'), runtime };
+  }
+
+  function work({ name: worker, slots: concurrency }: (typeof workers)[number]): Promise<void> {
+    const { queue, runtime } = open(worker, random.between(2, maxRoundTripMs));
+    const handle = (jobs: readonly Delivery<number>[]): Promise<void> => {
+      const ms = handlerMs * random.between(0.2, 1.8);
+      for (const { value: job, fencingToken: token } of jobs)
+        starts.push({ worker, job, token, at: world.now(), ms });
+      return sleep(runtime, ms);
+    };
+    return random.next() < 0.25
+      ? queue.workBatches(handle, { concurrency: 2, maxBatchSize: concurrency / 2, onError })
+      : queue.work((job) => handle([job]), { concurrency, onError });
+  }
+
+  const count = 2 * slots + (perSecond * plan.lengthMs) / 1_000;
+  await world.run(
+    open('producer', 0).queue.enqueueAll(Array.from({ length: count }, (_, value) => ({ value }))),
+  );
+  const startedAt = world.now();
+  for (const [i, worker] of workers.entries()) {
+    if (i === workers.length / 2) await world.advance(joinMs);
+    work(worker).catch(onError);
+  }
+  await world.advance(plan.lengthMs - joinMs);
+  const period = { from: startedAt + joinMs + adaptMs, to: world.now() };
+  return {
+    violations: [...errors, ...checkShares(workers, starts, period)],
+    traceHash: world.traceHash(),
+    timeline: world.timeline(),
+    entries: [],
+    changes: [],
+    ms: world.now(),
+  };
+}
