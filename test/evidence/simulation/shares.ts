@@ -43,7 +43,7 @@ async function runFleet(world: World, plan: Plan, library: Library): Promise<Out
   const slots = workers.reduce((total, worker) => total + worker.slots, 0);
   const handlerMs = (1_000 * slots) / perSecond;
   // A worker spends a few round trips between two jobs, which must not be most of its time.
-  const maxRoundTripMs = Math.min(pick([10, 30, 100]), handlerMs / 8);
+  const maxRoundTripMs = Math.min(pick([40, 60, 100]), handlerMs / 8);
   const starts: Start[] = [];
   const errors: Violation[] = [];
   const onError = (error: unknown): void => void errors.push({ rule: 'error', what: inspect(error) });
@@ -58,7 +58,7 @@ async function runFleet(world: World, plan: Plan, library: Library): Promise<Out
   }
 
   function work({ name: worker, slots: concurrency }: (typeof workers)[number]): Promise<void> {
-    const { queue, runtime } = open(worker, random.between(2, maxRoundTripMs));
+    const { queue, runtime } = open(worker, maxRoundTripMs * random.between(0.25, 1));
     const handle = (jobs: readonly Delivery<number>[]): Promise<void> => {
       const ms = handlerMs * random.between(0.2, 1.8);
       for (const { value: job, fencingToken: token } of jobs)
