@@ -110,10 +110,13 @@ function combinationsOf(assignments) {
   return combinations;
 }
 
-function labelOf(suite, { workers, concurrency, large, largeConcurrency, handlerMs }, variant) {
+function labelOf(suite, { workers, concurrency, large, largeConcurrency, batch, handlerMs }, variant) {
   const sizes = `${workers - large}x${concurrency}${large ? `+${large}x${largeConcurrency}` : ''}`;
   const others = Object.entries(variant)
-    .filter(([name]) => !['workers', 'concurrency', 'large', 'largeConcurrency', 'handlerMs'].includes(name))
+    .filter(
+      ([name]) =>
+        !['workers', 'concurrency', 'large', 'largeConcurrency', 'batch', 'handlerMs'].includes(name),
+    )
     .map((entry) => entry.join('='));
-  return [suite, sizes, `${handlerMs}ms`, ...others].join(' ').trim();
+  return [suite, sizes, `${handlerMs}ms`, ...(batch ? [`batch=${batch}`] : []), ...others].join(' ').trim();
 }

@@ -32,12 +32,12 @@ export const suites = {
     { workers: 8, concurrency: 50, batch: 25 },
   ],
   mixed: [
-    { workers: 17, concurrency: 4, large: 1, largeConcurrency: 40 },
+    { workers: 17, concurrency: 4, large: 1, largeConcurrency: 40, nearMs: 5, farMs: 25 },
     { workers: 12, concurrency: 2, large: 4, largeConcurrency: 100 },
   ],
   joining: [
     { workers: 6, concurrency: 50, joining: 3 },
-    { workers: 17, concurrency: 4, large: 1, largeConcurrency: 40, joining: 1 },
+    { workers: 17, concurrency: 4, large: 1, largeConcurrency: 40, nearMs: 5, farMs: 25, joining: 1 },
   ],
   distant: [{ workers: 8, concurrency: 50, handlerMs: 500, farMs: 100, minMs: 2_000, warmUpMs: 3_000 }],
   groups: growing({ load: 0.7, groups: 10 }),

@@ -33,18 +33,21 @@ it('a backlog keeps the slots of near and far workers in use', async () => {
 // capacity.md: many-workers
 it.each([
   ['a concurrency of 50', { workers: 8, concurrency: 50, joining: 4, handlerMs: 1_000 }],
-  ['a concurrency of 200', { workers: 2, concurrency: 200, joining: 1, handlerMs: 1_000 }],
+  ['a concurrency of 200', { workers: 4, concurrency: 200, joining: 1, handlerMs: 1_000 }],
   [
     'mixed concurrencies',
-    { workers: 17, concurrency: 4, large: 1, largeConcurrency: 40, joining: 1, handlerMs: 400 },
+    { workers: 17, concurrency: 4, large: 1, largeConcurrency: 40, joining: 1, handlerMs: 200 },
   ],
   [
     'batches',
-    { workers: 9, concurrency: 8, batch: 4, large: 1, joining: 1, largeConcurrency: 60, handlerMs: 400 },
+    { workers: 17, concurrency: 8, batch: 2, large: 1, joining: 1, largeConcurrency: 60, handlerMs: 300 },
   ],
-  ['a limit of 32 operations', { workers: 5, concurrency: 50, joining: 2, maxTxnOps: 32, handlerMs: 700 }],
+  [
+    'a limit of 32 operations',
+    { workers: 8, concurrency: 50, joining: 4, maxTxnOps: 32, handlerMs: 400, nearMs: 1, farMs: 10 },
+  ],
 ])('workers that join a busy fleet get their share, with %s', async (_, shape) => {
-  const figures = await runFleet({ ...shape, nearMs: 5, farMs: 25, jobs: 0 });
+  const figures = await runFleet({ nearMs: 5, farMs: 25, jobs: 0, ...shape });
 
   expect(figures.faults).toBe(0);
   expect(figures.leastPercent).toBeGreaterThanOrEqual(70);
