@@ -214,9 +214,11 @@ it('a distant worker gets jobs, in order, although others take over 50 per round
   const claims: { readonly value: number; readonly fencingToken: bigint }[] = [];
   const stop = new AbortController();
   let started = 0;
-  const working = distant
-    .queue<number>('q')
-    .work((job) => void (claims.push(job), started++), { concurrency: 50, signal: stop.signal });
+  const handler = (job: (typeof claims)[number]): void => {
+    claims.push(job);
+    started++;
+  };
+  const working = distant.queue<number>('q').work(handler, { concurrency: 50, signal: stop.signal });
 
   for (let ms = 0; started === 0 && ms < 7_000; ms += 100) {
     const deliveries = await Promise.all(Array.from({ length: 20 }, () => near.receive()));
@@ -241,7 +243,9 @@ it('large workers with empty handlers rarely send a claim in vain', async () => 
   let left = 2_000;
   await clients[0]!.queue('q').enqueueAll(Array.from({ length: left }, (_, value) => ({ value })));
   const stop = new AbortController();
-  const handler = (): void => void (--left === 0 && stop.abort());
+  const handler = (): void => {
+    if (--left === 0) stop.abort();
+  };
 
   const workers = clients.map((client) => {
     world.latency(client, { requestMs: [0.8, 1.2], replyMs: [0.8, 1.2] });
