@@ -245,9 +245,13 @@ export class EtcdConnection implements Tokens {
     try {
       await calls.runUntil(done.signal, this.endpoint, () => probe(done.signal));
     } catch (error) {
-      // If TLS fails, as after a certificate has expired, these streams are the only ones that still work.
+      // If TLS fails, as after a certificate has expired, or this host is out of sockets, these streams are the only ones that still work.
       const { detail } = asTransportError(error);
-      if (isUntrusted({ neverSent: true, detail }) || detail.includes(' alert ')) return;
+      if (
+        isUntrusted({ neverSent: true, detail }) ||
+        / alert |EMFILE|ENFILE|EADDRNOTAVAIL|ENOBUFS/.test(detail)
+      )
+        return;
       for (const leave of this.#streams) leave();
     } finally {
       timer.cancel();
