@@ -1,3 +1,4 @@
+import type { Signal } from './cancellation.js';
 import { isConclaveError, OutcomeUnknownError, UnavailableError } from './errors.js';
 import { raceSignal } from './wait.js';
 
@@ -12,7 +13,7 @@ const receiptDescription = /^txn(?: on ".*?\/did\/\w+\/\d+")?: /;
  *
  * @param what the resource and the call, such as `queue "mails": enqueue`
  */
-export function nameCall(error: unknown, what: string, signal?: AbortSignal): unknown {
+export function nameCall(error: unknown, what: string, signal?: Signal): unknown {
   if (!isConclaveError(error, 'UNAVAILABLE', 'OUTCOME_UNKNOWN') || error === signal?.reason) return error;
   if (!requestDescription.test(error.message)) return error;
   const message = `${what}: ${error.message.replace(receiptDescription, '')}`;

@@ -22,9 +22,9 @@ const setLimits = (group: string, signal?: AbortSignal): Promise<void> =>
 
 it('writes a limited number of keys at a time, and the others do not time out while etcd responds', async () => {
   const [startedAt, sent] = [world.now(), world.calls(client).length];
-  world.latency(client, { requestMs: 250, replyMs: 250 });
+  world.latency(client, { requestMs: 300, replyMs: 300 });
 
-  const writes = Promise.all(callMany(2_000, setLimits));
+  const writes = Promise.all(callMany(800, setLimits));
 
   await world.advance(100);
   expect(world.calls(client).length - sent).toBe(slots.initial);
@@ -49,7 +49,7 @@ it('fails all waiting writes after one timeout in an outage, and frees their slo
 it('keeps the call order of a key that waits for a slot, and skips an aborted write', async () => {
   const queue = client.queue('q');
   const controller = new AbortController();
-  const others = callMany(slots.max, setLimits);
+  const others = callMany(slots.usual, setLimits);
   const aborted = setLimits('aborted', controller.signal).catch((reason: unknown) => reason);
   const ordered = [3, 4].map((concurrency) => queue.setLimits({ group: 'g', concurrency }));
   controller.abort('stop');

@@ -1,6 +1,13 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { toText } from '../../src/base/bytes.js';
-import { type Conclave, type Delivery, isConclaveError, prefix } from '../../src/index.js';
+import {
+  atomically,
+  type Conclave,
+  type Delivery,
+  isConclaveError,
+  prefix,
+  UnavailableError,
+} from '../../src/index.js';
 import { slots } from '../../src/store/request/throttle.js';
 import { World } from '../../src/testing/index.js';
 import { limitThroughput } from '../support/slow-etcd.js';
@@ -62,11 +69,28 @@ describe('a burst on a healthy etcd', () => {
     expect(await world.run(burst(1_000, call))).toEqual({ ok: 1_000 });
   });
 
-  it('uses more slots while responses are fast, and starts over with the next burst', async () => {
+  it('uses more slots on a distant etcd, and starts over with the next burst', async () => {
     world.latency(client, { requestMs: 50, replyMs: 50 });
 
-    for (let i = 0; i < 2; i++)
-      expect(await timeOf(burst(slots.initial + 3 * slots.max + 1, read))).toBe(500);
+    // The slots double in each round trip.
+    for (let i = 0; i < 2; i++) expect(await timeOf(burst(128 + 256 + 512 + 2 * 1_024 + 1, read))).toBe(600);
+  });
+
+  it('does not use more slots if that only makes requests queue up', async () => {
+    limitThroughput(world, client, { serviceMs: 0.25 });
+    const reads = burst(5_000, read);
+    await world.advance(500);
+
+    expect(await timeOf(client.health())).toBeLessThanOrEqual((slots.usual + 2) * 0.25);
+    await world.run(reads);
+  });
+
+  it('does not send a write whose timeoutMs leaves no time for the response', async () => {
+    world.latency(client, { requestMs: 50, replyMs: 50 });
+
+    const writes = burst(5_000, (i) => client.store.put(`data/${i}`, '', { timeoutMs: 360 }));
+
+    expect(await world.run(writes)).toEqual({ ok: 896, UNAVAILABLE: 5_000 - 896 });
   });
 
   it('is sent in call order', async () => {
@@ -85,20 +109,20 @@ describe('a burst on a healthy etcd', () => {
 
   it('loses only its requests in flight if the process is paused for longer than the timeout', async () => {
     world.latency(client, { requestMs: 50, replyMs: 50 });
-    const cancels = burst(2_000, (i) => client.queue('q').cancel(`${i}`));
-    await world.advance(250);
+    const cancels = burst(4_000, (i) => client.queue('q').cancel(`${i}`));
+    await world.advance(350);
 
     world.pause(client);
     await world.advance(8_000);
     world.resume(client);
 
-    expect(await world.run(cancels)).toEqual({ ok: 2_000 - slots.max, UNAVAILABLE: slots.max });
+    expect(await world.run(cancels)).toEqual({ ok: 4_000 - slots.max, UNAVAILABLE: slots.max });
   });
 
   it('needs a receipt only for each slot', async () => {
     world.latency(client, { requestMs: 1, replyMs: 1 });
 
-    await world.run(burst(1_000, (i) => client.counter(`${i}`).set(1)));
+    await world.run(burst(2_000, (i) => client.counter(`${i}`).set(1)));
 
     const receipts = await world.store.get(prefix('conclave/did/'), { countOnly: true });
     expect(receipts.count).toBeLessThanOrEqual(slots.max);
@@ -106,10 +130,10 @@ describe('a burst on a healthy etcd', () => {
 });
 
 describe('behind a burst', () => {
-  /** Every request takes 100 ms, so the reads take 2 s. */
+  /** Every request takes 100 ms, so the reads take over a second. */
   function startBurst(): Promise<unknown> {
     world.latency(client, { requestMs: 50, replyMs: 50 });
-    return burst(5_000, read);
+    return burst(12_000, read);
   }
 
   it('a lock is released, handed over and acquired without delay', async () => {
@@ -122,6 +146,34 @@ describe('behind a burst', () => {
     expect(await timeOf(mine.release())).toBe(100);
     expect(await timeOf(Promise.all([theirs.release(), waiting]))).toBeLessThanOrEqual(150);
     expect(await timeOf(client.mutex('c').acquire())).toBe(100);
+    await world.run(reads);
+  });
+
+  it.each([
+    ['semaphore', (each: Conclave) => each.semaphore('s', { limit: 1 }).acquire()],
+    ['election', (each: Conclave) => each.election('e').campaign('')],
+  ])('a %s is handed over without delay, even after an unrelated write', async (_, acquire) => {
+    const held = await acquire(await world.client());
+    await client.mutex('opens the session').acquire();
+    const reads = startBurst();
+    const waiting = acquire(client);
+    await world.advance(75);
+    await world.store.put('unrelated', '');
+    await world.advance(225);
+
+    expect(await timeOf(Promise.all([held.release(), waiting]))).toBe(50);
+    await world.run(reads);
+  });
+
+  it('atomically determines the outcome of a lost request without delay', async () => {
+    await client.store.put('k', '1');
+    world.latency(client, { requestMs: 50, replyMs: 50 });
+    world.dropRequest(client, { method: 'txn', nth: 2 });
+    const committing = atomically(client.store, async (txn) => txn.put('k', `${await txn.get('k')}!`));
+    await world.advance(150);
+    const reads = startBurst();
+
+    expect(await timeOf(committing)).toBe(150);
     await world.run(reads);
   });
 
@@ -175,7 +227,7 @@ describe('behind a burst', () => {
 
     await world.run(client.close());
 
-    expect(await reads).toEqual({ CLOSED: 5_000 });
+    expect(await reads).toEqual({ CLOSED: 12_000 });
   });
 });
 
@@ -193,9 +245,9 @@ describe('a burst in an outage', () => {
   });
 
   it('fails one timeout after the last response', async () => {
-    world.latency(client, { requestMs: 250, replyMs: 250 });
-    const cancels = burst(5_000, (i) => client.queue('q').cancel(`${i}`));
-    await world.advance(6_000);
+    world.latency(client, { requestMs: 400, replyMs: 400 });
+    const cancels = burst(2_000, (i) => client.queue('q').cancel(`${i}`));
+    await world.advance(6_400);
 
     world.partition(client);
 
@@ -216,6 +268,35 @@ describe('a burst in an outage', () => {
     expect(await timeOf(writes)).toBe(0);
   });
 
+  it('does not keep a call pending whose writes hang while reads succeed', async () => {
+    await client.queue('q').enqueue(0);
+    world.latency(client, { requestMs: 300, replyMs: 300 });
+    for (let i = 0; i < 100; i++) world.dropRequest(client, { method: 'txn', isSilent: true });
+    const enqueuing = client.queue('q').enqueue(1).catch(String);
+    await world.advance(1);
+    const reads = burst(1_500, read);
+
+    expect(await timeOf(enqueuing)).toBeLessThanOrEqual(10_000);
+    expect(await enqueuing).toMatch(/^OutcomeUnknownError/);
+    expect(await world.run(reads)).toEqual({ ok: 1_500 });
+    world.mend();
+  });
+
+  it.each([
+    ['writes', write],
+    ['reads', read],
+  ])('fails over as fast as a lone call if %s fill the slots on a frozen member', async (_, call) => {
+    await client.queue('q').enqueue(0);
+    world.latency(client, { requestMs: 1, replyMs: 1 });
+    await world.advance(3_000);
+    world.silence(client.store.endpoint);
+    const calls = burst(200, call);
+
+    expect(await timeOf(Promise.all([read(), client.queue('q').enqueue(1)]))).toBeLessThanOrEqual(1_010);
+    await world.run(calls);
+    world.mend();
+  });
+
   it('determines the outcomes of all slots after the session has ended', async () => {
     await client.counter('opens the session').add();
     world.latency(client, { requestMs: 1, replyMs: 1 });
@@ -229,4 +310,13 @@ describe('a burst in an outage', () => {
     const { kvs } = await world.store.get(prefix('conclave/queue/'), { keysOnly: true });
     expect(kvs.filter(({ key }) => toText(key).includes('/job/'))).toHaveLength(400);
   });
+});
+
+it.each([
+  ['atomically', (callback: () => Promise<never>) => client.atomically(callback)],
+  ['update', (callback: () => Promise<never>) => client.config('c', { fallback: 0 }).update(callback)],
+])('%s rethrows the outage error of its callback unchanged', async (_, call) => {
+  const error = new UnavailableError('get "k": no response');
+
+  await expect(world.run<unknown>(call(() => Promise.reject(error)))).rejects.toBe(error);
 });

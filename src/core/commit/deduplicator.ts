@@ -11,6 +11,7 @@ import {
   type TxnParts,
 } from '../../store/model/operations.js';
 import { type Answer, kvsOf, type TxnResult } from '../../store/model/results.js';
+import { unthrottled } from '../../store/request/caller.js';
 import { isSpaceExceeded } from '../../store/request/outcome.js';
 import { isDenied } from '../../store/request/rejections.js';
 import { firstPut } from '../../store/request/txn-limit.js';
@@ -89,7 +90,7 @@ export class Deduplicator {
         if (isConclaveError(error, 'NOT_FOUND')) await this.#confirm(lease);
         if (!onlyReceiptNeedsSpace(op, error)) throw error;
         // etcd applies the request that crosses the quota, although it reports an error.
-        const read = await this.#store.get(key).catch(() => undefined);
+        const read = await this.#store.get(key, unthrottled).catch(() => undefined);
         if (read && isUnchanged(receipt, read.kvs[0])) throw error;
         throw new OutcomeUnknownError('etcd is over quota, and the transaction may have been applied');
       });
@@ -109,7 +110,7 @@ export class Deduplicator {
 
   /** A missing receipt proves that nothing was applied only if its lease still exists. */
   async #confirm(lease: bigint): Promise<void> {
-    const status = await this.#store.lease.timeToLive(lease).catch(() => undefined);
+    const status = await this.#store.lease.timeToLive(lease, unthrottled).catch(() => undefined);
     if (status && status.ttlSeconds > 0) return;
     this.#lease = undefined;
     throw new OutcomeUnknownError(

@@ -84,7 +84,7 @@ async function runTimed<T>(
       work(wait, backlog).then(resolve, reject);
     });
   } catch (error) {
-    if (!wait.isOwnTimeout(error)) throw nameCall(error, what, signal);
+    if (!wait.isOwnTimeout(error)) throw nameCall(error, what, wait.ended);
     const why = wait.describe() === '' ? `: ${store.timeoutReason}` : '';
     throw new UnavailableError(`${error.message}${why}`, { cause: error });
   } finally {

@@ -3,6 +3,7 @@ import { Wait, type WaitOptions } from '../../base/wait.js';
 import { isUnavailableOrUnknown, retry } from '../../store/request/retry.js';
 import type { Session } from '../session/session.js';
 import type { ClientContext } from './client-context.js';
+import { newBacklog } from './with-store-timeout.js';
 
 /**
  * Runs a blocking call with one deadline for all its steps. The wait is aborted by the caller's signal, by
@@ -29,13 +30,13 @@ export async function withWait<T>(
 }
 
 /** Limits a wait that makes a single attempt to the store's timeout, which restarts while a burst is served. */
-export function limitAttempt({ store }: ClientContext, wait: Wait): void {
+export function limitAttempt(client: ClientContext, wait: Wait): void {
   wait.mayTimeOut = true;
   const onTimeout = (): void => {
-    if (wait.describe() === '') wait.waitReason = `; ${store.timeoutReason}`;
+    if (wait.describe() === '') wait.waitReason = `; ${client.store.timeoutReason}`;
     wait.ended.abort(wait.timeout());
   };
-  wait.onEnd(store.throttle.backlog.add({ onTimeout }));
+  wait.onEnd(newBacklog(client).add({ onTimeout }));
 }
 
 /** Without it, a leader that cannot get a lease, as when etcd is over quota, would look like a standby. */

@@ -60,7 +60,7 @@ export function prepareWithoutSchema(
   const checked = checkEnqueueOptions(options, queueOptions, now, call);
   const { replace = false, reuseId = false } = options;
   client.closing.throwIfAborted();
-  const snapshot = snapshotOf(value, maxValueBytes, { call, what: `value for ${layout.title}` });
+  const snapshot = snapshotOf(value, maxValueBytes, call);
   const { id: name, priority, attempts, backoff, group, expiresAt, timeoutMs } = checked;
   const body = {
     value: snapshot.value,
@@ -164,12 +164,12 @@ export async function snapshotValue(
   maxBytes: number,
   names: Names,
 ): Promise<Snapshot> {
-  const snapshot = snapshotOf(value, maxBytes, names);
+  const snapshot = snapshotOf(value, maxBytes, names.call);
   await checkAgainstSchema(options, snapshot.value, names.what);
   return snapshot;
 }
 
-function snapshotOf(value: unknown, maxBytes: number, { call }: Names): Snapshot {
+function snapshotOf(value: unknown, maxBytes: number, call: string): Snapshot {
   const { text, original } = value instanceof SerializedValue ? value : new SerializedValue(value);
   warnOfJsonLoss(original, call);
   const bytes = checkJsonSize(text, maxBytes, `${call}: the value`);

@@ -121,7 +121,12 @@ export class ConfigWriter {
         whole.waitReason = '';
         const attempt = async (): Promise<bigint> => {
           const [kv] = (await store.get(key, { signal })).kvs;
-          const text = await backlog.runCallback(() => withOwnCallOrder(() => wait.race(next(kv))));
+          const text = await backlog
+            .runCallback(() => withOwnCallOrder(() => wait.race(next(kv))))
+            .catch((error: unknown) => {
+              wait.ended.abort(error); // the reason of an abort reaches the caller unchanged
+              throw error;
+            });
           const guard = [compare.modRevision(key, '=', kv?.modRevision ?? 0n)];
           const { isDone, revision } = await this.#commitOnce(key, guard, put(key, text), wait);
           if (isDone) return revision;

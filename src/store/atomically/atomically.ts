@@ -102,8 +102,6 @@ export async function runAtomically<T>(
         return true;
       },
     });
-  } catch (error) {
-    throw nameCall(error, 'atomically', signal);
   } finally {
     wait.end();
   }
@@ -146,7 +144,7 @@ async function attempt<T>(
   if (!change) return result;
   signal.throwIfAborted();
   const changed = await commitChange(change, signal).catch((error: unknown) => {
-    throw explained(error, change);
+    throw explained(nameCall(error, 'atomically', signal), change);
   });
   if (changed) throw new AttemptConflict(changed);
   return result;

@@ -10,6 +10,7 @@ import {
 import { compare, get, put, txn } from '../model/operations.js';
 import { isSpaceExceeded } from '../request/outcome.js';
 import type { KeyValue, OpResult } from '../model/results.js';
+import { unthrottled } from '../request/caller.js';
 import { isUnavailableOrUnknown, retry } from '../request/retry.js';
 import type { Store } from '../store.js';
 
@@ -73,7 +74,7 @@ async function settle(
   };
   const deadline = store.runtime.now() + store.timeoutMs;
   const timeoutMs = Math.ceil(store.timeoutMs / 3); // leaves time to try other members if one is unresponsive
-  const response = await retry(store.runtime, () => store.txn(parts, { timeoutMs }), {
+  const response = await retry(store.runtime, () => store.txn(parts, { timeoutMs, ...unthrottled }), {
     until: deadline,
     shouldRetry: (failure) =>
       isUnavailableOrUnknown(failure) && !isSpaceExceeded(failure) && store.runtime.now() < deadline,

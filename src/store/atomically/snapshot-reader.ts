@@ -1,4 +1,5 @@
 import { isConclaveError } from '../../base/errors.js';
+import { nameCall } from '../../base/name-call.js';
 import { get, type KeyRange } from '../model/operations.js';
 import { readTogether } from '../read/read-together.js';
 import type { GetResult } from '../model/results.js';
@@ -60,7 +61,7 @@ export class SnapshotReader {
       reads.forEach(({ resolve }, i) => resolve(results[i] as GetResult));
     } catch (error) {
       this.#isUnreadable ||= isConclaveError(error, 'COMPACTED', 'FUTURE_REVISION');
-      for (const { reject } of reads) reject(error);
+      for (const { reject } of reads) reject(nameCall(error, 'atomically', this.#signal));
     }
   }
 }

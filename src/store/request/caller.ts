@@ -95,6 +95,7 @@ interface Call<T> extends RetryLoopOptions {
   readonly isUnsafeToRepeat: boolean;
   /** Whether the call needs a slot of the `Throttle`. */
   readonly isThrottled: boolean;
+  hasSlot: boolean;
   /** Whether `Failover` may abandon an attempt. */
   readonly mayBeAbandoned: boolean;
   /**
@@ -209,6 +210,7 @@ export class Caller {
       isUnsafeToRepeat: request.isMutation && !isRepeatable,
       // Requests that are pinned to an unresponsive member must not block those for other members.
       isThrottled: !options[skipsThrottle] && !request.isRecoverable && request.endpoint === undefined,
+      hasSlot: false,
       mayBeAbandoned: isRepeatable || request.isRecoverable === true,
       backoff: request.isRecoverable ? fastBackoff : defaultBackoff,
       signal: new Cancellation(),
@@ -222,12 +224,12 @@ export class Caller {
     };
     const forget = signal && whenAborted(signal, () => call.signal.abort(signal.reason));
     const link = this.#inFlight.add(call);
-    let hasSlot = call.isThrottled && this.throttle.tryAcquire();
+    call.hasSlot = call.isThrottled && this.throttle.tryAcquire();
     try {
-      if (call.isThrottled && !hasSlot) {
+      if (call.isThrottled && !call.hasSlot) {
         const waiting = { what: request.what, signal: call.signal, timeoutMs: options.timeoutMs };
         call.until = (await this.throttle.acquire(waiting)) + this.#runtime.now();
-        hasSlot = true;
+        call.hasSlot = true;
       }
       const response = await retry(this.#runtime, () => this.#attempt(call), call);
       if (call.proxiedError && reportsNoEffect(response)) throw call.proxiedError;
@@ -236,7 +238,7 @@ export class Caller {
       signal?.throwIfAborted();
       throw this.#explain(error, call, limitMs);
     } finally {
-      if (hasSlot) this.throttle.release();
+      this.#releaseSlot(call);
       forget?.();
       this.#inFlight.remove(link);
     }
@@ -275,8 +277,11 @@ export class Caller {
     const wroteAt = request.isMutation ? sentAt : undefined;
     const { raftTerm } = markAtSend;
     // Before the first response there is no term to compare with, and connecting explains a delay.
-    const monitored =
-      call.mayBeAbandoned && raftTerm > 0n && this.#failover.monitor({ endpoint, sentAt, raftTerm, abandon });
+    const isMonitored = raftTerm > 0n && (call.mayBeAbandoned || (call.hasSlot && this.throttle.isBusy));
+    // The application's write keeps waiting for an unresponsive member, but must not block other calls.
+    const giveUp = call.mayBeAbandoned || !call.isUnsafeToRepeat ? abandon : () => this.#releaseSlot(call);
+    const monitored = isMonitored && this.#failover.monitor({ endpoint, sentAt, raftTerm, abandon: giveUp });
+    if (request.isMutation) this.throttle.unservedWriteAt = sentAt;
     try {
       const { requireLeader, proof } = request;
       const response = await request.send(endpoint, { signal, requireLeader });
@@ -313,9 +318,15 @@ export class Caller {
     }
   }
 
+  #releaseSlot(call: Call<unknown>): void {
+    if (call.hasSlot) this.throttle.release();
+    call.hasSlot = false;
+  }
+
   /** A probe proves no progress, because a member can serve reads while all writes hang. */
   #served({ isThrottled, request }: Call<unknown>, sentAt: number): void {
     this.lastFailure = undefined;
+    if (request.isMutation) this.throttle.unservedWriteAt = -Infinity;
     if (isThrottled || request.isMutation) this.throttle.advance(sentAt);
   }
 

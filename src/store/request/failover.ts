@@ -6,7 +6,7 @@ import { TransportError } from '../transport.js';
 import type { StoreContext } from './context.js';
 import { blamesEndpoint } from './outcome.js';
 
-/** A write in flight whose sender recovers from an unknown outcome. */
+/** A write in flight whose sender recovers from an unknown outcome, or any request that may block a burst. */
 export interface RecoverableWrite {
   readonly endpoint: string;
   readonly sentAt: number;

@@ -4,16 +4,24 @@ import { UnavailableError } from '../../base/errors.js';
 import { LinkedList } from '../../base/linked-list.js';
 import type { Runtime, Timer } from '../../base/runtime.js';
 
-/** The number of slots. The maximum is two full batches, so that etcd applies one while the other is prepared. */
-export const slots: Readonly<Record<'min' | 'initial' | 'max', number>> = { min: 32, initial: 128, max: 256 };
-/** A slower response removes a slot, and a faster one adds one. A read is retried after three times as long. */
+/**
+ * The number of slots. `usual` is two full batches, so that etcd applies one while the other is prepared. More help
+ * only if the latency comes from distance, which shows in responses that stay as fast as the first ones.
+ */
+export const slots: Readonly<Record<'min' | 'initial' | 'usual' | 'max', number>> = {
+  min: 32,
+  initial: 128,
+  usual: 256,
+  max: 1_024,
+};
+/** A read is retried after three times as long. */
 const slowResponseMs = 500;
 
 interface WaitingCall {
   /** Describes the request in the timeout message. @default a transaction */
   readonly what?: () => string;
   readonly signal: Signal;
-  /** A timeout that never restarts. @default the timeout of `Throttle.backlog` */
+  /** A timeout that never restarts. @default the store's timeout, which restarts with each response */
   readonly timeoutMs?: number | undefined;
 }
 
@@ -27,19 +35,30 @@ interface WaitingCall {
  * start new work acquires the slot itself, with `run`.
  */
 export class Throttle {
-  /** When etcd last served a request while calls were waiting, as a value of `Runtime.now()`. */
+  /** When a burst last made progress. That restarts the timeouts of whole calls, through their `Backlog`. */
   advancedAt: number = -Infinity;
-  /** Applies the store's timeout, and restarts it at `advancedAt`. */
-  readonly backlog: Backlog;
+  /** When the latest write was sent, unless etcd has served a write since. */
+  unservedWriteAt: number = -Infinity;
   readonly #runtime: Runtime;
+  readonly #timeoutMs: number;
+  readonly #backlog: Backlog;
   /** Each function removes its call from the list, and gives it a slot unless it has timed out. */
   readonly #waiting = new LinkedList<() => void>();
   #slots = slots.initial;
   #usedSlots = 0;
+  /** The latest and the shortest response time of this burst. */
+  #responseMs = 0;
+  #fastestMs = Infinity;
 
   constructor(runtime: Runtime, timeoutMs: number) {
     this.#runtime = runtime;
-    this.backlog = new Backlog(runtime, timeoutMs, this);
+    this.#timeoutMs = timeoutMs;
+    this.#backlog = new Backlog(runtime, timeoutMs);
+  }
+
+  /** Whether so many slots are in use that an unresponsive member could block all of them. */
+  get isBusy(): boolean {
+    return this.#usedSlots > slots.min / 2;
   }
 
   /** Runs `work` in a slot, synchronously if one is free. @throws the errors of `acquire` and of `work` */
@@ -79,7 +98,8 @@ export class Throttle {
       const timeout = this.#startTimeout(timeoutMs, onTimeout);
       const link = this.#waiting.add(() => {
         const remainingMs = timeout.remainingMs();
-        if (remainingMs <= 0) return onTimeout(); // a write that is sent now would only become unknown
+        // A write that is sent without time for its response would only become unknown.
+        if (remainingMs <= (timeoutMs === undefined ? 0 : 1.5 * this.#responseMs)) return onTimeout();
         leave();
         this.#usedSlots++;
         resolve(remainingMs);
@@ -94,21 +114,34 @@ export class Throttle {
   release(): void {
     this.#usedSlots--;
     while (this.#usedSlots < this.#slots && this.#waiting.first) this.#waiting.first();
-    if (this.#usedSlots === 0) this.#slots = slots.initial; // etcd may be slower at the next burst
+    if (this.#usedSlots > 0) return;
+    // etcd may be slower at the next burst.
+    this.#slots = slots.initial;
+    this.#responseMs = 0;
+    this.#fastestMs = Infinity;
   }
 
   /** Records that etcd has served a request that was sent at `sentAt`. */
   advance(sentAt: number): void {
     if (this.#waiting.isEmpty) return;
-    this.advancedAt = this.#runtime.now();
-    const isSlow = this.advancedAt - sentAt > slowResponseMs;
-    this.#slots = isSlow ? Math.max(slots.min, this.#slots - 1) : Math.min(slots.max, this.#slots + 1);
+    const now = this.#runtime.now();
+    this.#backlog.advance();
+    // If only reads succeed, the calls whose writes hang must still time out.
+    if (now - this.unservedWriteAt > 2 * this.#timeoutMs) this.advancedAt = now;
+    this.#responseMs = now - sentAt;
+    this.#fastestMs = Math.min(this.#fastestMs, this.#responseMs);
+    this.#slots += Math.sign(this.#targetSlots() - this.#slots);
+  }
+
+  #targetSlots(): number {
+    if (this.#responseMs > slowResponseMs) return slots.min;
+    return this.#responseMs < 1.5 * this.#fastestMs ? slots.max : slots.usual;
   }
 
   #startTimeout(timeoutMs: number | undefined, onTimeout: () => void): Timer & { remainingMs(): number } {
     if (timeoutMs === undefined) {
       const call = { onTimeout };
-      return { cancel: this.backlog.add(call), remainingMs: () => this.backlog.remainingMs(call) };
+      return { cancel: this.#backlog.add(call), remainingMs: () => this.#backlog.remainingMs(call) };
     }
     const until = this.#runtime.now() + timeoutMs;
     const timer = this.#runtime.setTimer(timeoutMs, onTimeout, { isLimit: true });

@@ -5,6 +5,7 @@ import type { Runtime, Timer } from '../../base/runtime.js';
 import { get, type KeyRange } from '../model/operations.js';
 import type { KeyValue, StoreEvent } from '../model/results.js';
 import { readAtLeast } from '../read/read-at-least.js';
+import { unthrottled } from '../request/caller.js';
 import { isUnreachable, retry } from '../request/retry.js';
 import type { Store } from '../store.js';
 import type { PeriodicResync, Resyncable, ResyncRead } from './resync.js';
@@ -216,9 +217,9 @@ export class RangeView<State extends { readonly revision: bigint }> implements R
     try {
       // A serializable read is enough. An etcd member either returns exactly this revision or rejects the
       // request.
-      return await this.#read({ revision, serializable: true });
+      return await this.#read({ revision, serializable: true, ...unthrottled });
     } catch (error) {
-      if (error instanceof FutureRevisionError) return this.#read({ revision });
+      if (error instanceof FutureRevisionError) return this.#read({ revision, ...unthrottled });
       if (error instanceof CompactedError) return readAtLeast(revision, this.#read());
       throw error;
     }
