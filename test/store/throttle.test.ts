@@ -169,7 +169,9 @@ describe('behind a burst', () => {
     await client.store.put('k', '1');
     world.latency(client, { requestMs: 50, replyMs: 50 });
     world.dropRequest(client, { method: 'txn', nth: 2 });
-    const committing = atomically(client.store, async (txn) => txn.put('k', `${await txn.get('k')}!`));
+    const committing = atomically(client.store, async (txn) =>
+      txn.put('k', (await txn.get('k')) ? '2' : '1'),
+    );
     await world.advance(150);
     const reads = startBurst();
 
