@@ -196,6 +196,24 @@ describe.each([
     expect(done.sort((a, b) => a - b)).toEqual(values);
   });
 
+  it('four workers compete for a long backlog of all priorities', async () => {
+    await using world = await worldWith(limit);
+    const queue = async () => (await clientOf(world)).queue<number>('q');
+    await (
+      await queue()
+    ).enqueueAll(times(600, (value) => ({ value, id: `j${value}`, priority: value % 10 })));
+    const stop = new AbortController();
+    let done = 0;
+    const handler = (): void => void (++done === 600 && stop.abort());
+
+    const workers = times(4, async () =>
+      (await queue()).work(handler, { concurrency: 20, signal: stop.signal }),
+    );
+
+    await world.run(Promise.all(workers));
+    expect(done).toBe(600);
+  });
+
   it('a job with many dependencies runs after them', async () => {
     await using world = await worldWith(limit);
     const queue = (await clientOf(world)).queue<string>('q');

@@ -732,7 +732,7 @@ export const queueMutants: readonly Mutant[] = [
   {
     name: 'queue: a claim omits jobs that are still ready',
     file: 'src/queue/worker/claimer.ts',
-    find: 'this.#search.isFirst(jobs[0])',
+    find: 'this.#search.isFirst(first)',
     replace: '[]',
     test: 'claim-omitted',
   },
