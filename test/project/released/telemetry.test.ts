@@ -130,6 +130,7 @@ async function exercise(library: Package): Promise<void> {
     await (await world.run(typed.receive())).fail('no');
   }
 
+  await world.advance(1_000); // a concurrent response from the same member would prevent the failover
   world.dropRequest(client, { method: 'get' });
   await world.run(client.store.get('anything'));
   await client.mutex('m').acquire();
