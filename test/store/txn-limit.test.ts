@@ -204,7 +204,9 @@ describe.each([
     ).enqueueAll(times(600, (value) => ({ value, id: `j${value}`, priority: value % 10 })));
     const stop = new AbortController();
     let done = 0;
-    const handler = (): void => void (++done === 600 && stop.abort());
+    const handler = (): void => {
+      if (++done === 600) stop.abort();
+    };
 
     const workers = times(4, async () =>
       (await queue()).work(handler, { concurrency: 20, signal: stop.signal }),
