@@ -50,6 +50,7 @@ export type { LeadOptions } from './election/lead.js';
 export type { Leadership } from './election/leadership.js';
 export type { MultiHold, MultiLock, MultiLockState } from './lock/multi-lock.js';
 export type { LockDelayInfo, Mutex, MutexState } from './lock/mutex.js';
+export type { Reservation, ReserveOptions } from './lock/reservation.js';
 export type { ReadHold, RwLock, RwLockState, WriteHold } from './lock/rw-lock.js';
 export type { PermitOptions, Semaphore, SemaphoreOptions, SemaphoreState } from './lock/semaphore.js';
 export type { Group, GroupOptions, JoinOptions } from './shared-state/membership/group.js';

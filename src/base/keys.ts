@@ -213,11 +213,19 @@ export function delayKey(namespace: string, waitQueue: string): string {
   return `${namespace}/delay/${encodeURIComponent(waitQueue)}`;
 }
 
+/** Returns the name of a reservation's ticket, which stays the same when the ticket moves to another lease. */
+export function reservationName(firstLeaseId: bigint): string {
+  return `reserved-${firstLeaseId.toString(16)}`;
+}
+
+export const reservationKeyPattern: RegExp = /\/reserved-[0-9a-f]+$/;
+
 /**
  * Keys that remain meaningful when no client is connected. They have no lease, or a lease that deliberately
  * outlives the client.
  */
 const persistentKeyPatterns: readonly RegExp[] = [
+  reservationKeyPattern,
   /\/rate\/[^/]+\//,
   /\/semaphore\/[^/]+\/(limit|before)$/,
   /\/gate\/[^/]+$/,

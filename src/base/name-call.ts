@@ -5,7 +5,7 @@ import { raceSignal } from './wait.js';
 /** How a message starts if it names only a request. */
 const requestDescription = /^(txn|get|put|remove|lease[A-Z]\w+|failed to open a session)\b/;
 /** The store describes a transaction by its first key, which tells a user nothing if that is a receipt. */
-const receiptDescription = /^txn(?: on ".*?\/did\/\w+\/\d+")?: /;
+const receiptDescription = /^txn(?: on ".*?\/did\/(?:\w+\/)?\d+")?: /;
 
 /**
  * Makes the error of a request in an outage start with the user's call. It returns a copy, because calls may share a

@@ -13,6 +13,7 @@ import { exclusive } from '../core/wait-queue/ticket.js';
 import { type WaitQueue, type WaitQueueState, unread } from '../core/wait-queue/wait-queue.js';
 import { Lock } from './lock.js';
 import { checkLockOptions, type LockOptions } from './options.js';
+import { type Reservation, Reservations, type ReserveOptions } from './reservation.js';
 
 /** The holder and waiters of a mutex at one etcd revision. */
 export interface MutexState {
@@ -75,6 +76,32 @@ export class Mutex extends Lock<Hold> {
     });
     super(acquirer, exclusive, holdOf);
     this.#waitQueue = waitQueue;
+  }
+
+  /**
+   * Locks the mutex for `owner` independently of this process, or extends that owner's reservation, even while
+   * others wait. It lasts at least `ttlMs` without renewals, unless `unreserve`, a shorter extension or
+   * `forceRelease` ends it. No signal reports its end, so fence writes with its token.
+   *
+   * @returns undefined if the mutex has another holder, or if the reservation with `fencingToken` has ended
+   * @throws TypeError if the mutex has `lockDelayMs`
+   * @throws UnavailableError, in which case nothing was changed
+   * @throws OutcomeUnknownError if the owner may or may not have the reservation. Repeat the call to find out.
+   * @throws AuthError, ClosedError
+   */
+  tryReserve(options: ReserveOptions): Promise<Reservation | undefined> {
+    return new Reservations(this.acquirer.client, this.#waitQueue).tryReserve(options);
+  }
+
+  /**
+   * Ends the reservation of `owner`, whichever process made it.
+   *
+   * @returns true if this call ended it, or false if the owner had none, for example because it expired
+   * @throws UnavailableError, in which case nothing was changed
+   * @throws OutcomeUnknownError, AuthError, ClosedError
+   */
+  unreserve(owner: string, options: AbortOptions = {}): Promise<boolean> {
+    return new Reservations(this.acquirer.client, this.#waitQueue).unreserve(owner, options);
   }
 
   /**

@@ -14,7 +14,13 @@ import { withStoreTimeout } from '../context/with-store-timeout.js';
 import { encodeMessage, type ReleaseMessage } from '../session/release-message.js';
 import { isTicketNameOf } from '../session/ticket-names.js';
 import { checkKind, type LineKind, waitQueueKinds, waitQueueOf } from '../wait-queue/kinds.js';
-import { readContent, readTicket, type TicketInfo } from '../wait-queue/ticket-value.js';
+import {
+  describeOwner,
+  readContent,
+  readTicket,
+  reservationOwner,
+  type TicketInfo,
+} from '../wait-queue/ticket-value.js';
 import type { WaitQueue, WaitQueueState } from '../wait-queue/wait-queue.js';
 
 export interface RequestReleaseOptions extends AbortOptions {
@@ -245,9 +251,9 @@ function checkTicket(ticket: string, waitQueue: WaitQueue, what: string): void {
   );
 }
 
-function foreignTicketError({ key }: KeyValue, waitQueue: WaitQueue): UnsupportedError {
+function foreignTicketError(ticket: KeyValue, waitQueue: WaitQueue): UnsupportedError {
   return new UnsupportedError(
-    `${waitQueue.title}: ticket ${toText(key)} belongs to another program, which cannot receive release requests. To remove it, pass its key to forceRelease as the ticket option.`,
+    `${waitQueue.title}: ticket ${toText(ticket.key)} belongs to ${describeOwner(reservationOwner(ticket))}, which cannot receive release requests. To remove it, pass its key to forceRelease as the ticket option.`,
   );
 }
 

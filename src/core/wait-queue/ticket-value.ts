@@ -1,6 +1,7 @@
 import { toText } from '../../base/bytes.js';
 import { weakMemo } from '../../base/collections.js';
 import { checkFormat } from '../../base/json.js';
+import { reservationKeyPattern } from '../../base/keys.js';
 import { isoTime, isTime } from '../../base/runtime.js';
 import { serializable } from '../../base/serializable.js';
 import type { KeyValue } from '../../store/model/results.js';
@@ -14,8 +15,10 @@ export interface TicketInfo {
    * the hold.
    */
   readonly fencingToken: bigint;
-  /** The owner of the ticket. Absent for tickets created by other kinds of clients (Go, etcdctl). */
+  /** The process that owns the ticket. Absent for reservations, and for other kinds of clients (Go, etcdctl). */
   readonly holder?: Holder;
+  /** For a reservation, the `owner` that was passed to `Mutex.tryReserve`. */
+  readonly owner?: string;
   /** When the ticket was created, in ISO 8601 format, according to its owner's wall clock. */
   readonly since?: string;
   /**
@@ -80,6 +83,22 @@ export function encodeTicket(holder: Holder, wallNow: number, fields: TicketFiel
   return JSON.stringify({ v: version, holder, since: wallNow, ...fields });
 }
 
+/** The value has no format version, so that earlier releases expect no session behind it, as for etcdctl. */
+export function encodeReservation(owner: string): string {
+  return JSON.stringify({ owner });
+}
+
+/** Returns the owner of a reservation, or undefined for any other ticket. */
+export function reservationOwner({ key, value }: KeyValue): string | undefined {
+  if (!reservationKeyPattern.test(toText(key))) return undefined;
+  try {
+    const { owner } = JSON.parse(toText(value)) as { readonly owner?: unknown };
+    return typeof owner === 'string' ? owner : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
 /**
  * Returns the ticket's value with `heldSince` added, or undefined if it is already set or this is not a
  * Conclave ticket.
@@ -122,7 +141,10 @@ export function contentOf(kv: KeyValue): Content | undefined {
 export function readTicket(kv: KeyValue): TicketInfo {
   const info = { key: toText(kv.key), fencingToken: kv.createRevision };
   const content = readContent(kv);
-  if (!content) return serializable(info);
+  if (!content) {
+    const owner = reservationOwner(kv);
+    return serializable(owner === undefined ? info : { ...info, owner });
+  }
   const { holder, since, heldSince, mode, weight } = content;
   return serializable({
     ...info,
@@ -139,9 +161,14 @@ export const describeTicket: (kv: KeyValue) => string = weakMemo(describe);
 
 function describe(kv: KeyValue): string {
   const content = parse(kv.value);
-  const owner = content?.holder ? describeHolder(content.holder) : 'another program';
+  const owner = content?.holder ? describeHolder(content.holder) : describeOwner(reservationOwner(kv));
   const since = content?.since === undefined ? '' : ` since ${isoTime(content.since)}`;
   return `${owner}${since}, token ${kv.createRevision}`;
+}
+
+/** Describes who has a ticket that names no process. */
+export function describeOwner(owner: string | undefined): string {
+  return owner === undefined ? 'another program' : `the reservation of ${JSON.stringify(owner)}`;
 }
 
 interface Content extends TicketFields {

@@ -51,7 +51,7 @@ export interface LeaseStatus {
   readonly keys: readonly Uint8Array[];
 }
 
-const maxTtlSeconds = 9_000_000_000;
+export const maxTtlSeconds = 9_000_000_000;
 const callOptions = ['signal', 'timeoutMs'];
 
 /**

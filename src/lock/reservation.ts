@@ -1,0 +1,166 @@
+/**
+ * A reservation is a ticket on a lease of its own, which is never renewed. Each call reads the holder, and then
+ * sends one transaction with a receipt, so that a duplicate has no effect even after the ticket is gone:
+ *
+ * - Reserve: if the wait queue is empty, put the ticket on a new lease.
+ * - Extend: if the ticket is unchanged, move it to a new lease. It keeps its create revision.
+ * - Unreserve: if the ticket is unchanged, delete it.
+ */
+import type { AbortOptions } from '../base/abort-options.js';
+import { toText } from '../base/bytes.js';
+import { isConclaveError, OutcomeUnknownError, UnavailableError } from '../base/errors.js';
+import { encodeName, reservationName } from '../base/keys.js';
+import { checkInt64, checkNumber, warnOfTimestamp } from '../base/numbers.js';
+import { serializable } from '../base/serializable.js';
+import { checkOptions, checkSignal, raceSignal } from '../base/wait.js';
+import { commitExactlyOnce, removeAllExactlyOnce } from '../core/commit/exactly-once.js';
+import { writeInOrder } from '../core/commit/write-in-order.js';
+import type { ClientContext } from '../core/context/client-context.js';
+import { withLeaseCapacity } from '../core/session/lease-pool.js';
+import { encodeReservation, reservationOwner } from '../core/wait-queue/ticket-value.js';
+import type { WaitQueue } from '../core/wait-queue/wait-queue.js';
+import { type Lease, maxTtlSeconds } from '../store/lease/lease.js';
+import { compare, type Compare, put, remove } from '../store/model/operations.js';
+import type { KeyValue } from '../store/model/results.js';
+import { unthrottled } from '../store/request/caller.js';
+import { fastBackoff, retry, tryAgain } from '../store/request/retry.js';
+
+export interface ReserveOptions extends AbortOptions {
+  /** Identifies the work, such as a workflow run. Any process that passes it can extend or end the reservation. */
+  readonly owner: string;
+  /**
+   * The minimum duration from this call, in milliseconds. It replaces the remaining time, even a longer one. It is
+   * rounded up to whole seconds and to etcd's minimum (2 s by default), and an etcd election or restart restarts it.
+   */
+  readonly ttlMs: number;
+  /** Only extends the reservation with this token, and never creates one. @default reserves or extends */
+  readonly fencingToken?: bigint | undefined;
+}
+
+/** A lock on a mutex that belongs to an owner instead of a process. */
+export interface Reservation {
+  /** The key of the ticket. */
+  readonly key: string;
+  /** The fencing token. An extension keeps it, so a new token means that the reservation was interrupted. */
+  readonly fencingToken: bigint;
+}
+
+/** Implements `Mutex.tryReserve` and `Mutex.unreserve`. */
+export class Reservations {
+  readonly #client: ClientContext;
+  readonly #waitQueue: WaitQueue;
+
+  constructor(client: ClientContext, waitQueue: WaitQueue) {
+    this.#client = client;
+    this.#waitQueue = waitQueue;
+  }
+
+  async tryReserve(options: ReserveOptions): Promise<Reservation | undefined> {
+    const what = `${this.#waitQueue.title}: tryReserve`;
+    checkOptions(options, ['owner', 'ttlMs', 'fencingToken', 'signal'], what);
+    const { owner, ttlMs, fencingToken } = options;
+    checkTtl(ttlMs, `${what}: ttlMs`);
+    if (fencingToken !== undefined) checkInt64(fencingToken, `${what}: fencingToken`);
+    if (this.#waitQueue.delay)
+      throw new TypeError(`${what} does not support lockDelayMs. Omit it, and add the delay to ttlMs.`);
+    return this.#update(what, options, async (holder, signal) => {
+      if (holder && reservationOwner(holder) !== owner) return undefined;
+      if (fencingToken !== undefined && holder?.createRevision !== fencingToken) return undefined;
+      // Both writes share a slot, because a short lease would expire while its ticket waits behind a burst.
+      return this.#client.store.throttle.run({ signal }, () => this.#write(holder, { owner, ttlMs }, signal));
+    });
+  }
+
+  async unreserve(owner: string, options: AbortOptions): Promise<boolean> {
+    const what = `${this.#waitQueue.title}: unreserve`;
+    checkOptions(options, ['signal'], what);
+    return this.#update(what, { ...options, owner }, async (holder, signal) => {
+      if (!holder || reservationOwner(holder) !== owner) return false;
+      const removal = { if: [isUnchanged(holder)], then: [remove(holder.key)], hasSessionReceipt: true };
+      if (!(await removeAllExactlyOnce(this.#client, removal, signal))) throw tryAgain;
+      this.#revokeUnused(holder.lease);
+      return true;
+    });
+  }
+
+  /** Calls `change` with the current holder until it meets no conflict. The calls of one owner run in order. */
+  #update<T>(
+    what: string,
+    options: Pick<ReserveOptions, 'owner' | 'signal'>,
+    change: (holder: KeyValue | undefined, signal: AbortSignal) => Promise<T>,
+  ): Promise<T> {
+    const client = this.#client;
+    const key = this.#waitQueue.prefix + encodeName(options.owner, `${what}: owner`);
+    return writeInOrder(client, { key, what, signal: checkSignal(options, what) }, ({ signal }) => {
+      const attempt = async (): Promise<T> => {
+        const { kvs } = await client.store.do(this.#waitQueue.oldestQuery(), { signal });
+        return change(kvs[0], signal);
+      };
+      return client.track(retry(client.runtime, attempt, { signal, backoff: fastBackoff }));
+    });
+  }
+
+  /** Creates the ticket, or extends `current`. @throws `tryAgain` if the holder has to be read again */
+  async #write(
+    current: KeyValue | undefined,
+    { owner, ttlMs }: ReserveOptions,
+    signal: AbortSignal,
+  ): Promise<Reservation> {
+    const waitQueue = this.#waitQueue;
+    const session = await raceSignal(this.#client.session(), signal);
+    const lease = await this.#grantLease(ttlMs, signal);
+    const key = current ? toText(current.key) : waitQueue.keyOf(reservationName(lease.id));
+    const request = {
+      if: current ? [isUnchanged(current)] : waitQueue.emptyConditions(),
+      then: [put(key, encodeReservation(owner), { lease: lease.id })],
+      hasSessionReceipt: true,
+    };
+    try {
+      const { isDone, revision } = await withLeaseCapacity(session, { keys: 1, signal }, (writer) =>
+        commitExactlyOnce(writer, request, signal),
+      );
+      if (!isDone) throw tryAgain;
+      if (current) this.#revokeUnused(current.lease);
+      if (this.#client.runtime.now() >= lease.sentAt + lease.ttlSeconds * 1_000)
+        throw new OutcomeUnknownError(
+          `${waitQueue.title}: tryReserve took longer than its ttlMs of ${ttlMs}, so the reservation may have expired. Call it again with the same owner.`,
+        );
+      return serializable({ key, fencingToken: current?.createRevision ?? revision });
+    } catch (error) {
+      // After an unknown outcome, the ticket may be on the new lease.
+      if (!isConclaveError(error, 'OUTCOME_UNKNOWN')) this.#revokeUnused(lease.id);
+      throw isConclaveError(error, 'SESSION_LOST', 'NOT_FOUND') ? tryAgain : error;
+    }
+  }
+
+  async #grantLease(ttlMs: number, signal: AbortSignal): Promise<Lease> {
+    const ttlSeconds = Math.max(1, Math.ceil(ttlMs / 1_000));
+    const granting = this.#client.store.lease.grant({ ttlSeconds }, unthrottled);
+    return raceSignal(granting, signal).catch((cause: unknown) => {
+      this.#revokeUnused(granting.then(({ id }) => id)); // an abort does not stop the grant
+      if (isConclaveError(cause, 'NOT_FOUND')) throw tryAgain;
+      // A lease without a ticket reserves nothing.
+      throw isConclaveError(cause, 'OUTCOME_UNKNOWN')
+        ? new UnavailableError(cause.message, { cause })
+        : cause;
+    });
+  }
+
+  /** Revokes a lease that can never have a ticket again. If that fails, the lease expires. */
+  #revokeUnused(lease: bigint | Promise<bigint>): void {
+    const revoking = Promise.resolve(lease).then((id) => this.#client.store.lease.revoke(id));
+    void this.#client.track(revoking.catch(() => {}));
+  }
+}
+
+/** With the create revision instead, a delayed request could shorten or end a later extension. */
+function isUnchanged({ key, modRevision }: KeyValue): Compare {
+  return compare.modRevision(key, '=', modRevision);
+}
+
+function checkTtl(ttlMs: number, what: string): void {
+  const maxMs = maxTtlSeconds * 1_000;
+  if (!(checkNumber(ttlMs, what) > 0 && ttlMs <= maxMs))
+    throw new RangeError(`${what} must be greater than 0 and at most ${maxMs}, got ${ttlMs}`);
+  warnOfTimestamp(ttlMs, 'ttlMs');
+}
