@@ -44,7 +44,7 @@ export type { Holder } from './core/session/holder.js';
 export type { ListEntry, ListOptions } from './client/list-wait-queues.js';
 export type { LineKind } from './core/wait-queue/kinds.js';
 export type { Lock } from './lock/lock.js';
-export type { LockOptions, ReentrantOptions } from './lock/options.js';
+export type { AcquireOptions, LockOptions, ReentrantOptions, TryAcquireOptions } from './lock/options.js';
 export type { Candidate, CampaignOptions, Election, Leader, Observation } from './election/election.js';
 export type { LeadOptions } from './election/lead.js';
 export type { Leadership } from './election/leadership.js';

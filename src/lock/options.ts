@@ -1,4 +1,19 @@
-import { checkOptions, checkSharedTimeout } from '../base/wait.js';
+import { checkNumber, warnOfTimestamp } from '../base/numbers.js';
+import { checkOptions, checkSharedTimeout, type WaitOptions } from '../base/wait.js';
+
+export interface AcquireOptions extends WaitOptions {
+  /**
+   * How long the lock may be held, in milliseconds from the grant. At the limit, the hold is lost, together with
+   * any reentrant holds, and `signal` aborts. The next holder gets the lock when the callback ends or the hold is
+   * released, and at the latest after the session's safety margin (3 s by default). This process enforces the
+   * limit, so it cannot do that while its event loop is blocked.
+   *
+   * @default Infinity
+   */
+  readonly maxHoldMs?: number | undefined;
+}
+
+export type TryAcquireOptions = Pick<AcquireOptions, 'signal' | 'maxHoldMs'>;
 
 export interface ReentrantOptions {
   /**
@@ -16,8 +31,8 @@ export interface ReentrantOptions {
 
 export interface LockOptions extends ReentrantOptions {
   /**
-   * How long the next holder waits after the previous holder crashed, in milliseconds. It does not apply
-   * after a normal release. Use it for resources that cannot check a fencing token, to give the crashed
+   * How long the next holder waits after the previous holder crashed or lost its hold, in milliseconds. It does not
+   * apply after a normal release. Use it for resources that cannot check a fencing token, to give the crashed
    * holder's in-flight requests time to arrive. Every client that uses the lock must set it to the same value,
    * or the shortest applies. The delay starts with the first attempt to acquire the lock after the crash,
    * including a `tryAcquire`.
@@ -41,6 +56,15 @@ export function checkLockOptions(options: LockOptions, title: string): LockOptio
     throw new RangeError('lockDelayMs must be finite');
   }
   return options;
+}
+
+/** @throws TypeError, RangeError */
+export function checkMaxHold(maxHoldMs: number, title: string): void {
+  if (!(checkNumber(maxHoldMs, `${title}: maxHoldMs`) > 0))
+    throw new RangeError(
+      `${title}: maxHoldMs must be greater than 0, got ${maxHoldMs}. Omit it for no limit.`,
+    );
+  warnOfTimestamp(maxHoldMs, 'maxHoldMs');
 }
 
 export function checkReentrant({ reentrant }: ReentrantOptions, title: string): void {

@@ -3,11 +3,11 @@ import { ConflictError } from '../base/errors.js';
 import { type Place, placeName } from '../base/keys.js';
 import { checkIntegerRange } from '../base/numbers.js';
 import { serializable } from '../base/serializable.js';
-import { checkOptions, type WaitOptions } from '../base/wait.js';
+import { checkOptions } from '../base/wait.js';
 import { commitExactlyOnceAcrossSessions } from '../core/commit/exactly-once.js';
 import { writeInOrder } from '../core/commit/write-in-order.js';
 import type { ClientContext } from '../core/context/client-context.js';
-import { Acquirer, type TryOptions } from '../core/hold/acquirer.js';
+import { Acquirer } from '../core/hold/acquirer.js';
 import { Hold } from '../core/hold/hold.js';
 import { waitQueueOf } from '../core/wait-queue/kinds.js';
 import {
@@ -19,9 +19,11 @@ import {
   withinLimit,
 } from '../core/wait-queue/rules.js';
 import { readTicket, type TicketInfo } from '../core/wait-queue/ticket-value.js';
-import { type TicketSpec, ticketSpec } from '../core/wait-queue/ticket.js';
+import { ticketSpec } from '../core/wait-queue/ticket.js';
 import type { WaitQueue, WaitQueueState } from '../core/wait-queue/wait-queue.js';
 import { compare, type Op, put, type PutOp, txn } from '../store/model/operations.js';
+import { Lock } from './lock.js';
+import type { AcquireOptions, TryAcquireOptions } from './options.js';
 
 export interface SemaphoreOptions {
   /**
@@ -33,7 +35,7 @@ export interface SemaphoreOptions {
   readonly limit?: number | undefined;
 }
 
-export interface PermitOptions extends WaitOptions {
+export interface PermitOptions extends AcquireOptions {
   /** The number of permits to acquire. Either all of them are acquired or none. @default 1 */
   readonly permits?: number | undefined;
 }
@@ -116,7 +118,7 @@ export class Semaphore {
    */
   async acquire(options: PermitOptions = {}): Promise<Hold> {
     const { permits, ...wait } = this.#permitOptions(options);
-    return this.#acquirer.acquire(this.#spec(permits), wait, (grant) => new Hold(grant));
+    return this.#lock(permits).acquire(wait);
   }
 
   /**
@@ -128,9 +130,11 @@ export class Semaphore {
    * @throws UnavailableError if etcd is unreachable for `dialTimeoutMs`
    * @throws SessionLostError, ClosedError
    */
-  async tryAcquire(options: TryOptions & Pick<PermitOptions, 'permits'> = {}): Promise<Hold | undefined> {
+  async tryAcquire(
+    options: TryAcquireOptions & Pick<PermitOptions, 'permits'> = {},
+  ): Promise<Hold | undefined> {
     const { permits, ...wait } = this.#permitOptions(options);
-    return this.#acquirer.tryAcquire(this.#spec(permits), wait, (grant) => new Hold(grant));
+    return this.#lock(permits).tryAcquire(wait);
   }
 
   /**
@@ -141,6 +145,21 @@ export class Semaphore {
    */
   async run<T>(work: (hold: Hold) => T | Promise<T>, options: PermitOptions = {}): Promise<T> {
     return this.#acquirer.run(() => this.acquire(options), work, options);
+  }
+
+  /**
+   * Runs `work` like `run`, but only if the permits are available immediately, as for `tryAcquire`.
+   *
+   * @returns the result of `work` as `value`, or undefined if the permits are unavailable and `work` was not called
+   * @throws ConflictError in the same cases as `acquire`
+   * @throws any other error that `Lock.tryRun` throws
+   */
+  async tryRun<T>(
+    work: (hold: Hold) => T | Promise<T>,
+    options: TryAcquireOptions & Pick<PermitOptions, 'permits'> = {},
+  ): Promise<{ readonly value: T } | undefined> {
+    const { permits, ...wait } = this.#permitOptions(options);
+    return this.#lock(permits).tryRun(work, wait);
   }
 
   /**
@@ -232,14 +251,15 @@ export class Semaphore {
     );
   }
 
-  #spec(permits: number): TicketSpec {
+  #lock(permits: number): Lock<Hold> {
     const spec = ticketSpec(withinLimit, { weight: permits });
     // A ticket that was checked against one limit cannot be handed over to a caller that specifies another.
-    return { ...spec, intent: `${permits} of ${this.#limit ?? 'as many as there are'}` };
+    const intent = `${permits} of ${this.#limit ?? 'as many as there are'}`;
+    return new Lock(this.#acquirer, { ...spec, intent }, (grant) => new Hold(grant));
   }
 
   #permitOptions<Options extends PermitOptions>(options: Options): Options & { readonly permits: number } {
-    checkOptions(options, ['permits', 'timeoutMs', 'signal'], this.#waitQueue.title);
+    checkOptions(options, ['permits', 'timeoutMs', 'signal', 'maxHoldMs'], this.#waitQueue.title);
     const { permits = 1 } = options;
     checkIntegerRange(permits, 'permits');
     if (this.#limit !== undefined && permits > this.#limit) {

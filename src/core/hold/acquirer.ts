@@ -2,7 +2,7 @@ import { TracedActivity, type LockFacts } from '../../base/activity.js';
 import { whenAborted } from '../../base/cancellation.js';
 import { AlreadyHeldError, UnavailableError, WaitTimeoutError } from '../../base/errors.js';
 import { nameCall } from '../../base/name-call.js';
-import { checkOptions, Wait, type WaitOptions, withOwnSignal } from '../../base/wait.js';
+import { Wait, type WaitOptions, withOwnSignal } from '../../base/wait.js';
 import { isSpaceExceeded } from '../../store/request/outcome.js';
 import type { ClientContext } from '../context/client-context.js';
 import { bypassSlot, type LocalQueue, type LocalSlot, type LocalWait } from '../context/local-queue.js';
@@ -68,6 +68,11 @@ export type Admission = (
 
 export type TryOptions = Pick<WaitOptions, 'signal'>;
 
+interface TryCall extends TryOptions {
+  /** Names the call in messages. @default 'tryAcquire' */
+  readonly method?: string;
+}
+
 /** A hold of an enclosing callback that overlaps the requested wait queues. */
 interface EnclosingHold {
   readonly ticket: Ticket;
@@ -83,6 +88,7 @@ export type MakeHold<H extends Hold> = (grant: Grant) => H;
 /** Turns an acquire call into a hold. A failed attempt leaves nothing behind. */
 export class Acquirer {
   readonly client: ClientContext;
+  readonly title: string;
   readonly #options: AcquirerOptions;
   /** Describes the primitive and its key prefixes in messages. */
   readonly #what: string;
@@ -91,6 +97,7 @@ export class Acquirer {
 
   constructor(client: ClientContext, options: AcquirerOptions) {
     this.client = client;
+    this.title = options.title;
     this.#options = options;
     this.#lock = options.lock && { namespace: client.namespace, ...options.lock };
     if (options.isApplicationLock ?? options.lock) this.#observer = lockObservers.get(client.runtime);
@@ -114,11 +121,7 @@ export class Acquirer {
    *
    * @returns undefined if the lock is not immediately available
    */
-  tryAcquire<H extends Hold>(
-    spec: TicketSpec,
-    options: TryOptions,
-    make: MakeHold<H>,
-  ): Promise<H | undefined> {
+  tryAcquire<H extends Hold>(spec: TicketSpec, options: TryCall, make: MakeHold<H>): Promise<H | undefined> {
     return this.#reported(spec, () => this.#tryAcquire(spec, options, make));
   }
 
@@ -156,12 +159,10 @@ export class Acquirer {
 
   async #tryAcquire<H extends Hold>(
     spec: TicketSpec,
-    options: TryOptions,
+    { signal, method = 'tryAcquire' }: TryCall,
     make: MakeHold<H>,
   ): Promise<H | undefined> {
-    checkOptions(options, ['signal'], `${this.#options.title}: tryAcquire`);
-    const { signal } = options;
-    const what = `${this.#what}: tryAcquire`;
+    const what = `${this.#what}: ${method}`;
     const wait = this.#startWait({ signal }, what);
     limitAttempt(this.client, wait);
     try {

@@ -1,3 +1,4 @@
+import type { Timer } from '../../base/runtime.js';
 import { withHeldSince } from '../wait-queue/ticket-value.js';
 import { Ticket } from '../wait-queue/ticket.js';
 import type { Note } from '../session/session-monitor.js';
@@ -6,6 +7,17 @@ import type { KeyValue } from '../../store/model/results.js';
 
 /** Releases a ticket. Resolves to true if the ticket still existed. */
 export type ReleaseTicket = (ticket: Ticket) => Promise<boolean>;
+
+/** The side of a `Hold` that its grant uses. */
+interface GrantedHold {
+  expire(maxHoldMs: number): void;
+}
+
+interface HoldLimit {
+  readonly maxHoldMs: number;
+  /** The time of the limit, on the monotonic clock. */
+  readonly endsAt: number;
+}
 
 /**
  * How long a hold must last before `heldSince` is recorded. Most holds are shorter and do not justify the
@@ -26,7 +38,10 @@ export class Grant implements Note {
   /** When the hold started, in wall-clock milliseconds. */
   readonly heldSince: number;
   readonly #release: ReleaseTicket;
-  #holds = 0;
+  /** Replaced on every change, because a listener may release a hold during an iteration. */
+  #holds: readonly GrantedHold[] = [];
+  #limits: Map<GrantedHold, HoldLimit & { readonly timer: Timer }> | undefined;
+  #exceeded: HoldLimit | undefined;
   /** The result of an in-flight transaction that may replace this ticket. */
   #replacing: Promise<Ticket | undefined> | undefined;
   #isReplaced = false;
@@ -64,21 +79,50 @@ export class Grant implements Note {
 
   /** True if more than one hold shares this grant. */
   get isShared(): boolean {
-    return this.#holds > 1;
+    return this.#holds.length > 1;
   }
 
   /** Adds a hold. */
-  join(): void {
-    this.#holds++;
+  join(hold: GrantedHold): void {
+    this.#holds = this.#holds.toSpliced(0, 0, hold);
+  }
+
+  /** Makes all holds expire at the limit of this one, unless it is released first. */
+  setLimit(hold: GrantedHold, limit: HoldLimit): void {
+    if (!this.#holds.includes(hold)) return; // it was lost as it was created
+    const { session } = this.ticket;
+    const timer = session.setTimer(limit.endsAt - session.options.runtime.now(), () => {
+      this.#exceeded ??= limit;
+      this.checkLimits();
+    });
+    this.#limits ??= new Map();
+    this.#limits.set(hold, { ...limit, timer });
+  }
+
+  /** Cancels the limit of a hold, and returns it. */
+  cancelLimit(hold: GrantedHold): HoldLimit | undefined {
+    const limit = this.#limits?.get(hold);
+    limit?.timer.cancel();
+    this.#limits?.delete(hold);
+    return limit;
+  }
+
+  /** Expires all holds if a limit has passed. A blocked event loop may have kept its timer from firing. */
+  checkLimits(): void {
+    if (!this.#limits) return;
+    const now = this.ticket.session.options.runtime.now();
+    this.#exceeded ??= [...this.#limits.values()].find(({ endsAt }) => now >= endsAt);
+    if (!this.#exceeded) return;
+    for (const hold of this.#holds) hold.expire(this.#exceeded.maxHoldMs);
   }
 
   /**
    * Removes a hold. Removing the last hold releases the ticket, or its replacement if it was replaced in the
    * meantime.
    */
-  leave(): Promise<boolean> {
-    this.#holds--;
-    if (this.#holds > 0 || this.#isReplaced) return Promise.resolve(true);
+  leave(hold: GrantedHold): Promise<boolean> {
+    this.#holds = this.#holds.filter((each) => each !== hold);
+    if (this.#holds.length > 0 || this.#isReplaced) return Promise.resolve(true);
     if (!this.#replacing) return this.#release(this.ticket);
     return this.#replacing.then((next) => {
       if (next) this.ticket.session.messages.end(this.ticket.key);

@@ -11,6 +11,7 @@ import {
 import { warnOfIgnoredOptions } from '../../base/ignored-options.js';
 import type { Link } from '../../base/linked-list.js';
 import { nameCall } from '../../base/name-call.js';
+import type { Timer } from '../../base/runtime.js';
 import { inspectedAsJson } from '../../base/serializable.js';
 import { raceSignal } from '../../base/wait.js';
 import { type Compare, type Op } from '../../store/model/operations.js';
@@ -108,6 +109,8 @@ export class Hold implements AsyncDisposable {
   #state: 'held' | 'released' | 'lost' = 'held';
   #loss: HoldLostError | undefined;
   #releasing: Promise<void> | undefined;
+  /** Set while a hold that exceeded `maxHoldMs` keeps its ticket, so that its work has time to stop. */
+  #marginTimer: Timer | undefined;
   /** The callback that is running under this hold, if any. */
   #body: Promise<unknown> | undefined;
   /** The callbacks that run under this hold or acquired it. `close` does not release it while they run. */
@@ -160,7 +163,9 @@ export class Hold implements AsyncDisposable {
         note: waitQueue.recordsHeldSince ? grant : undefined,
       }),
     );
-    grant.join();
+    grant.join(this);
+    const limit = replaced?.grant.cancelLimit(replaced);
+    if (limit) grant.setLimit(this, limit);
     session.options.runtime.probe('hold.granted');
     session.store.reporter.report('conclave:acquired', () => ({
       key: this.key,
@@ -180,8 +185,8 @@ export class Hold implements AsyncDisposable {
 
   /**
    * Checks whether it is safe to continue, without a request to etcd. The check is conservative and uses the
-   * local clock: if the process was paused past the session's deadline, this aborts `signal` and returns
-   * false. It also returns false as soon as `release()` is called.
+   * local clock: if the process was paused past the session's deadline or `maxHoldMs`, this aborts `signal` and
+   * returns false. It also returns false as soon as `release()` is called.
    */
   isHeld(): boolean {
     this.#checkForLoss();
@@ -346,6 +351,15 @@ export class Hold implements AsyncDisposable {
     this.requestStop(reason);
   }
 
+  /** Loses the hold, but keeps its ticket until it is released or the safety margin has passed. @internal */
+  expire(maxHoldMs: number): void {
+    if (this.#state !== 'held') return;
+    this.#marginTimer = this.session.setTimer(this.session.marginMs, () => void this.#leaveAfterLoss());
+    const cause = new Error(`it exceeded maxHoldMs (${maxHoldMs} ms). Shorten the work, or raise the limit.`);
+    const loss = this.#signalLoss('was lost', cause);
+    this.#activity?.fail(loss).end();
+  }
+
   /** Aborts `signal` without releasing the hold. */
   protected requestStop(reason: unknown): void {
     this.#stopped.abort(reason);
@@ -478,8 +492,10 @@ export class Hold implements AsyncDisposable {
 
   async #release(): Promise<void> {
     this.#checkForLoss();
+    if (this.#marginTimer) await this.#leaveAfterLoss();
     if (this.#state === 'lost') throw this.#loss;
     this.#state = 'released';
+    this.grant.cancelLimit(this);
     this.#signalEnd();
     const { session } = this.grant.ticket;
     session.options.runtime.probe('hold.release');
@@ -488,7 +504,7 @@ export class Hold implements AsyncDisposable {
       // commits fail. The fence may fail if the session ends, but that deletes the ticket too.
       if (this.#commitsInFlight > 0 && this.grant.isShared)
         await session.epoch.fenceThenRead([]).catch(() => {});
-      if (await this.grant.leave()) {
+      if (await this.grant.leave(this)) {
         session.store.reporter.report('conclave:released', () => this.#facts());
         return;
       }
@@ -522,27 +538,36 @@ export class Hold implements AsyncDisposable {
   }
 
   /**
-   * Detects a loss that has not been reported yet. The deadline may have passed, or the session's signal may
-   * still be notifying other listeners.
+   * Detects a loss that has not been reported yet. The deadline or `maxHoldMs` may have passed, or the session's
+   * signal may still be notifying other listeners.
    */
   #checkForLoss(): void {
     const { session } = this.grant.ticket;
     if (!session.isAlive()) this.#lose(session.signal.reason as Error);
+    else if (this.#state === 'held') this.grant.checkLimits();
   }
 
   #lose(cause: Error): void {
     if (this.#state !== 'held') return;
     const loss = this.#signalLoss('was lost', cause);
     this.#activity?.fail(loss).end();
-    // Let local waiters proceed, and remove the remaining keys of a multi-lock.
+    void this.#leaveAfterLoss();
+  }
+
+  /** Removes what remains of the ticket, and lets local waiters proceed. Never rejects. */
+  async #leaveAfterLoss(): Promise<void> {
+    this.#marginTimer?.cancel();
+    this.#marginTimer = undefined;
+    this.#unregister();
     this.grant.ticket.isLost = true;
-    void this.grant.leave().catch(() => {});
+    await this.grant.leave(this).catch(() => {});
   }
 
   #signalLoss(what: string, cause: Error): HoldLostError {
     this.#state = 'lost';
     this.#loss = new HoldLostError(`${this.#title()} ${what}: ${cause.message}`, this, { cause });
-    this.#unregister();
+    this.grant.cancelLimit(this);
+    if (!this.#marginTimer) this.#unregister(); // otherwise, `close` could revoke the lease within the margin
     this.#stopped.abort(this.#loss);
     this.#signalEnd();
     // The loss of a role lease is routine, and costs the application nothing.

@@ -262,6 +262,7 @@ export class Ticket {
     const ageMs = this.session.options.runtime.now() - this.#createdAt;
     const mayHaveBeenSeen = ageMs >= nameReuseLimitMs && waitQueues.some((each) => each.isReleasableByKey);
     if (waitQueue === undefined || !isSettled || !this.#gotResponse || mayHaveBeenSeen) return;
+    if (this.isLost) return; // the next ticket would mistake this one's lock-delay marker for its own
     names.recycle(waitQueue, ticketNameIn(this.key));
   }
 

@@ -1,7 +1,8 @@
 import { inspect } from 'node:util';
 import { callbackStorage } from '../../base/callback-context.js';
 import { checkOptions, checkTimeout } from '../../base/wait.js';
-import type { Hold, LockOptions } from '../../index.js';
+import type { AcquireOptions, Hold, LockOptions } from '../../index.js';
+import { checkMaxHold } from '../../lock/options.js';
 import { injectOwner, type Owned, ownerOf } from './binding.js';
 import { handlersOf } from './handler.js';
 import { checkResult, decoratedMethod, type DecoratedMethod } from './method.js';
@@ -9,7 +10,7 @@ import { checkResult, decoratedMethod, type DecoratedMethod } from './method.js'
 /** The name of a mutex, or the names of several mutexes that are acquired together, as with `multiLock`. */
 export type LockNames = string | readonly string[];
 
-export interface LockedOptions extends LockOptions {
+export interface LockedOptions extends LockOptions, Pick<AcquireOptions, 'maxHoldMs'> {
   /**
    * How long a call waits for the lock before it rejects with `WaitTimeoutError`, in milliseconds.
    *
@@ -47,9 +48,10 @@ export function Locked(
     const method = decoratedMethod('@Locked', [target, key, descriptor]);
     const { title, body } = method;
     if (typeof names !== 'function') checkNames(names, title);
-    checkOptions(options, ['timeoutMs', 'reentrant', 'lockDelayMs'], title);
-    const { timeoutMs = Infinity, ...lockOptions } = options;
+    checkOptions(options, ['timeoutMs', 'maxHoldMs', 'reentrant', 'lockDelayMs'], title);
+    const { timeoutMs = Infinity, maxHoldMs = Infinity, ...lockOptions } = options;
     checkTimeout(timeoutMs, `${title}: timeoutMs`);
+    checkMaxHold(maxHoldMs, title);
     if (Reflect.hasOwnMetadata(lockedKey, target, key))
       throw new TypeError(
         `${title} is applied twice, and acquiring locks one by one can deadlock. Pass an array of names to a single @Locked.`,
@@ -68,7 +70,7 @@ export function Locked(
       const work = (hold: Hold): unknown =>
         owner.whileHeld(hold, () => holds.run(hold, async () => await body.apply(this, args)));
       const signal = this && handlerSignal(this, method, args[0]);
-      return checkResult(method, await owner.track(title, lock.run(work, { timeoutMs, signal })));
+      return checkResult(method, await owner.track(title, lock.run(work, { timeoutMs, maxHoldMs, signal })));
     }
     // `@Cron`, `@Post` and `@UseGuards` store their metadata on the function. Copy it, or they would silently
     // do nothing.
