@@ -1,14 +1,13 @@
 import { isConclaveError } from '../base/errors.js';
 import { onceKey, onceLockName } from '../base/keys.js';
 import { checkDuration } from '../base/numbers.js';
-import { checkOptions, type Wait, type WaitOptions } from '../base/wait.js';
+import { checkOptions, noResponse, type Wait, type WaitOptions } from '../base/wait.js';
 import type { ClientContext } from '../core/context/client-context.js';
 import { perClient } from '../core/context/per-client.js';
 import { withWait } from '../core/context/with-wait.js';
 import { Acquirer } from '../core/hold/acquirer.js';
 import { Hold } from '../core/hold/hold.js';
 import { lockObservers } from '../core/hold/lock-observer.js';
-import { noResponse } from '../core/hold/wait-messages.js';
 import { waitQueueOf } from '../core/wait-queue/kinds.js';
 import { exclusive } from '../core/wait-queue/ticket.js';
 import type { WaitQueue } from '../core/wait-queue/wait-queue.js';

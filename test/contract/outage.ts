@@ -127,7 +127,7 @@ export async function checkRestart(method: Method, sessionTtlMs: number): Promis
   world.heal(client);
 
   const errors = (await world.run(Promise.all(calls))).filter((error) => error !== undefined);
-  const mayGiveUp = sessionTtlMs < outageMs && /tryAcquire|commit|while alive/.test(method.name);
+  const mayGiveUp = sessionTtlMs < outageMs && /tryAcquire|tryRun|commit|while alive/.test(method.name);
   assert.deepEqual(
     errors.filter((error) => !(mayGiveUp && /^(SessionLost|FencedOut)Error/.test(error))),
     [],
@@ -146,6 +146,7 @@ const codes = ['UNAVAILABLE', 'OUTCOME_UNKNOWN', 'WAIT_TIMEOUT', 'SESSION_LOST',
 /** The error must name the call and its resource, and not the receipt that a request happens to start with. */
 function checkMessage({ name, bound }: Method, { message }: Error): void {
   assert.doesNotMatch(message, /\/did\//);
+  if (bound === 'timeoutMs') assert.match(message, /etcd|session/); // it must not look like contention
   if (bound !== 'dialTimeoutMs' || name.startsWith('store:')) return;
   const calls = namedAs[name] ?? name.match(/(?<=[:,] (\w+\.)?)\w+\b(?!\.)/g)!;
   assert.ok(

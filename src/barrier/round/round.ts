@@ -14,7 +14,7 @@ import { toText } from '../../base/bytes.js';
 import { BrokenBarrierError, ConflictError, isConclaveError } from '../../base/errors.js';
 import { type Place, ticketNameIn } from '../../base/keys.js';
 import { checkIntegerRange } from '../../base/numbers.js';
-import { checkOptions, raceWithGrace, type Wait, withGrace } from '../../base/wait.js';
+import { checkOptions, noResponse, raceWithGrace, type Wait, withGrace } from '../../base/wait.js';
 import type { ClientContext } from '../../core/context/client-context.js';
 import { sessionForWait, withWait } from '../../core/context/with-wait.js';
 import { withLeaseCapacity } from '../../core/session/lease-pool.js';
@@ -179,7 +179,7 @@ async function waitForResult(
 ): Promise<{ ticket: Ticket; result: ArrivalResult }> {
   const { wait } = party;
   try {
-    wait.waitReason = '; etcd has not responded yet';
+    wait.waitReason = noResponse;
     const ticket = await wait.race(creating);
     const result = await waitQueue.untilDecided(ticket, wait);
     if (result.kind !== 'refused') return { ticket, result };
@@ -413,7 +413,7 @@ async function depart(party: Party, ticket: Ticket, entered: TrippedRound): Prom
   try {
     let outcome: Outcome | 'gone' | undefined;
     try {
-      wait.waitReason = '; etcd has not responded yet';
+      wait.waitReason = noResponse;
       const created = await wait.race(creating);
       outcome = created instanceof Ticket ? await waitQueue.untilDecided(created, wait) : 'gone';
     } catch (error) {

@@ -1,5 +1,5 @@
 import { weakMemo } from '../../base/collections.js';
-import { Wait, type WaitOptions } from '../../base/wait.js';
+import { noResponse, Wait, type WaitOptions } from '../../base/wait.js';
 import { isUnavailableOrUnknown, retry } from '../../store/request/retry.js';
 import type { Session } from '../session/session.js';
 import type { ClientContext } from './client-context.js';
@@ -22,6 +22,7 @@ export async function withWait<T>(
   const wait = Wait.start(client.runtime, options, what);
   wait.abortOn(client.closing);
   if (wait.immediate) limitAttempt(client, wait);
+  else if (wait.mayTimeOut) wait.waitReason = noResponse;
   try {
     return await work(wait);
   } finally {
@@ -52,6 +53,7 @@ export async function sessionForWait(client: ClientContext, wait: Wait): Promise
     wait.abortOn(open.signal);
     return open;
   }
+  wait.waitReason = () => `; cannot open a session: ${client.store.timeoutReason}`;
   const session = await retry(client.runtime, () => wait.race(client.session()), {
     signal: wait.ended,
     shouldRetry: (error) => {

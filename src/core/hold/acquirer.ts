@@ -2,7 +2,7 @@ import { TracedActivity, type LockFacts } from '../../base/activity.js';
 import { whenAborted } from '../../base/cancellation.js';
 import { AlreadyHeldError, UnavailableError, WaitTimeoutError } from '../../base/errors.js';
 import { nameCall } from '../../base/name-call.js';
-import { Wait, type WaitOptions, withOwnSignal } from '../../base/wait.js';
+import { noResponse, Wait, type WaitOptions, withOwnSignal } from '../../base/wait.js';
 import { isSpaceExceeded } from '../../store/request/outcome.js';
 import type { ClientContext } from '../context/client-context.js';
 import { bypassSlot, type LocalQueue, type LocalSlot, type LocalWait } from '../context/local-queue.js';
@@ -26,7 +26,7 @@ import { Grant } from './grant.js';
 import { heldInContext } from './held-in-context.js';
 import type { Hold } from './hold.js';
 import { type LockObserver, lockObservers } from './lock-observer.js';
-import { describeBlockers, hintFor, inheritedContextHint, noResponse } from './wait-messages.js';
+import { describeBlockers, hintFor, inheritedContextHint } from './wait-messages.js';
 
 export interface AcquirerOptions {
   readonly waitQueues: readonly WaitQueue[];
@@ -146,6 +146,7 @@ export class Acquirer {
       if (wait.immediate) {
         const hold = await this.#tryAcquire(spec, { signal: options.signal }, make);
         if (hold) return hold;
+        wait.waitReason = '; it is held, or others are waiting for it';
         throw wait.timeout();
       }
       this.#observer?.mayWait(this.#options.waitQueues, spec, this.client.runtime);
@@ -236,7 +237,7 @@ export class Acquirer {
   #slot(session: Session, spec: TicketSpec, wait: Wait): LocalSlot | Promise<LocalSlot> {
     const queue = this.#queue(session);
     if (!queue) return bypassSlot;
-    wait.waitReason = '; another task in this process holds it or is waiting for it';
+    if (wait.mayTimeOut) wait.waitReason = () => queue.waitReason();
     return queue.enter(wait.ended, (ticket) => ticket.serves(spec, this.#options.waitQueues));
   }
 

@@ -2,10 +2,6 @@ import { isoTime } from '../../base/runtime.js';
 import type { Blockers } from '../wait-queue/ticket.js';
 import { describeTicket } from '../wait-queue/ticket-value.js';
 
-/** The wait reason while a request is in flight. Wait reasons are appended to timeout messages. */
-
-export const noResponse = '; etcd has not responded yet';
-
 /** Describes the tickets ahead of a waiter. @param start the prefix, such as `; mutex "a" is` */
 export function describeBlockers({ oldest, others }: Blockers, start: string, wallNow: number): string {
   const held = `${start} held by ${describeTicket(oldest)}`;

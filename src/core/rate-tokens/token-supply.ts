@@ -1,7 +1,7 @@
 import { Cancellation, whenAborted } from '../../base/cancellation.js';
 import { LinkedList } from '../../base/linked-list.js';
 import { sleep } from '../../base/runtime.js';
-import type { Wait } from '../../base/wait.js';
+import { noResponse, type Wait } from '../../base/wait.js';
 import { backoffMs, defaultBackoff } from '../../store/request/retry.js';
 import type { ClientContext } from '../context/client-context.js';
 import { isTransient } from '../context/is-transient.js';
@@ -135,7 +135,7 @@ export class TokenSupply {
         if (this.#waiters.isEmpty || isOnlyForThisWaiter) this.#unwanted.abort(notWanted);
         reject(wait.ended.reason);
       });
-      wait.waitReason = this.#exhaustedReason;
+      wait.waitReason = this.#isQueued ? this.#exhaustedReason : noResponse;
       if (!this.#isSupplying) void this.#supply();
     });
   }

@@ -1,6 +1,6 @@
 import { toText } from '../../base/bytes.js';
 import { isConclaveError, OutcomeUnknownError } from '../../base/errors.js';
-import { Wait, type WaitOptions } from '../../base/wait.js';
+import { noResponse, Wait, type WaitOptions } from '../../base/wait.js';
 import { compare, type KeyRange, prefix, remove } from '../../store/model/operations.js';
 import { isSpaceExceeded } from '../../store/request/outcome.js';
 import type { KeyValue } from '../../store/model/results.js';
@@ -80,7 +80,7 @@ export class RecipeItems {
     const session = await this.#retryWhileWaiting(wait, () => wait.race(this.#client.session()));
     if (this.#client.isForOneSession) wait.abortOn(session.signal);
     const queue = this.#client.queues.of(session, `${this.#prefix} dequeue`);
-    if (queue.isBusy) wait.waitReason = '; other calls in this process are also waiting for the queue';
+    if (queue.isBusy) wait.waitReason = '; earlier calls in this process are waiting for an item or for etcd';
     const turn = await queue.enter(wait.signal);
     wait.waitReason = '';
     try {
@@ -142,6 +142,7 @@ export class RecipeItems {
 
   /** Runs `work` at least once, and retries while etcd is unavailable until `wait` times out or aborts. */
   async #retryWhileWaiting<T>(wait: Wait, work: () => Promise<T>): Promise<T> {
+    wait.waitReason = noResponse;
     const result = await retry(this.#client.runtime, work, {
       signal: wait.signal,
       shouldRetry: (error) => {

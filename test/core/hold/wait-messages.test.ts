@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest';
-import { noResponse } from '../../../src/core/hold/wait-messages.js';
+import { noResponse } from '../../../src/base/wait.js';
 import { World } from '../../../src/testing/index.js';
+import { exclusiveLocks } from '../../lock/exclusive-locks.js';
 
 const sessionTtlMs = 3_000;
 const error = /Error: .*Error/;
@@ -59,5 +60,34 @@ describe('a timeout message gives the current wait reason, not an earlier error,
     await world.run(first);
     expect(await world.run(second)).toMatch(/etcd is not responding$/);
     world.heal(client);
+  });
+});
+
+describe.each(exclusiveLocks)('a timeout on %s', (_, lock) => {
+  it('says that it is held, with timeoutMs 0', async () => {
+    await using world = await World.open();
+    await lock(await world.client()).acquire();
+
+    await expect(lock(await world.client()).run(() => {}, { timeoutMs: 0 })).rejects.toThrow('is held');
+  });
+
+  it('blames etcd only in an outage, even behind local waiters or without a session', async () => {
+    await using world = await World.open();
+    const client = await world.client();
+    const blamesEtcd = async () => {
+      const calls = Array.from({ length: 20 }, (_, i) => lock(client).acquire({ timeoutMs: 1_000 - i }));
+      return new Set(
+        await world.run(Promise.all(calls.map((call) => call.catch((e) => /etcd/.test(String(e)))))),
+      );
+    };
+    const hold = await lock(client).acquire();
+    expect(await blamesEtcd()).toEqual(new Set([false]));
+    await hold.release();
+
+    world.partition(client);
+
+    expect(await blamesEtcd()).toEqual(new Set([true]));
+    await world.advance(20_000);
+    expect(await blamesEtcd()).toEqual(new Set([true]));
   });
 });
