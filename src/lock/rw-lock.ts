@@ -232,14 +232,13 @@ export class WriteHold extends Hold {
     await this.release();
     try {
       await new TicketWriter(ticket).write(formerWriter(this.grant));
-      // Do not grant a hold while the session is in doubt.
-      await ticket.session.untilValid(ticket.session.signal);
     } catch (error) {
       // It is unknown whether other clients see a reader or a writer, so neither hold is safe to use.
       await hold[Symbol.asyncDispose]();
       throw hold.signal.aborted ? hold.signal.reason : error;
     }
-    while (!hold.isHeld()) await hold.resolveDoubt(); // throws if `maxHoldMs` has passed in the meantime
+    // Do not grant a hold while the session is in doubt, or after `maxHoldMs`.
+    while (!hold.isHeld()) await hold.resolveDoubt();
     return hold;
   }
 }
