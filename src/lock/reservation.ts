@@ -16,6 +16,7 @@ import { checkOptions, checkSignal, raceSignal } from '../base/wait.js';
 import { commitExactlyOnce, removeAllExactlyOnce } from '../core/commit/exactly-once.js';
 import { writeInOrder } from '../core/commit/write-in-order.js';
 import type { ClientContext } from '../core/context/client-context.js';
+import { perClient } from '../core/context/per-client.js';
 import { withLeaseCapacity } from '../core/session/lease-pool.js';
 import { encodeReservation, reservationOwner } from '../core/wait-queue/ticket-value.js';
 import type { WaitQueue } from '../core/wait-queue/wait-queue.js';
@@ -45,6 +46,15 @@ export interface Reservation {
   readonly fencingToken: bigint;
 }
 
+/** A read serves all calls that were made before it started, so that a busy cool-down builds no backlog. */
+interface HolderRead {
+  readonly holder: KeyValue | undefined;
+  readonly callsBefore: number;
+}
+
+const pendingCalls = perClient<{ count: number; read?: HolderRead | undefined }>();
+const noCalls = (): { count: number } => ({ count: 0 });
+
 /** Implements `Mutex.tryReserve` and `Mutex.unreserve`. */
 export class Reservations {
   readonly #client: ClientContext;
@@ -59,6 +69,7 @@ export class Reservations {
     const what = `${this.#waitQueue.title}: tryReserve`;
     checkOptions(options, ['owner', 'ttlMs', 'fencingToken', 'signal'], what);
     const { owner, ttlMs, fencingToken } = options;
+    encodeName(owner, `${what}: owner`);
     checkTtl(ttlMs, `${what}: ttlMs`);
     if (fencingToken !== undefined) checkInt64(fencingToken, `${what}: fencingToken`);
     if (this.#waitQueue.delay)
@@ -74,7 +85,8 @@ export class Reservations {
   async unreserve(owner: string, options: AbortOptions): Promise<boolean> {
     const what = `${this.#waitQueue.title}: unreserve`;
     checkOptions(options, ['signal'], what);
-    return this.#update(what, { ...options, owner }, async (holder, signal) => {
+    encodeName(owner, `${what}: owner`);
+    return this.#update(what, options, async (holder, signal) => {
       if (!holder || reservationOwner(holder) !== owner) return false;
       const removal = { if: [isUnchanged(holder)], then: [remove(holder.key)], hasSessionReceipt: true };
       if (!(await removeAllExactlyOnce(this.#client, removal, signal))) throw tryAgain;
@@ -83,21 +95,33 @@ export class Reservations {
     });
   }
 
-  /** Calls `change` with the current holder until it meets no conflict. The calls of one owner run in order. */
-  #update<T>(
+  /** Calls `change` with the holder, after the earlier calls for this mutex, until it meets no conflict. */
+  #update<T extends Reservation | boolean | undefined>(
     what: string,
-    options: Pick<ReserveOptions, 'owner' | 'signal'>,
+    options: AbortOptions,
     change: (holder: KeyValue | undefined, signal: AbortSignal) => Promise<T>,
   ): Promise<T> {
     const client = this.#client;
-    const key = this.#waitQueue.prefix + encodeName(options.owner, `${what}: owner`);
-    return writeInOrder(client, { key, what, signal: checkSignal(options, what) }, ({ signal }) => {
-      const attempt = async (): Promise<T> => {
-        const { kvs } = await client.store.do(this.#waitQueue.oldestQuery(), { signal });
-        return change(kvs[0], signal);
+    const call = { key: this.#waitQueue.prefix, what, signal: checkSignal(options, what) };
+    return pendingCalls(client).use(call.key, noCalls, (pending) => {
+      const position = pending.count++;
+      const attempt = async (signal: AbortSignal): Promise<T> => {
+        let { read } = pending;
+        pending.read = undefined;
+        if (!read || position >= read.callsBefore) read = await this.#readHolder(pending.count, signal);
+        const result = await change(read.holder, signal);
+        if (!result) pending.read = read; // nothing was written
+        return result;
       };
-      return client.track(retry(client.runtime, attempt, { signal, backoff: fastBackoff }));
+      return writeInOrder(client, call, ({ signal }) =>
+        client.track(retry(client.runtime, () => attempt(signal), { signal, backoff: fastBackoff })),
+      );
     });
+  }
+
+  async #readHolder(callsBefore: number, signal: AbortSignal): Promise<HolderRead> {
+    const { kvs } = await this.#client.store.do(this.#waitQueue.oldestQuery(), { signal });
+    return { holder: kvs[0], callsBefore };
   }
 
   /** Creates the ticket, or extends `current`. @throws `tryAgain` if the holder has to be read again */
@@ -162,5 +186,5 @@ function checkTtl(ttlMs: number, what: string): void {
   const maxMs = maxTtlSeconds * 1_000;
   if (!(checkNumber(ttlMs, what) > 0 && ttlMs <= maxMs))
     throw new RangeError(`${what} must be greater than 0 and at most ${maxMs}, got ${ttlMs}`);
-  warnOfTimestamp(ttlMs, 'ttlMs');
+  warnOfTimestamp(ttlMs, 'tryReserve: ttlMs');
 }
