@@ -81,6 +81,9 @@ async function delivery(client: Conclave): Promise<Delivery> {
 
 /** The methods whose calls wait for each other in a batcher or an ordered writer. */
 export const queuedMethods: readonly Method[] = [
+  nonBlocking('mutex: tryReserve, unreserve', (c, id) =>
+    id % 2 ? c.mutex('x').unreserve('a') : c.mutex('x').tryReserve({ owner: 'a', ttlMs: 10_000 }),
+  ),
   nonBlocking('semaphore: resize', (c, id) => c.semaphore('x').resize(id + 1)),
   nonBlocking('gate: close, open', (c, id) => (id % 2 ? c.gate('x').open() : c.gate('x').close())),
   nonBlocking('latch: arrive, reset, remaining', (c, id) =>
@@ -135,6 +138,8 @@ export const methods: readonly Method[] = [
   nonBlocking('mutex: tryAcquire with a lock delay', async (c) =>
     (await c.mutex('x', { lockDelayMs: 1_000 }).tryAcquire())?.release(),
   ),
+  nonBlocking('mutex: tryRun', (c) => c.mutex('x').tryRun(nothing)),
+  nonBlocking('mutex: tryReserve', (c, id) => c.mutex('x').tryReserve({ owner: `${id}`, ttlMs: 2_000 })),
   nonBlocking('mutex: requestRelease', (c) => c.requestRelease('mutex', 'x')),
   nonBlocking('mutex: inspect', (c) => c.mutex('x').inspect()),
   nonBlocking('mutex: forceRelease', (c) => c.forceRelease('mutex', 'x')),

@@ -44,7 +44,7 @@ it('duplicates the requests of every public method that writes', () => {
     /\.(get|inspect|health|ready|remaining|leader|candidates|members|schedules|limits|groupLimits|jobs|waitFor)$/,
     /^((Gate|CountDownLatch)\.wait|Live(Value|Settings)\.close)$/,
     // These wait or run a callback. The participants of rows.ts run them, or the code behind them, with duplicates.
-    /^(Lock|Semaphore|Shards|DoubleBarrier)\.run$|^Election\.(campaign|lead)$|^Queue\.(receive|work|workBatches)$/,
+    /^(Lock|Semaphore|Shards|DoubleBarrier)\.(run|tryRun)$|^Election\.(campaign|lead)$|^Queue\.(receive|work|workBatches)$/,
     /^(DoubleBarrier\.enter|BarrierEntry\.leave|CyclicBarrier\.wait|RateLimiter\.take|Group\.join)$/,
     /^Membership\.(update|leave)$|^Primitives\.(once|resetOnce)$|^Conclave\.(withSession|shutdown|close)$/,
   ];

@@ -88,6 +88,7 @@ const locks = {
   effect: keysIn('lock/'),
   rival: async (c: Conclave) => (await c.mutex('x').tryAcquire()) !== undefined,
 };
+const reserve: Step = (c) => c.mutex('x').tryReserve({ owner: 'a', ttlMs: 600_000 }).then(Boolean);
 const isHeld = (hold: Hold | undefined): boolean | undefined => hold?.isHeld();
 
 export const writes: readonly Write[] = [
@@ -123,6 +124,16 @@ export const writes: readonly Write[] = [
       acquire: (mutex) => mutex.acquire({ timeoutMs: 1_000 }).then(isHeld),
       tryAcquire: (mutex) => mutex.tryAcquire().then(isHeld),
     },
+  ),
+  ...writesTo(
+    'Mutex',
+    { setUp: nothing, effect: valuesIn('lock/'), rival: (c) => c.forceRelease('mutex', 'x').then(Boolean) },
+    { tryReserve: (_, c) => reserve(c) },
+  ),
+  ...writesTo(
+    'Mutex, if reserved',
+    { setUp: reserve, effect: valuesIn('lock/'), rival: reserve },
+    { tryReserve: (_, c) => reserve(c), unreserve: (_, c) => c.mutex('x').unreserve('a') },
   ),
   ...writesTo(
     'Hold, Conclave',

@@ -40,3 +40,50 @@ it('a lock needs no extension, tryAcquire never waits, and the signal reports a 
   await world.advance(5_000);
   expect(hold.signal.reason).toBeInstanceOf(HoldLostError);
 });
+
+// migration.md: from-set-nx
+it('a cool-down admits one run per period, unless its owner is a constant', async () => {
+  await using world = await World.open();
+  const client = await world.client();
+  const runs = { unique: 0, constant: 0, limiter: 0 };
+
+  for (let tick = 0; tick < 9; tick++) {
+    if (await client.mutex('a').tryReserve({ owner: `${tick}`, ttlMs: 25_000 })) runs.unique++;
+    if (await client.mutex('b').tryReserve({ owner: '1', ttlMs: 25_000 })) runs.constant++;
+    if (await world.run(client.rateLimiter('c', { max: 1, perMs: 25_000 }).tryTake())) runs.limiter++;
+    await world.advance(10_000);
+  }
+
+  expect(runs).toEqual({ unique: 3, constant: 9, limiter: 3 });
+});
+
+// migration.md: from-set-nx
+it('a signal limits tryAcquire in an outage, while a release waits for the session to end', async () => {
+  await using world = await World.open();
+  const client = await world.client();
+  const hold = await client.mutex('a').acquire();
+  const controller = new AbortController();
+  world.partition(client);
+  void world.sleep(client, 500).then(() => controller.abort());
+  const now = () => world.now();
+
+  const calls = [
+    client.mutex('b').tryAcquire({ signal: controller.signal }).catch(now),
+    client.mutex('c').tryAcquire().catch(now),
+    hold.release().then(now),
+  ];
+
+  expect(await world.run(Promise.all(calls))).toEqual([500, 5_000, 12_000]);
+});
+
+// migration.md: from-advisory-locks
+it('after a quick restart, a single attempt fails, but a candidate is elected', async () => {
+  await using world = await World.open();
+  const [crashed, restarted] = [await world.client(), await world.client()];
+  await Promise.all([crashed.mutex('a').acquire(), crashed.election('a').campaign('old')]);
+  world.crash(crashed);
+  await world.advance(1_000);
+
+  expect(await restarted.mutex('a').tryRun(() => {})).toBeUndefined();
+  expect((await world.run(restarted.election('a').campaign('new'))).isHeld()).toBe(true);
+});

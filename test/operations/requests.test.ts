@@ -14,6 +14,8 @@ interface Fixture {
 /** Performs the setup, and returns the operation to measure. */
 type Operation = (fixture: Fixture) => Promise<() => Promise<unknown>>;
 
+const reserve = (client: Conclave) => client.mutex('m').tryReserve({ owner: 'a', ttlMs: 600_000 });
+
 const operations: Readonly<Record<string, Operation>> = {
   'acquire-free': async ({ one }) => Promise.resolve(() => one.mutex('m').acquire()),
   release: async ({ one }) => {
@@ -32,6 +34,13 @@ const operations: Readonly<Record<string, Operation>> = {
       await hold.release();
       await acquiring;
     };
+  },
+  reserve: async ({ one }) => Promise.resolve(() => reserve(one)),
+  'extend-reservation': ({ one, other }) => reserve(other).then(() => () => reserve(one)),
+  unreserve: ({ one, other }) => reserve(other).then(() => () => one.mutex('m').unreserve('a')),
+  'reserve-held': async ({ one, other }) => {
+    await other.mutex('m').acquire();
+    return () => reserve(one);
   },
   enqueue: async ({ one }) => {
     await one.queue('q').enqueue('before');

@@ -39,6 +39,8 @@ const calls: Record<string, (subjects: Subjects) => unknown> = {
   'rateLimiter perMs': ({ client }) => client.rateLimiter('r', { max: 1, perMs: ms }),
   'mutex lockDelayMs': ({ client }) => client.mutex('m', { lockDelayMs: ms }),
   'run timeoutMs': ({ client }) => client.mutex('m').run(nothing, { timeoutMs: ms }),
+  'run maxHoldMs': ({ client }) => client.mutex('m').run(nothing, { maxHoldMs: ms }),
+  'tryReserve ttlMs': ({ client }) => client.mutex('m').tryReserve({ owner: 'a', ttlMs: ms }),
   'requestRelease deadlineMs': ({ client }) => client.requestRelease('mutex', 'm', { deadlineMs: ms }),
   'lead pauseMs': ({ client }) => client.election('e').lead(nothing, { pauseMs: ms, signal }),
   'work drainTimeoutMs': ({ queue }) => queue.work(nothing, { drainTimeoutMs: ms, signal }),

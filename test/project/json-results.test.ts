@@ -40,6 +40,7 @@ const cases: Record<string, Case> = {
   'Conclave.requestRelease': locked((c) => c.requestRelease('mutex', 'a')),
   'Conclave.forceRelease': locked((c) => c.forceRelease('mutex', 'a')),
   'Mutex.inspect': locked((c) => c.mutex('a').inspect()),
+  'Mutex.tryReserve': (c) => c.mutex('a').tryReserve({ owner: 'a', ttlMs: 60_000 }),
   'MultiLock.inspect': locked((c) => c.multiLock(['a', 'size']).inspect()),
   'RwLock.inspect': holding(
     (c) => c.rwLock('a').read.acquire(),

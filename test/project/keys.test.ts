@@ -17,6 +17,7 @@ import {
   onceLockName,
   proposalPrefix,
   receiptPrefix,
+  reservationName,
   sessionKey,
   ticketName,
 } from '../../src/base/keys.js';
@@ -28,7 +29,7 @@ import { QueueLayout } from '../../src/queue/model/keys.js';
 import { itemName, itemPrefix, nextItemName, priorityKeys } from '../../src/queue/go-recipes/recipe-keys.js';
 import { waitQueueOf } from '../../src/core/wait-queue/kinds.js';
 import { encodeMessage } from '../../src/core/session/release-message.js';
-import { encodeTicket } from '../../src/core/wait-queue/ticket-value.js';
+import { encodeReservation, encodeTicket } from '../../src/core/wait-queue/ticket-value.js';
 import { World } from '../../src/testing/index.js';
 import { eventually } from '../support/eventually.js';
 import { useVirtualClock } from '../support/virtual-clock.js';
@@ -55,6 +56,7 @@ const layout = {
   'a force-release': messageKey(sessionKey('conclave', lease), 'forced', ticketName(lease, 1)),
   'a hand-over': handOverKey(sessionKey('conclave', lease)),
   "mutex('orders/42')": waitQueuePrefix('conclave', 'lock', 'orders/42') + ticketName(lease, 1),
+  'its reservation': waitQueuePrefix('conclave', 'lock', 'orders/42') + reservationName(lease),
   "mutex('a b')": waitQueuePrefix('conclave', 'lock', 'a b') + ticketName(lease, 2),
   "mutex({ path: '/l/x' })": waitQueuePrefix('conclave', 'lock', { path: '/l/x' }) + ticketName(lease, 3),
   "rwLock('r')": waitQueuePrefix('conclave', 'rw', 'r') + ticketName(lease, 4),
@@ -122,6 +124,7 @@ it('the key layout is unchanged', () => {
     'a force-release': 'conclave/session/0007d3a5c90b1e4f/forced/7d3a5c90b1e4f-1',
     'a hand-over': 'conclave/session/0007d3a5c90b1e4f/hand-over',
     "mutex('orders/42')": 'conclave/lock/orders%2F42/7d3a5c90b1e4f-1',
+    'its reservation': 'conclave/lock/orders%2F42/reserved-7d3a5c90b1e4f',
     "mutex('a b')": 'conclave/lock/a%20b/7d3a5c90b1e4f-2',
     "mutex({ path: '/l/x' })": '/l/x/7d3a5c90b1e4f-3',
     "rwLock('r')": 'conclave/rw/r/7d3a5c90b1e4f-4',
@@ -195,6 +198,10 @@ it('the value of a ticket is unchanged, and matches docs/reference/keys.md', () 
     '{"v":1,"holder":{"name":"host-7:4711","host":"host-7","pid":4711,"ns":"conclave"},"since":1789473600000}',
   );
   expect(JSON.parse(documentedValues()[0] ?? '')).toEqual(JSON.parse(value));
+});
+
+it('the value of a reservation is unchanged', () => {
+  expect(encodeReservation('checkout-81')).toBe('{"owner":"checkout-81"}');
 });
 
 it('the value of a session message is unchanged, and matches docs/reference/keys.md', () => {

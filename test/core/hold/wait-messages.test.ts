@@ -77,7 +77,7 @@ describe.each(exclusiveLocks)('a timeout on %s', (_, lock) => {
     const blamesEtcd = async () => {
       const calls = Array.from({ length: 20 }, (_, i) => lock(client).acquire({ timeoutMs: 1_000 - i }));
       return new Set(
-        await world.run(Promise.all(calls.map((call) => call.catch((e) => /etcd/.test(String(e)))))),
+        await world.run(Promise.all(calls.map((call) => call.catch((e: unknown) => /etcd/.test(String(e)))))),
       );
     };
     const hold = await lock(client).acquire();

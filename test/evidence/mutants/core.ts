@@ -241,15 +241,15 @@ export const coreMutants: readonly Mutant[] = [
   {
     name: 'releasing the first of two holds releases their shared ticket',
     file: 'src/core/hold/grant.ts',
-    find: 'if (this.#holds > 0 || this.#isReplaced) return Promise.resolve(true);',
+    find: 'if (this.#holds.length > 0 || this.#isReplaced) return Promise.resolve(true);',
     replace: 'if (this.#isReplaced) return Promise.resolve(true);',
     test: 'lock-84',
   },
   {
     name: 'a hold that was upgraded releases the new ticket',
     file: 'src/core/hold/grant.ts',
-    find: 'if (this.#holds > 0 || this.#isReplaced) return Promise.resolve(true);',
-    replace: 'if (this.#holds > 0) return Promise.resolve(true);',
+    find: 'if (this.#holds.length > 0 || this.#isReplaced) return Promise.resolve(true);',
+    replace: 'if (this.#holds.length > 0) return Promise.resolve(true);',
     test: 'lock-115',
   },
   {
@@ -923,9 +923,9 @@ export const coreMutants: readonly Mutant[] = [
   {
     name: 'a release deletes the tickets of other clients',
     file: 'src/core/wait-queue/remove-ticket.ts',
-    find: 'if: [mine], then: [remove(key), ...leaving], else: []',
+    find: 'if: [mine], then: opsToRemove(ticket, entry), else: []',
     replace:
-      'if: [], then: [remove({ key: Buffer.from(waitQueue.prefix), end: Buffer.from(`${waitQueue.prefix}~`) })], else: []',
+      'if: [], then: [remove({ key: Buffer.from(entry.waitQueue.prefix), end: Buffer.from(`${entry.waitQueue.prefix}~`) })], else: []',
     test: 'lock-32',
     simulation: { workload: 'mutex', size: 'micro', rule: 'I10' },
   },
@@ -1170,5 +1170,40 @@ export const coreMutants: readonly Mutant[] = [
     replace: 'tickets, settings',
     test: 'lock-10',
     simulation: { workload: 'rw-lock', size: 'micro', rule: 'I10' },
+  },
+  {
+    name: 'maxHoldMs leaves no margin',
+    file: 'src/core/hold/hold.ts',
+    find: 'this.session.marginMs',
+    replace: '0',
+    test: 'hold-margin',
+  },
+  {
+    name: 'only a timer checks maxHoldMs',
+    file: 'src/core/hold/hold.ts',
+    find: 'this.grant.checkLimits();',
+    replace: 'return;',
+    test: 'hold-limit-check',
+  },
+  {
+    name: 'an upgrade drops maxHoldMs',
+    file: 'src/core/hold/hold.ts',
+    find: 'if (limit) grant.setLimit(this, limit);',
+    replace: '',
+    test: 'hold-limit-upgrade',
+  },
+  {
+    name: 'close revokes the lease within the margin of maxHoldMs',
+    file: 'src/core/hold/hold.ts',
+    find: 'if (!this.#marginTimer) this.#unregister();',
+    replace: 'this.#unregister();',
+    test: 'hold-limit-close',
+  },
+  {
+    name: 'the name of a lost ticket is reused',
+    file: 'src/core/wait-queue/ticket.ts',
+    find: 'if (this.isLost) return;',
+    replace: '',
+    test: 'hold-limit-delay',
   },
 ];

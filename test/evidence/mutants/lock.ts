@@ -47,8 +47,8 @@ export const lockMutants: readonly Mutant[] = [
   {
     name: 'a downgrade returns while the session is in doubt',
     file: 'src/lock/rw-lock.ts',
-    find: 'await ticket.session.untilValid(ticket.session.signal);\n      return hold;',
-    replace: 'return hold;',
+    find: 'error; } while (!hold.isHeld()) await hold.resolveDoubt();',
+    replace: 'error; }',
     test: 'lock-suspect-downgrade',
   },
   {
@@ -79,5 +79,54 @@ export const lockMutants: readonly Mutant[] = [
     replace:
       'await this.#client.store.txn({ then: settings }).catch(() => this.#client.store.txn({ then: settings })).then(() => ({ isDone: true }));',
     simulation: { workload: 'resized-semaphore', size: 'micro', rule: 'I3' },
+  },
+  {
+    name: 'a reservation replaces another holder',
+    file: 'src/lock/reservation.ts',
+    find: 'if (holder && reservationOwner(holder) !== owner) return undefined;',
+    replace: '',
+    test: 'reservation-owner',
+  },
+  {
+    name: 'unreserve ends any holder',
+    file: 'src/lock/reservation.ts',
+    find: '!holder || reservationOwner(holder) !== owner',
+    replace: '!holder',
+    test: 'reservation-owner',
+  },
+  {
+    name: 'an extension ignores its fencing token',
+    file: 'src/lock/reservation.ts',
+    find: 'holder?.createRevision !== fencingToken',
+    replace: 'false',
+    test: 'reservation-token',
+  },
+  {
+    name: 'a reservation is created behind another ticket',
+    file: 'src/lock/reservation.ts',
+    find: 'waitQueue.emptyConditions()',
+    replace: '[]',
+    test: 'reservation-race',
+  },
+  {
+    name: 'a late request undoes a later extension',
+    file: 'src/lock/reservation.ts',
+    find: "compare.modRevision(key, '=', modRevision)",
+    replace: "compare.createRevision(key, '>', 0n)",
+    test: 'reservation-late',
+  },
+  {
+    name: 'a lease is revoked although the reservation may be on it',
+    file: 'src/lock/reservation.ts',
+    find: "!isConclaveError(error, 'OUTCOME_UNKNOWN')",
+    replace: 'true',
+    test: 'reservation-unknown',
+  },
+  {
+    name: 'a reservation is granted after its TTL',
+    file: 'src/lock/reservation.ts',
+    find: 'lease.sentAt + lease.ttlSeconds * 1_000',
+    replace: 'Infinity',
+    test: 'reservation-expired',
   },
 ];

@@ -349,6 +349,15 @@ function locked(): void {
     await expect(world.run(app.get(Orders).run())).rejects.toMatchObject({ name: 'WaitTimeoutError' });
   });
 
+  it('loses the lock after maxHoldMs', async () => {
+    const Orders = service(
+      [Locked('orders', { maxHoldMs: 100 })],
+      () => new Promise((resolve) => currentHold().signal.addEventListener('abort', resolve)),
+    );
+    const app = await start(Orders);
+    await expect(world.run(app.get(Orders).run())).rejects.toThrow(mentioning('maxHoldMs', 100));
+  });
+
   it('uses the connection of its own application, however it is provided', async () => {
     const Orders = service([Locked('orders')], () => currentHold().key);
     const providers = [
@@ -589,6 +598,7 @@ function mistakes(): void {
     ['static', () => OnLeader('a')(Fleet, 'run', method)],
     ['accessor', () => OnLeader('a')({}, 'run', { get: () => 1 })],
     ['experimentalDecorators', () => Processor('a')(method.value, { kind: 'method' } as never, {})],
+    ['maxHoldMs', () => service([Locked('a', { maxHoldMs: '1s' } as object)])],
     ['"timeout"', () => service([Locked('a', { timeout: 1 } as object)])],
     ['array', () => service([Locked('a'), Locked('b')])],
     ['@Processor', () => Processor('')],
