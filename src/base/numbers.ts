@@ -30,6 +30,12 @@ export function checkDuration(ms: number, what: string, advice?: string): number
   throw new RangeError(`${what} must be 0 or more, got ${ms}`);
 }
 
+/** Like `checkDuration`, but rejects 0. */
+export function checkPositiveDuration(ms: number, what: string): number {
+  if (checkNumber(ms, what) > 0) return warnOfTimestamp(ms, what);
+  throw new RangeError(`${what} must be greater than 0, got ${ms}`);
+}
+
 /**
  * Returns a duration, and warns if it would be a time from 2020 to 2065. That range needs no clock, and
  * excludes 50 and 100 years, which applications use for "forever".

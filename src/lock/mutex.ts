@@ -87,7 +87,7 @@ export class Mutex extends Lock<Hold> {
    * @throws TypeError if the mutex has `lockDelayMs`
    * @throws UnavailableError, in which case nothing was changed
    * @throws OutcomeUnknownError if the owner may or may not have the reservation. Repeat the call to find out.
-   * @throws AuthError, ClosedError
+   * @throws ResourceExhaustedError, AuthError, ClosedError; SessionLostError on a client from `withSession`
    */
   tryReserve(options: ReserveOptions): Promise<Reservation | undefined> {
     return new Reservations(this.acquirer.client, this.#waitQueue).tryReserve(options);
@@ -98,7 +98,7 @@ export class Mutex extends Lock<Hold> {
    *
    * @returns true if this call ended it, or false if the owner had none, for example because it expired
    * @throws UnavailableError, in which case nothing was changed
-   * @throws OutcomeUnknownError, AuthError, ClosedError
+   * @throws OutcomeUnknownError, AuthError, ClosedError; SessionLostError on a client from `withSession`
    */
   unreserve(owner: string, options: AbortOptions = {}): Promise<boolean> {
     return new Reservations(this.acquirer.client, this.#waitQueue).unreserve(owner, options);

@@ -1,4 +1,3 @@
-import { checkNumber, warnOfTimestamp } from '../base/numbers.js';
 import { checkOptions, checkSharedTimeout, type WaitOptions } from '../base/wait.js';
 
 export interface AcquireOptions extends WaitOptions {
@@ -56,15 +55,6 @@ export function checkLockOptions(options: LockOptions, title: string): LockOptio
     throw new RangeError('lockDelayMs must be finite');
   }
   return options;
-}
-
-/** @throws TypeError, RangeError */
-export function checkMaxHold(maxHoldMs: number, title: string): void {
-  if (!(checkNumber(maxHoldMs, `${title}: maxHoldMs`) > 0))
-    throw new RangeError(
-      `${title}: maxHoldMs must be greater than 0, got ${maxHoldMs}. Omit it for no limit.`,
-    );
-  warnOfTimestamp(maxHoldMs, 'maxHoldMs');
 }
 
 export function checkReentrant({ reentrant }: ReentrantOptions, title: string): void {

@@ -8,9 +8,14 @@
  */
 import type { AbortOptions } from '../base/abort-options.js';
 import { toText } from '../base/bytes.js';
-import { isConclaveError, OutcomeUnknownError, UnavailableError } from '../base/errors.js';
+import {
+  isConclaveError,
+  OutcomeUnknownError,
+  ResourceExhaustedError,
+  UnavailableError,
+} from '../base/errors.js';
 import { encodeName, reservationName } from '../base/keys.js';
-import { checkInt64, checkNumber, warnOfTimestamp } from '../base/numbers.js';
+import { checkInt64, checkPositiveDuration } from '../base/numbers.js';
 import { serializable } from '../base/serializable.js';
 import { checkOptions, checkSignal, raceSignal } from '../base/wait.js';
 import { commitExactlyOnce, removeAllExactlyOnce } from '../core/commit/exactly-once.js';
@@ -24,6 +29,7 @@ import { type Lease, maxTtlSeconds } from '../store/lease/lease.js';
 import { compare, type Compare, put, remove } from '../store/model/operations.js';
 import type { KeyValue } from '../store/model/results.js';
 import { unthrottled } from '../store/request/caller.js';
+import { isSpaceExceeded } from '../store/request/outcome.js';
 import { fastBackoff, retry, tryAgain } from '../store/request/retry.js';
 
 export interface ReserveOptions extends AbortOptions {
@@ -70,12 +76,13 @@ export class Reservations {
     checkOptions(options, ['owner', 'ttlMs', 'fencingToken', 'signal'], what);
     const { owner, ttlMs, fencingToken } = options;
     encodeName(owner, `${what}: owner`);
-    checkTtl(ttlMs, `${what}: ttlMs`);
+    if (checkPositiveDuration(ttlMs, 'tryReserve: ttlMs') > maxTtlSeconds * 1_000)
+      throw new RangeError(`${what}: ttlMs must be at most ${maxTtlSeconds * 1_000}, got ${ttlMs}`);
     if (fencingToken !== undefined) checkInt64(fencingToken, `${what}: fencingToken`);
     if (this.#waitQueue.delay)
       throw new TypeError(`${what} does not support lockDelayMs. Omit it, and add the delay to ttlMs.`);
     return this.#update(what, options, async (holder, signal) => {
-      if (holder && reservationOwner(holder) !== owner) return undefined;
+      if (holder && this.#ownerOf(holder) !== owner) return undefined;
       if (fencingToken !== undefined && holder?.createRevision !== fencingToken) return undefined;
       // Both writes share a slot, because a short lease would expire while its ticket waits behind a burst.
       return this.#client.store.throttle.run({ signal }, () => this.#write(holder, { owner, ttlMs }, signal));
@@ -87,12 +94,19 @@ export class Reservations {
     checkOptions(options, ['signal'], what);
     encodeName(owner, `${what}: owner`);
     return this.#update(what, options, async (holder, signal) => {
-      if (!holder || reservationOwner(holder) !== owner) return false;
+      if (!holder || this.#ownerOf(holder) !== owner) return false;
       const removal = { if: [isUnchanged(holder)], then: [remove(holder.key)], hasSessionReceipt: true };
       if (!(await removeAllExactlyOnce(this.#client, removal, signal))) throw tryAgain;
       this.#revokeUnused(holder.lease);
       return true;
     });
+  }
+
+  /** The range of a `{ path }` also contains the reservations of the paths below it. */
+  #ownerOf(ticket: KeyValue): string | undefined {
+    return toText(ticket.key).includes('/', this.#waitQueue.prefix.length)
+      ? undefined
+      : reservationOwner(ticket);
   }
 
   /** Calls `change` with the holder, after the earlier calls for this mutex, until it meets no conflict. */
@@ -145,7 +159,10 @@ export class Reservations {
       );
       if (!isDone) throw tryAgain;
       if (current) this.#revokeUnused(current.lease);
-      if (this.#client.runtime.now() >= lease.sentAt + lease.ttlSeconds * 1_000)
+      const { runtime } = this.#client;
+      // Only the wall clock runs while the machine is suspended.
+      const ageMs = Math.max(runtime.now() - lease.sentAt, runtime.wallNow() - lease.sentAtWall);
+      if (ageMs >= lease.ttlSeconds * 1_000)
         throw new OutcomeUnknownError(
           `${waitQueue.title}: tryReserve took longer than its ttlMs of ${ttlMs}, so the reservation may have expired. Call it again with the same owner.`,
         );
@@ -163,10 +180,11 @@ export class Reservations {
     return raceSignal(granting, signal).catch((cause: unknown) => {
       this.#revokeUnused(granting.then(({ id }) => id)); // an abort does not stop the grant
       if (isConclaveError(cause, 'NOT_FOUND')) throw tryAgain;
-      // A lease without a ticket reserves nothing.
-      throw isConclaveError(cause, 'OUTCOME_UNKNOWN')
-        ? new UnavailableError(cause.message, { cause })
-        : cause;
+      if (cause === signal.reason || !isConclaveError(cause, 'OUTCOME_UNKNOWN')) throw cause;
+      const what = `${this.#waitQueue.title}: tryReserve changed nothing`;
+      if (isSpaceExceeded(cause))
+        throw new ResourceExhaustedError(`${what}, because etcd is over its space quota`, { cause });
+      throw new UnavailableError(`${what}, because etcd did not grant a lease in time`, { cause });
     });
   }
 
@@ -180,11 +198,4 @@ export class Reservations {
 /** With the create revision instead, a delayed request could shorten or end a later extension. */
 function isUnchanged({ key, modRevision }: KeyValue): Compare {
   return compare.modRevision(key, '=', modRevision);
-}
-
-function checkTtl(ttlMs: number, what: string): void {
-  const maxMs = maxTtlSeconds * 1_000;
-  if (!(checkNumber(ttlMs, what) > 0 && ttlMs <= maxMs))
-    throw new RangeError(`${what} must be greater than 0 and at most ${maxMs}, got ${ttlMs}`);
-  warnOfTimestamp(ttlMs, 'tryReserve: ttlMs');
 }

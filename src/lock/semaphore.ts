@@ -126,7 +126,7 @@ export class Semaphore {
    * etcd. Takes one round trip if there are no other holders, and two otherwise.
    *
    * @returns the hold, or undefined if the permits are unavailable
-   * @throws ConflictError in the same cases as `acquire`
+   * @throws ConflictError or HoldLostError in the same cases as `acquire`
    * @throws UnavailableError if etcd is unreachable for `dialTimeoutMs`
    * @throws SessionLostError, ClosedError
    */

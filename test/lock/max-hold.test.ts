@@ -159,6 +159,40 @@ describe('maxHoldMs and other holds', () => {
     },
   );
 
+  it.each([1_100, 10_000])('rejects a nested call after %d ms, until the hold is released', async (ms) => {
+    await using world = await World.open();
+    const client = await world.client();
+    const mutex = client.mutex('m', { reentrant: true });
+    const seen: unknown[] = [];
+
+    const running = mutex.run(async (hold) => {
+      await world.sleep(client, ms);
+      seen.push(await outcome(mutex.run(() => 1)), await outcome(mutex.tryRun(() => 1)));
+      await outcome(hold.release());
+      seen.push(await mutex.run(() => 1));
+    }, limit);
+
+    await world.run(outcome(running));
+    expect(seen).toMatchObject([exceeded, exceeded, 1]);
+  });
+
+  it('lets no commit through after the release of an inner hold', async () => {
+    await using world = await World.open();
+    const client = await world.client();
+    const mutex = client.mutex('m', { reentrant: true });
+
+    const running = mutex.run(async () => {
+      const inner = await mutex.acquire(limit);
+      world.delayRequest(client, { method: 'txn', ms: 2_000 });
+      await Promise.all([outcome(inner.commit([put('data', '')])), once(inner.signal, 'abort')]);
+      await outcome(inner.release());
+      await world.sleep(client, 2_000);
+    });
+
+    expect(await world.run(outcome(running))).toMatchObject(exceeded);
+    expect((await world.store.get('data')).kvs).toEqual([]);
+  });
+
   it('is canceled by the release of an inner hold', async () => {
     await using world = await World.open();
     const client = await world.client();

@@ -176,6 +176,16 @@ describe('a reservation', () => {
     expect(world.calls(client)).toEqual(before);
   });
 
+  it('is not changed through the path above it', async () => {
+    await using world = await World.open();
+    const client = await world.client();
+    const [parent, child] = [client.mutex({ path: '/a' }), client.mutex({ path: '/a/b' })];
+    await child.tryReserve(first);
+
+    expect(await parent.tryReserve(first)).toBeUndefined();
+    expect([await parent.unreserve(first.owner), await child.unreserve(first.owner)]).toEqual([false, true]);
+  });
+
   it('rejects lockDelayMs', async () => {
     await using world = await World.open();
     const mutex = (await world.client()).mutex('m', { lockDelayMs: 1_000 });
@@ -351,17 +361,23 @@ describe('faults in the requests of a reservation', () => {
     expect(await there.tryReserve(first)).toEqual(reservation);
   });
 
-  it('a response that arrives after the TTL is no grant #reservation-expired', async () => {
-    await using world = await World.open();
-    const { client, here, there } = await open(world);
-    world.delayReply(client, { ...write, ms: 4_000 });
-    const reserving = outcome(here.tryReserve({ ...first, ttlMs: 2_000 }));
-    await world.advance(3_000);
+  it.each(['pause', 'suspend'] as const)(
+    'a response after a %s beyond the TTL is no grant #reservation-expired',
+    async (freeze) => {
+      await using world = await World.open();
+      const { client, here, there } = await open(world);
+      world.delayReply(client, { ...write, ms: 100 });
+      const reserving = outcome(here.tryReserve({ ...first, ttlMs: 2_000 }));
+      await world.settle();
+      world[freeze](client);
+      await world.advance(3_000);
+      expect(await there.tryReserve(second)).toBeDefined();
 
-    expect(await there.tryReserve(second)).toBeDefined();
+      world.resume(client);
 
-    expect(await world.run(reserving)).toMatchObject({ code: 'OUTCOME_UNKNOWN' });
-  });
+      expect(await world.run(reserving)).toMatchObject({ code: 'OUTCOME_UNKNOWN' });
+    },
+  );
 
   it('a lease that expires before the write is replaced', async () => {
     await using world = await World.open();

@@ -146,7 +146,8 @@ export class Acquirer {
       if (wait.immediate) {
         const hold = await this.#tryAcquire(spec, { signal: options.signal }, make);
         if (hold) return hold;
-        wait.waitReason = '; it is held, or others are waiting for it';
+        const hasDelay = this.#options.waitQueues.some(({ delay }) => delay);
+        wait.waitReason = `; it is held${hasDelay ? ' or in its lock delay' : ''}, or others are waiting for it`;
         throw wait.timeout();
       }
       this.#observer?.mayWait(this.#options.waitQueues, spec, this.client.runtime);
@@ -237,7 +238,7 @@ export class Acquirer {
   #slot(session: Session, spec: TicketSpec, wait: Wait): LocalSlot | Promise<LocalSlot> {
     const queue = this.#queue(session);
     if (!queue) return bypassSlot;
-    if (wait.mayTimeOut) wait.waitReason = () => queue.waitReason();
+    if (wait.mayTimeOut) wait.waitReason = queue.waitReason();
     return queue.enter(wait.ended, (ticket) => ticket.serves(spec, this.#options.waitQueues));
   }
 
@@ -351,6 +352,7 @@ export class Acquirer {
       .around()
       .find(({ grant }) => grant.ticket.isInAnyOf(this.client.store, waitQueues));
     if (!held) return undefined;
+    if (held.loss) throw held.loss;
     const { ticket } = held.grant;
     const isSame = held.spec === spec && ticket.entries.length === waitQueues.length;
     const isAll = waitQueues.every((waitQueue) => ticket.isInAnyOf(this.client.store, [waitQueue]));

@@ -82,6 +82,10 @@ export class Grant implements Note {
     return this.#holds.length > 1;
   }
 
+  get hasExceededLimit(): boolean {
+    return this.#exceeded !== undefined;
+  }
+
   /** Adds a hold. */
   join(hold: GrantedHold): void {
     this.#holds = this.#holds.toSpliced(0, 0, hold);

@@ -8,6 +8,8 @@ export interface ContextGrant {
   readonly grant: Grant;
   /** Undefined if the hold cannot be reacquired in any mode. */
   readonly spec: TicketSpec | undefined;
+  /** Set if the hold exceeded `maxHoldMs`. A nested call must not acquire the lock again, without that limit. */
+  readonly loss?: Error | undefined;
 }
 
 /**

@@ -418,7 +418,8 @@ export class Hold implements AsyncDisposable {
   /** Returns the grant that code inside the callback holds. */
   #granted(): ContextGrant | undefined {
     this.#checkForLoss();
-    return this.#state === 'held' ? { grant: this.grant, spec: this.spec } : undefined;
+    const isInUse = this.#state === 'held' || (this.grant.hasExceededLimit && !this.#releasing);
+    return isInUse ? { grant: this.grant, spec: this.spec, loss: this.#loss } : undefined;
   }
 
   /** Calls `listener` when this hold and all holds that replace it have ended. */
@@ -492,6 +493,7 @@ export class Hold implements AsyncDisposable {
 
   async #release(): Promise<void> {
     this.#checkForLoss();
+    if (this.#marginTimer && this.#commitsInFlight > 0 && this.grant.isShared) await this.#fenceCommits();
     if (this.#marginTimer) await this.#leaveAfterLoss();
     if (this.#state === 'lost') throw this.#loss;
     this.#state = 'released';
@@ -500,10 +502,7 @@ export class Hold implements AsyncDisposable {
     const { session } = this.grant.ticket;
     session.options.runtime.probe('hold.release');
     try {
-      // Only a shared ticket needs this fence, because deleting an unshared ticket already makes in-flight
-      // commits fail. The fence may fail if the session ends, but that deletes the ticket too.
-      if (this.#commitsInFlight > 0 && this.grant.isShared)
-        await session.epoch.fenceThenRead([]).catch(() => {});
+      if (this.#commitsInFlight > 0 && this.grant.isShared) await this.#fenceCommits();
       if (await this.grant.leave(this)) {
         session.store.reporter.report('conclave:released', () => this.#facts());
         return;
@@ -523,6 +522,11 @@ export class Hold implements AsyncDisposable {
       this.#unregister();
       this.#activity?.end();
     }
+  }
+
+  /** Makes in-flight commits fail although a shared ticket remains. If the session ends, they fail anyway. */
+  #fenceCommits(): Promise<unknown> {
+    return this.session.epoch.fenceThenRead([]).catch(() => {});
   }
 
   async #stop(reason: Error): Promise<void> {

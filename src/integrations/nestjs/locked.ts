@@ -1,8 +1,8 @@
 import { inspect } from 'node:util';
 import { callbackStorage } from '../../base/callback-context.js';
+import { checkPositiveDuration } from '../../base/numbers.js';
 import { checkOptions, checkTimeout } from '../../base/wait.js';
 import type { AcquireOptions, Hold, LockOptions } from '../../index.js';
-import { checkMaxHold } from '../../lock/options.js';
 import { injectOwner, type Owned, ownerOf } from './binding.js';
 import { handlersOf } from './handler.js';
 import { checkResult, decoratedMethod, type DecoratedMethod } from './method.js';
@@ -51,7 +51,7 @@ export function Locked(
     checkOptions(options, ['timeoutMs', 'maxHoldMs', 'reentrant', 'lockDelayMs'], title);
     const { timeoutMs = Infinity, maxHoldMs = Infinity, ...lockOptions } = options;
     checkTimeout(timeoutMs, `${title}: timeoutMs`);
-    checkMaxHold(maxHoldMs, title);
+    checkPositiveDuration(maxHoldMs, `${title}: maxHoldMs`);
     if (Reflect.hasOwnMetadata(lockedKey, target, key))
       throw new TypeError(
         `${title} is applied twice, and acquiring locks one by one can deadlock. Pass an array of names to a single @Locked.`,

@@ -118,7 +118,7 @@ export class ConfigWriter {
       whole.waitReason = '; an earlier write to this key has not finished';
       const revision = await writeInOrder(this.#client, call, (wait, backlog) => {
         const { signal } = wait;
-        whole.waitReason = '';
+        whole.waitReason = '; it is waiting for etcd, for its callback, or to retry after a conflict';
         const attempt = async (): Promise<bigint> => {
           const [kv] = (await store.get(key, { signal })).kvs;
           const text = await backlog

@@ -91,3 +91,18 @@ describe.each(exclusiveLocks)('a timeout on %s', (_, lock) => {
     expect(await blamesEtcd()).toEqual(new Set([true]));
   });
 });
+
+it('a timeout behind a busy local queue does not blame etcd', async () => {
+  await using world = await World.open();
+  const client = await world.client();
+  world.latency(client, { requestMs: 2, replyMs: 2 });
+
+  const calls = Array.from({ length: 100 }, () =>
+    client
+      .mutex('m')
+      .run(() => '', { timeoutMs: 101 })
+      .catch(String),
+  );
+
+  expect((await world.run(Promise.all(calls))).at(-1)).toContain('holds it');
+});

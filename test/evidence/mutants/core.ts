@@ -306,7 +306,7 @@ export const coreMutants: readonly Mutant[] = [
   {
     name: 'an in-flight commit outlives its hold while another hold shares the ticket',
     file: 'src/core/hold/hold.ts',
-    find: 'if (this.#commitsInFlight > 0 && this.grant.isShared)\n        await session.epoch.fenceThenRead([]).catch(() => {});',
+    find: 'if (this.#commitsInFlight > 0 && this.grant.isShared) await this.#fenceCommits();',
     replace: '',
     test: 'lock-85',
   },
@@ -370,7 +370,7 @@ export const coreMutants: readonly Mutant[] = [
   {
     name: 'the callback context treats a released hold as held',
     file: 'src/core/hold/hold.ts',
-    find: "return this.#state === 'held' ? { grant: this.grant, spec: this.spec } : undefined;",
+    find: 'return isInUse ? { grant: this.grant, spec: this.spec, loss: this.#loss } : undefined;',
     replace: 'return { grant: this.grant, spec: this.spec };',
     test: 'lock-83',
   },

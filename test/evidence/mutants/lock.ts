@@ -83,14 +83,14 @@ export const lockMutants: readonly Mutant[] = [
   {
     name: 'a reservation replaces another holder',
     file: 'src/lock/reservation.ts',
-    find: 'if (holder && reservationOwner(holder) !== owner) return undefined;',
+    find: 'if (holder && this.#ownerOf(holder) !== owner) return undefined;',
     replace: '',
     test: 'reservation-owner',
   },
   {
     name: 'unreserve ends any holder',
     file: 'src/lock/reservation.ts',
-    find: '!holder || reservationOwner(holder) !== owner',
+    find: '!holder || this.#ownerOf(holder) !== owner',
     replace: '!holder',
     test: 'reservation-owner',
   },
@@ -125,7 +125,7 @@ export const lockMutants: readonly Mutant[] = [
   {
     name: 'a reservation is granted after its TTL',
     file: 'src/lock/reservation.ts',
-    find: 'lease.sentAt + lease.ttlSeconds * 1_000',
+    find: 'lease.ttlSeconds * 1_000',
     replace: 'Infinity',
     test: 'reservation-expired',
   },
