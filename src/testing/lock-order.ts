@@ -19,12 +19,10 @@ interface Use {
   readonly isReader: boolean;
   /** A lost hold blocks no task. It still counts as an outer lock, so that faults cause no reports. */
   readonly isLost: boolean;
-  /** Held by another client. It is no outer lock, or a hold from a test's setup would hide every cycle. */
-  readonly isForeign?: boolean;
   readonly origin: Error;
 }
 
-/** A task's request, and everything that the task held at that time. */
+/** A task's request, and everything that the task held on the same client at that time. */
 interface Order {
   readonly held: readonly Use[];
   readonly wanted: Use;
@@ -93,13 +91,13 @@ export class LockOrder implements LockObserver {
   #currentUses(hold: Hold, requester: Runtime): readonly Use[] {
     const latest = hold.unreleased ?? hold;
     const { runtime } = latest.session.options;
+    if (runtime !== requester) return []; // a test that holds a lock on another client acts as another process
     const [ticket] = this.#engine.execute('get', get(latest.key)).kvs;
     const hasCrashed = runtime instanceof PeerRuntime && runtime.activity === 'crashed';
     const isLost = hasCrashed || ticket?.createRevision !== latest.fencingToken;
     return (this.#uses.get(hold) ?? []).map((use) => ({
       ...use,
       isLost,
-      isForeign: runtime !== requester,
       isReader: latest instanceof ReadHold,
     }));
   }
@@ -131,8 +129,7 @@ export class LockOrder implements LockObserver {
   }
 
   #canCoexist(a: Order, b: Order): boolean {
-    const own = ({ held }: Order): readonly Use[] => held.filter(({ isForeign }) => !isForeign);
-    return a === b || !own(a).some((use) => own(b).some((other) => this.#conflicts(use, other)));
+    return a === b || !a.held.some((use) => b.held.some((other) => this.#conflicts(use, other)));
   }
 
   #conflicts(a: Use, b: Use): boolean {
@@ -150,8 +147,8 @@ function usesOf(waitQueues: readonly WaitQueue[], { fields }: TicketSpec): reado
   return waitQueues.map(({ prefix, title }) => ({ prefix, title, ...facts }));
 }
 
-function idOf({ prefix, weight, isReader, isLost, isForeign = false }: Use): string {
-  return `${prefix} ${weight ?? 1} ${isReader} ${isLost} ${isForeign}`;
+function idOf({ prefix, weight, isReader, isLost }: Use): string {
+  return `${prefix} ${weight ?? 1} ${isReader} ${isLost}`;
 }
 
 function describeCycle(cycle: readonly Link[]): string {

@@ -151,6 +151,23 @@ it.each<[string, Scenario]>([
     },
   ],
   [
+    'an order whose inner lock the test holds on another client',
+    async (client, world) => {
+      const other = await world.client();
+      const hold = await other.mutex('b').acquire();
+      await Promise.all([nest(client, 'a', 'b'), world.sleep(other, 1_000).then(() => hold.release())]);
+      await nest(client, 'b', 'a');
+    },
+  ],
+  [
+    'an order across a client and its child',
+    async (client) => {
+      await using child = await client.withSession({ ttlMs: 5_000 });
+      await client.mutex('a').run(() => nest(child, 'b'));
+      await nest(client, 'b', 'a');
+    },
+  ],
+  [
     'the locks of job handlers',
     async (client, world) => {
       const queue = client.queue<string[]>('q');
@@ -208,6 +225,19 @@ it.each<[string, Scenario]>([
       await using _ = await client.mutex('a').acquire();
       await client.queue('q').enqueue('job');
       await world.advance(1_000);
+    },
+  ],
+  [
+    'the locks that a test holds on another client to make the application wait',
+    async (client, world) => {
+      const other = await world.client();
+      for (const name of ['a', 'b']) {
+        const hold = await other.mutex(name).acquire();
+        const waiting = nest(client, 'a', 'b');
+        await world.sleep(other, 1_000);
+        await hold.release();
+        await waiting;
+      }
     },
   ],
   [
