@@ -258,6 +258,22 @@ describe('a hand-over notice that is delivered late', () => {
     expect(await world.run(outcome(first))).toMatchObject({ code: 'CONFLICT' });
   });
 
+  // guarantees.md: force-release
+  it('can admit a waiter almost a second after its force-release, with a guard that fails', async () => {
+    await using world = await World.open();
+    const { operator, hold, next, first } = await contended(world);
+    world.lagWatches(next, 800);
+    await hold.release();
+    await world.advance(20);
+    await operator.forceRelease('mutex', 'm');
+    const forcedAt = next.store.runtime.now();
+
+    const late = await world.run(first);
+
+    expect(next.store.runtime.now() - forcedAt).toBe(780);
+    expect(await world.store.txn({ if: late.guard() })).toMatchObject({ succeeded: false });
+  });
+
   it.each(['force-release', 'revocation'])('is followed by the %s that overtook it', async (loss) => {
     await using world = await World.open();
     const { operator, hold, next, first } = await contended(world);
