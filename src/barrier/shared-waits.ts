@@ -1,3 +1,4 @@
+import { detached } from '../base/callback-context.js';
 import { Cancellation, whenAborted } from '../base/cancellation.js';
 import { raceSignal, type Wait } from '../base/wait.js';
 import type { ClientContext } from '../core/context/client-context.js';
@@ -104,7 +105,7 @@ class SharedWatcher<State extends AtRevision> {
     this.since = known.revision;
     this.latest = known;
     this.#onEnd = onEnd;
-    const result = watch(this.#stop.signal, (state) => (this.latest = state));
+    const result = detached(() => watch(this.#stop.signal, (state) => (this.latest = state)));
     const end = (): void => {
       onEnd();
       for (const resolve of this.#waiters) resolve(result);

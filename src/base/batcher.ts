@@ -1,3 +1,4 @@
+import { detached } from './callback-context.js';
 import { whenAborted } from './cancellation.js';
 import type { Wait } from './wait.js';
 
@@ -30,7 +31,7 @@ export class Batcher<Input, Output> {
       whenAborted(wait.ended, () => {
         if (this.#waiting.delete(call)) reject(wait.ended.reason);
       });
-      if (!this.#isBusy) void this.#drain();
+      if (!this.#isBusy) void detached(() => this.#drain());
     });
   }
 

@@ -81,3 +81,14 @@ export class CallbackContext<T> {
 export function inOwnContext<T>(callback: () => T): T {
   return new AsyncResource('conclave:callback').runInAsyncScope(callback);
 }
+
+// A request may be loading this module, and Node has no API for an empty context, so this removes the inherited
+// stores. On a runtime that keeps them elsewhere, `root` has the context of the import.
+const root = new AsyncResource('conclave:background');
+for (const key of Object.getOwnPropertySymbols(root))
+  if (/^(kResourceStore|context_frame)$/.test(key.description ?? '')) Reflect.set(root, key, undefined);
+
+/** Starts work that callers share, or that outlives its caller, without the store of any `AsyncLocalStorage`. */
+export function detached<T>(work: () => T): T {
+  return root.runInAsyncScope(inOwnContext<T>, undefined, work);
+}

@@ -1,4 +1,5 @@
 import { hostname } from 'node:os';
+import { detached } from '../base/callback-context.js';
 import { checkNamespace, type Place, sessionKey } from '../base/keys.js';
 import type { Reporter } from '../base/reporter.js';
 import { keepProcessAlive, type Runtime } from '../base/runtime.js';
@@ -127,7 +128,7 @@ export class Conclave extends Primitives implements AsyncDisposable {
     const store = new Store(transport, { runtime, reporter, timeoutMs: dialTimeoutMs, watchHeartbeatMs });
     const holder = { name, host, pid, ns: namespace };
     const thread = threadFor(store, options, watchHeartbeatMs);
-    thread?.start();
+    detached(() => thread?.start());
     const { keysPerLease = transport.hasUser ? keysPerLeaseWithUser : undefined } = options;
     const sessionOptions = { runtime, namespace, ttlMs: sessionTtlMs, holder, thread, keysPerLease };
     // Any other process that cannot do its work also loses its session.

@@ -1,3 +1,4 @@
+import { detached } from '../base/callback-context.js';
 import type { Timer } from '../base/runtime.js';
 import { TimerQueue } from './timer-queue.js';
 
@@ -109,7 +110,7 @@ export class VirtualClock {
   }
 
   #runSerialized<T>(work: () => Promise<T>): Promise<T> {
-    const done = this.#lastAdvance.then(work);
+    const done = detached(() => this.#lastAdvance.then(work));
     this.#lastAdvance = done.catch(() => {}); // the caller gets the error
     return done;
   }

@@ -1,6 +1,7 @@
+import { AsyncLocalStorage } from 'node:async_hooks';
 import { expect, it } from 'vitest';
 
-import { CallbackContext } from '../../src/base/callback-context.js';
+import { CallbackContext, detached } from '../../src/base/callback-context.js';
 
 it('a chain of nested callbacks does not retain the contexts that have finished', () => {
   const context = new CallbackContext<string>();
@@ -27,4 +28,13 @@ it('contexts are independent of each other', () => {
 
   expect(inA(() => inB(read))).toEqual([['a'], ['b']]);
   expect(inA(() => inB(() => a.exit(read)))).toEqual([[], ['b']]);
+});
+
+it('detached work sees neither the store of its caller nor one that earlier work entered', () => {
+  const tenant = new AsyncLocalStorage<string>();
+  detached(() => tenant.enterWith('earlier'));
+
+  const seen = tenant.run('caller', () => [detached(() => tenant.getStore()), tenant.getStore()]);
+
+  expect(seen).toEqual([undefined, 'caller']);
 });

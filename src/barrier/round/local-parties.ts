@@ -1,3 +1,4 @@
+import { detached } from '../../base/callback-context.js';
 import { Cancellation, whenAborted } from '../../base/cancellation.js';
 import type { Timer } from '../../base/runtime.js';
 import type { Wait } from '../../base/wait.js';
@@ -222,8 +223,8 @@ export class LocalParties {
     if (!this.#proposal) return;
     const { runtime } = this.#spec.session.options;
     const deferralMs = isDesignated(this.#proposal) ? 0 : proposalDelayMs * (1 + runtime.random());
-    if (delayMs + deferralMs === 0) void this.#attempt();
-    else this.#timer = runtime.setTimer(delayMs + deferralMs, () => void this.#attempt());
+    if (delayMs + deferralMs === 0) void detached(() => this.#attempt());
+    else this.#timer = runtime.setTimer(delayMs + deferralMs, () => void detached(() => this.#attempt()));
   }
 
   /** Never rejects. */

@@ -1,3 +1,4 @@
+import { AsyncResource } from 'node:async_hooks';
 import { MessageChannel, receiveMessageOnPort, Worker } from 'node:worker_threads';
 import type { Reporter } from '../../base/reporter.js';
 import type { clockOriginMs, sharedClockMs } from '../../base/runtime.js';
@@ -38,6 +39,8 @@ export class Launcher {
   readonly #library: Library;
   readonly #secrets: Partial<Secrets> = {};
   #onStarted: (failure?: Error) => void = () => {};
+  /** The `password` and `tls` functions run in the async context of `connect`. */
+  readonly #connectContext = new AsyncResource('conclave:connect');
   #worker: Worker | undefined;
 
   constructor(options: EtcdTransportOptions, library: Library) {
@@ -129,7 +132,7 @@ export class Launcher {
   async #read(name: keyof Secrets): Promise<void> {
     const read = this.options[name];
     try {
-      if (typeof read === 'function') await read();
+      if (typeof read === 'function') await this.#connectContext.runInAsyncScope(() => read());
     } catch {
       this.#share(name, this.#secrets[name]); // the previous value may still be valid
     }

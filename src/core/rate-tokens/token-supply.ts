@@ -1,3 +1,4 @@
+import { detached } from '../../base/callback-context.js';
 import { Cancellation, whenAborted } from '../../base/cancellation.js';
 import { LinkedList } from '../../base/linked-list.js';
 import { sleep } from '../../base/runtime.js';
@@ -136,7 +137,7 @@ export class TokenSupply {
         reject(wait.ended.reason);
       });
       wait.waitReason = this.#isQueued ? this.#exhaustedReason : noResponse;
-      if (!this.#isSupplying) void this.#supply();
+      if (!this.#isSupplying) void detached(() => this.#supply());
     });
   }
 

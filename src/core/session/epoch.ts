@@ -1,3 +1,4 @@
+import { detached } from '../../base/callback-context.js';
 import { isConclaveError, NotFoundError } from '../../base/errors.js';
 import { dequeueReads, type PendingRead, type Reading } from '../../store/read/read-batcher.js';
 import { fastBackoff, isStoreOpen, isUnavailableOrUnknown, retry } from '../../store/request/retry.js';
@@ -106,7 +107,7 @@ export class Epoch {
    */
   async fenceThenTryRead(ops: readonly GetOp[]): Promise<Reading> {
     const fenced = new Promise<Reading>((resolve) => this.#pending.push({ ops, resolve }));
-    if (!this.#bumping) void this.#drain();
+    if (!this.#bumping) void detached(() => this.#drain());
     return raceSignal(fenced, this.#ended);
   }
 

@@ -1,3 +1,4 @@
+import { detached } from '../../base/callback-context.js';
 import type { Timer } from '../../base/runtime.js';
 import { backoffMs, type BackoffPolicy, restartBackoff } from '../../store/request/retry.js';
 import type { Store } from '../../store/store.js';
@@ -90,7 +91,7 @@ export class KeepAliveThread {
 
   #dispatch(message: FromThread): void {
     if (message.kind === 'renewed') this.#failures = 0;
-    this.#sessions.get(message.leaseId)?.handleEvent(message);
+    detached(() => this.#sessions.get(message.leaseId)?.handleEvent(message));
   }
 
   #send(command: ThreadCommand): void {

@@ -1,3 +1,4 @@
+import { detached } from '../../base/callback-context.js';
 import type { Signal } from '../../base/cancellation.js';
 import { weakMemo } from '../../base/collections.js';
 import { sleep } from '../../base/runtime.js';
@@ -110,7 +111,7 @@ class LeasePool {
     const lease: PooledLease = { session: opening, reserved: 0, wasUsed: true };
     this.#leases.add(lease);
     // The sweep rejects only when the session ends, which also ends its extensions.
-    if (!this.#isSweeping) this.#sweep().catch(() => {});
+    if (!this.#isSweeping) detached(() => this.#sweep()).catch(() => {});
     return lease;
   }
 

@@ -46,6 +46,7 @@
  * immediately after an abort, or after a timeout if the outcome is still unknown 5 seconds later.
  */
 import { CallOrder } from '../../base/call-order.js';
+import { detached } from '../../base/callback-context.js';
 import type { Signal } from '../../base/cancellation.js';
 import { mapLazily, weakMemo } from '../../base/collections.js';
 import { isConclaveError } from '../../base/errors.js';
@@ -251,7 +252,7 @@ export class Producer {
     let outcomes = pending.coalesce(traced, this.#strategy, call);
     if (!outcomes) {
       outcomes = pending.add(traced, this.#strategy, call);
-      if (!pending.isDraining) void this.#drain(pending);
+      if (!pending.isDraining) void detached(() => this.#drain(pending));
     }
     const enqueueing = outcomes.then((all) => this.#report(jobs, all, call));
     sending?.endWith(enqueueing);
@@ -391,7 +392,7 @@ export class Producer {
       return { existing: undefined, groups: [], failure: { error } };
     } finally {
       pending.replacing.delete(job.id);
-      if (!pending.isDraining) void this.#drain(pending);
+      if (!pending.isDraining) void detached(() => this.#drain(pending));
     }
   }
 

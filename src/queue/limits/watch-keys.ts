@@ -1,4 +1,5 @@
 import { toText } from '../../base/bytes.js';
+import { detached } from '../../base/callback-context.js';
 import type { ClientContext } from '../../core/context/client-context.js';
 import type { KeyRange } from '../../store/model/operations.js';
 import type { KeyValue, StoreEvent } from '../../store/model/results.js';
@@ -29,9 +30,8 @@ export async function watchKeys(
       signal,
     );
   const shouldRetry = (): boolean => !signal.aborted;
-  await retry(runtime, watch, { signal, shouldRetry, backoff: restartBackoff, isBackground: true }).catch(
-    () => {},
-  );
+  const options = { signal, shouldRetry, backoff: restartBackoff, isBackground: true };
+  await detached(() => retry(runtime, watch, options)).catch(() => {});
 }
 
 class KeysReplica implements Replica<KeysAt> {

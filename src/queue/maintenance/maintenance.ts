@@ -1,3 +1,4 @@
+import { detached } from '../../base/callback-context.js';
 import { weakMemo } from '../../base/collections.js';
 import { isConclaveError } from '../../base/errors.js';
 import { sleep } from '../../base/runtime.js';
@@ -101,7 +102,7 @@ export class QueueMaintenance {
           ]);
         },
       });
-      void this.#stopWhenUnused(candidacy, () => candidacies.delete(layout.prefix));
+      void detached(() => this.#stopWhenUnused(candidacy, () => candidacies.delete(layout.prefix)));
     }
     candidacy.uses++;
     return () => {
@@ -157,7 +158,7 @@ export class QueueMaintenance {
     const { client, layout } = this.#context;
     const campaign = new Campaign(client, { ...role, title: `${layout.title}: maintenance` }, stop.signal);
     campaigns.push(campaign);
-    void campaign.run();
+    void detached(() => campaign.run());
   }
 
   /** Other errors affect every process alike, or end the session. */

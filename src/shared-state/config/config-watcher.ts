@@ -1,5 +1,6 @@
 import { setMaxListeners } from 'node:events';
 import { toBytes } from '../../base/bytes.js';
+import { detached } from '../../base/callback-context.js';
 import { whenAborted } from '../../base/cancellation.js';
 import { ClosedError } from '../../base/errors.js';
 import { sleep } from '../../base/runtime.js';
@@ -142,7 +143,7 @@ export class ConfigWatcher {
     if (prepared) await raceSignal(raceSignal(prepared, this.signal), closing);
     closing.throwIfAborted();
     this.signal.throwIfAborted();
-    this.#running ??= this.#client.track(this.#run());
+    this.#running ??= detached(() => this.#client.track(this.#run()));
   }
 
   async #run(): Promise<void> {

@@ -1,4 +1,5 @@
 import { abortableRead, type AbortOptions } from '../../base/abort-options.js';
+import { detached } from '../../base/callback-context.js';
 import { ConflictError } from '../../base/errors.js';
 import { idsKey } from '../../base/keys.js';
 import { checkIntegerRange } from '../../base/numbers.js';
@@ -143,7 +144,7 @@ class IdPool {
       resolve(this.#issue(count));
     }
     if (!this.#isReserving && (this.#waiting.length > 0 || this.#left() * 2 <= this.#block))
-      void this.#reserve();
+      void detached(() => this.#reserve());
   }
 
   #left(): number {

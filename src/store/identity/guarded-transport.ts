@@ -1,3 +1,4 @@
+import { detached } from '../../base/callback-context.js';
 import type { Signal } from '../../base/cancellation.js';
 import { describeLookalike, shimRejection } from '../../base/lookalikes.js';
 import { raceSignal } from '../../base/wait.js';
@@ -141,7 +142,7 @@ export class GuardedTransport implements Transport {
     const start = (failure?: TransportError): void => {
       if (failure) ended(unsent(failure));
       if (isClosed) return;
-      inner = open({ ...listener, message, ended });
+      inner = detached(() => open({ ...listener, message, ended }));
       for (const command of buffered.splice(0)) inner.send(command);
     };
     if (this.#mustChoose) void this.#identity.choose(endpoint).then(start);

@@ -1,5 +1,6 @@
 import type { Socket } from 'node:net';
 
+import { detached } from '../../base/callback-context.js';
 import { isUntrusted } from '../../store/request/outcome.js';
 import { clockWithoutStalls } from '../../store/request/stall-timer.js';
 import { memberProbe } from '../../store/model/operations.js';
@@ -195,7 +196,7 @@ export class EtcdConnection implements Tokens {
   /** Connects lazily on the first call, because administration without a login never uses this connection. */
   #connect(): Promise<Http2Connection> {
     if (!this.#http2) {
-      this.#http2 = this.#withDialTimeout('connecting', () => this.#open());
+      this.#http2 = detached(() => this.#withDialTimeout('connecting', () => this.#open()));
       this.#http2.catch(this.#onDown); // even if no call is waiting for the connection
     }
     return this.#http2;

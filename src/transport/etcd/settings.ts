@@ -1,3 +1,4 @@
+import { AsyncResource } from 'node:async_hooks';
 import { normalizeAddresses } from '../../base/addresses.js';
 import type { Runtime } from '../../base/runtime.js';
 import { endpointText } from '../../store/request/endpoints.js';
@@ -98,7 +99,7 @@ function checkHost(endpoint: string): void {
 }
 
 function toTlsReader(tls: EtcdTransportOptions['tls'] = {}): TransportSettings['tls'] {
-  if (typeof tls === 'function') return async () => checkedTls(await tls());
+  if (typeof tls === 'function') return AsyncResource.bind(async () => checkedTls(await tls()));
   const checked = checkedTls(tls);
   return () => checked;
 }
@@ -110,5 +111,8 @@ function toLogin(
   if (username === undefined && password === undefined) return undefined;
   if (username === undefined || username === '' || password === undefined)
     throw new TypeError('username and password must be specified together');
-  return { username, password: typeof password === 'function' ? password : () => password };
+  return {
+    username,
+    password: typeof password === 'function' ? AsyncResource.bind(password) : () => password,
+  };
 }

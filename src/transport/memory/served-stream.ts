@@ -1,3 +1,4 @@
+import { detached } from '../../base/callback-context.js';
 import type { Stream, StreamListener, TransportError } from '../../store/transport.js';
 
 /** The server side of a stream, which can also end the stream with an error. */
@@ -70,7 +71,7 @@ export class SendQueue<Message> {
   }
 
   #deliverSoon(): void {
-    void Promise.resolve().then(() => this.#deliver());
+    void detached(() => Promise.resolve().then(() => this.#deliver()));
   }
 
   #deliver(): void {
