@@ -87,8 +87,10 @@ export interface Problem extends Symptom {
 export interface TicketView {
   readonly key: string;
   readonly fencingToken: string;
-  /** Absent for other kinds of clients (Go, etcdctl). */
+  /** Absent for reservations, and for other kinds of clients (Go, etcdctl). */
   readonly holder?: Holder;
+  /** The owner of a reservation, which has no process or session. */
+  readonly owner?: string;
   /** The lease of its session, as in the key `<ns>/session/<lease>`. */
   readonly lease?: string;
   /** When it joined the wait queue. */
@@ -369,6 +371,8 @@ export interface WaitView {
   readonly since?: string;
   /** The first 5 holders of a lock. */
   readonly holders: readonly ProcessId[];
+  /** The owner of the reservation that holds the lock. */
+  readonly owner?: string;
   readonly problem?: Problem;
 }
 

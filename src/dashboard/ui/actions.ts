@@ -1,6 +1,7 @@
 import { counted } from '../../base/format.js';
 import { checkNamespace, encodeName } from '../../base/keys.js';
 import { checkOptions } from '../../base/wait.js';
+import { describeOwner } from '../../core/wait-queue/ticket-value.js';
 import type { Conclave, LineKind } from '../../index.js';
 import type { Action, TargetKind } from './action.js';
 import { HttpError } from './responses.js';
@@ -89,8 +90,8 @@ export async function perform(conclave: Conclave, action: Action): Promise<strin
         fencingToken: BigInt(action.fencingToken),
       };
       const released = await conclave.forceRelease(kind as LineKind, name, options);
-      if (!released) throw conflict(`That process no longer holds or waits for ${name}`);
-      return `Force-released ${name} from ${released.holder?.name ?? 'another program'}.`;
+      if (!released) throw conflict(`That holder or waiter of ${name} is already gone`);
+      return `Force-released ${name} from ${released.holder?.name ?? describeOwner(released.owner)}.`;
     }
     case 'pause':
       await conclave.queue(name).pause(groupOf(action));

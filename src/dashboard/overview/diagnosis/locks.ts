@@ -1,5 +1,5 @@
 import { counted } from '../../../base/format.js';
-import { contentOf } from '../../../core/wait-queue/ticket-value.js';
+import { contentOf, reservationOwner } from '../../../core/wait-queue/ticket-value.js';
 import type { KeyValue } from '../../../store/model/results.js';
 import { idOf, isSameResource, processKey } from '../resource-id.js';
 import type { DecodedWaitQueue } from '../resources/wait-queues.js';
@@ -136,6 +136,12 @@ function describeHolders(
       title: 'Holder without a lease',
       text: `${held}. The holder's key has no lease and will never expire`,
       advice: 'If no process is using the lock, force-release it.',
+    };
+  if (reservationOwner(holder) !== undefined)
+    return {
+      title: 'Long wait for a reserved lock',
+      text: held,
+      advice: 'Wait for the reservation to expire. If its work was abandoned, force-release the lock.',
     };
   // Any holder that is still working may release the lock.
   const blocker = others.every((each) => blockerOf(each, waitQueue, activities))

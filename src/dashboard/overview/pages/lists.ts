@@ -1,3 +1,4 @@
+import { reservationOwner } from '../../../core/wait-queue/ticket-value.js';
 import type { KeyValue } from '../../../store/model/results.js';
 import { compareIds, compareStrings, idOf, processKey } from '../resource-id.js';
 import { barrierView } from '../resources/barriers.js';
@@ -61,7 +62,7 @@ export function topRows(snapshot: Snapshot, request: ListRequest): TopRows {
 
 /** How to search and show one kind of resource. */
 interface Traits<Item, Row> {
-  /** Returns the names of the processes that the search also matches. */
+  /** Returns the names of the processes and owners that the search also matches. */
   readonly namesOf: (item: Item) => readonly (string | undefined)[];
   readonly sizeOf: (item: Item) => number;
   readonly rowOf: (item: Item) => Row;
@@ -148,7 +149,7 @@ function listsOf(snapshot: Snapshot, { namespace, search = '' }: ListRequest, se
 }
 
 function namesIn(tickets: readonly KeyValue[]): readonly (string | undefined)[] {
-  return tickets.map((ticket) => holderOf(ticket)?.name);
+  return tickets.map((ticket) => holderOf(ticket)?.name ?? reservationOwner(ticket));
 }
 
 function followsResource(cursor: string): (item: ResourceId) => boolean {

@@ -1,4 +1,5 @@
 import { isoTime } from '../../../base/runtime.js';
+import { reservationOwner } from '../../../core/wait-queue/ticket-value.js';
 import type { KeyValue } from '../../../store/model/results.js';
 import { problemOf } from '../diagnosis/root-causes.js';
 import type { ObservedWait } from '../diagnosis/waits.js';
@@ -85,9 +86,11 @@ export function processDetails(snapshot: Snapshot, { name, host, pid }: ProcessI
 
 export function waitView({ problemsOf }: Snapshot, { resource, since, holders }: ObservedWait): WaitView {
   const [problem] = problemsOf(resource);
+  const owner = holders[0] && reservationOwner(holders[0]);
   return {
     ...{ resource: resourceOf(resource), since: isoTime(since) },
     holders: holdersOf(holders.slice(0, maxInRow)).map(({ name, host, pid }) => ({ name, host, pid })),
+    ...(owner !== undefined && { owner }),
     ...(problem && { problem }),
   };
 }

@@ -44,7 +44,7 @@ export class Sessions {
   }
 }
 
-/** The session key is the shortest. The others are release requests and notices. */
+/** The session key is the shortest. The others are release requests, notices and receipts. */
 function leaseIn(kvs: readonly KeyValue[]): SessionLease | undefined {
   const [session] = kvs.toSorted((a, b) => a.key.length - b.key.length);
   return session && { lease: session.lease, holder: holderOf(session), extended: extendedLeaseIn(session) };

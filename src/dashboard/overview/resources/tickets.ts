@@ -1,5 +1,5 @@
 import { toText } from '../../../base/bytes.js';
-import { contentOf, readTicket } from '../../../core/wait-queue/ticket-value.js';
+import { contentOf, readTicket, reservationOwner } from '../../../core/wait-queue/ticket-value.js';
 import type { Holder } from '../../../core/session/holder.js';
 import type { KeyValue } from '../../../store/model/results.js';
 import type { ResourceKind, TicketView } from '../views.js';
@@ -11,13 +11,14 @@ const maxValueLength = 200;
 export function ticketView(kind: ResourceKind, ticket: KeyValue): TicketView {
   const content = contentOf(ticket);
   const info = content && readTicket(ticket);
+  const owner = reservationOwner(ticket);
   // A Go client stores only the value of the candidate.
   const value = kind === 'election' ? (content ? content.value : toText(ticket.value)) : undefined;
   return {
     key: toText(ticket.key),
     fencingToken: String(ticket.createRevision),
     ...(info?.holder && { holder: info.holder }),
-    ...(ticket.lease !== 0n && { lease: leaseOf(ticket) }),
+    ...(owner === undefined ? ticket.lease !== 0n && { lease: leaseOf(ticket) } : { owner }),
     ...(info?.since !== undefined && { since: info.since }),
     ...(info?.heldSince !== undefined && { heldSince: info.heldSince }),
     ...(info?.mode && { mode: info.mode }),

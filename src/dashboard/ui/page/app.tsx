@@ -6,7 +6,7 @@ import { Announcements } from './announcements.js';
 import { Confirm, type Confirmation, ConfirmationDialog } from './confirmation.js';
 import { ConnectionNotice } from './connection-notice.js';
 import { Content } from './content.js';
-import { SearchText, ShowsNamespaces } from './names.js';
+import { Name, SearchText, ShowsNamespaces } from './names.js';
 import { type Filter, filterOf, hrefOf, listTitles, parseRoute, type PageRoute } from './route.js';
 import { ScrollAnchor } from './scroll-anchor.js';
 import { isTokenInUrl, adoptToken } from './token.js';
@@ -45,7 +45,7 @@ function App(): JSX.Element {
         <div role="status" class="toast">
           {result !== undefined && (
             <p>
-              {result}{' '}
+              <Name>{result}</Name>{' '}
               <button type="button" onClick={() => setResult(undefined)}>
                 Close
               </button>

@@ -81,7 +81,7 @@ export function ConfirmationDialog({ confirmation, onClose }: ConfirmationDialog
         <p id="consequence">{confirmation.consequence}</p>
         {needsReason && (
           <label>
-            Reason (sent to the holder)
+            Reason
             <input
               value={reason}
               maxLength={200}

@@ -59,7 +59,7 @@ function Lead({ lock }: { readonly lock: LockView }): JSX.Element {
     return <p class="lead">{waiterCount === 0 ? 'No holders or waiters.' : 'No holders.'}</p>;
   return (
     <p class="lead">
-      {label} <HolderName holder={first.holder} />
+      {label} <HolderName holder={first.holder} owner={first.owner} />
       {holderCount > 1 && ` and ${counted(holderCount - 1, 'other')}`}
       {limit !== undefined && ` (${permitsText(used, limit)})`}
       {(first.heldSince ?? first.since) !== undefined && (
@@ -81,7 +81,7 @@ function Lead({ lock }: { readonly lock: LockView }): JSX.Element {
 
 function RequestRelease({ lock }: { readonly lock: LockView }): JSX.Element | null {
   const [first] = lock.holders;
-  if (first === undefined) return null;
+  if (first?.holder === undefined) return null; // only a Conclave process can receive the request
   const recipients =
     lock.holderCount > 1 ? (
       `its ${numberText(lock.holderCount)} holders`
@@ -99,8 +99,8 @@ function RequestRelease({ lock }: { readonly lock: LockView }): JSX.Element | nu
         ),
         consequence: (
           <>
-            This sends a release request to {recipients}. Applications that handle release requests finish
-            their current work first. Other applications ignore the request.
+            This sends a release request with your reason to {recipients}. Applications that handle release
+            requests finish their current work first. Other applications ignore the request.
           </>
         ),
         verb: 'Request release',
@@ -118,7 +118,7 @@ function targetOf({ namespace, kind, name }: LockView): Target {
 
 function holderColumns(lock: LockView, others: readonly LockView[]): Column<TicketView>[] {
   return [
-    { title: 'Process', cell: ({ holder }) => <HolderName holder={holder} /> },
+    { title: 'Holder', cell: ({ holder, owner }) => <HolderName holder={holder} owner={owner} /> },
     { title: 'Held for', cell: (ticket) => <HeldFor ticket={ticket} /> },
     ...kindColumns(lock),
     { title: 'Other locks', cell: (ticket) => otherLocks(ticket, others) },
@@ -161,7 +161,7 @@ function otherLocks({ lease }: TicketView, others: readonly LockView[]): JSX.Ele
           waits for <ResourceLink resource={other} />{' '}
           {other.holders[0] && (
             <small>
-              (held by <HolderName holder={other.holders[0].holder} />){' '}
+              (held by <HolderName holder={other.holders[0].holder} owner={other.holders[0].owner} />){' '}
             </small>
           )}
         </span>
@@ -177,14 +177,14 @@ function ForceRelease({
   readonly lock: LockView;
   readonly ticket: TicketView;
 }): JSX.Element {
-  const { key, fencingToken } = ticket;
+  const { key, fencingToken, holder, owner } = ticket;
   return (
     <ActionButton
-      about={ticket.holder?.name ?? key}
+      about={holder?.name ?? owner ?? key}
       confirmation={{
         title: (
           <>
-            Force-release <Name>{lock.name}</Name> from <HolderName holder={ticket.holder} />?
+            Force-release <Name>{lock.name}</Name> from <HolderName holder={holder} owner={owner} />?
           </>
         ),
         consequence: (
@@ -198,6 +198,7 @@ function ForceRelease({
             )}{' '}
             takes over{lock.holderCount > 1 && ' once the remaining holders allow it'}. Later writes by the
             old holder are rejected only by systems that check fencing tokens.
+            {holder ? ' The holder receives your reason.' : ' The holder is not notified.'}
           </>
         ),
         verb: 'Force-release',

@@ -79,7 +79,7 @@ function HeldBy({
   if (first === undefined) return <span class="muted">none</span>;
   return (
     <>
-      <HolderName holder={first.holder} />
+      <HolderName holder={first.holder} owner={first.owner} />
       {holderCount > 1 && <small> and {numberText(holderCount - 1)} more</small>}
       {limit !== undefined && <small> ({permitsText(used, limit)})</small>}
     </>

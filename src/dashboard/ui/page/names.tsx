@@ -64,8 +64,19 @@ function codeOf(character: string): string {
   return `U+${(character.codePointAt(0) ?? 0).toString(16).toUpperCase().padStart(4, '0')}`;
 }
 
-/** Shows the name, host and pid of a process, and links to its page. */
-export function HolderName({ holder }: { readonly holder: ProcessId | undefined }): JSX.Element {
+export interface HolderProps {
+  readonly holder?: ProcessId | undefined;
+  readonly owner?: string | undefined;
+}
+
+/** Shows the name, host and pid of a process with a link to its page, or the owner of a reservation. */
+export function HolderName({ holder, owner }: HolderProps): JSX.Element {
+  if (owner !== undefined)
+    return (
+      <span class="holder">
+        the reservation of <Name>{owner}</Name>
+      </span>
+    );
   if (holder === undefined) return <span class="holder">another program</span>;
   const address = `${holder.host}:${holder.pid}`;
   return (

@@ -3,7 +3,7 @@ import { counted, numberText, plural } from '../../../base/format.js';
 import type { ProcessDetails, ResourceId, ResourceKind, WaitView } from '../../overview/views.js';
 import { Age } from './age.js';
 import { HeldFor, ticketKey } from './locks.js';
-import { JobIdLink, kindLabels, Name, ProcessLink, ResourceLink } from './names.js';
+import { HolderName, JobIdLink, kindLabels, Name, ProcessLink, ResourceLink } from './names.js';
 import { ProblemList, whyColumn } from './problems.js';
 import { resourceKey } from './route.js';
 import { Section } from './section.js';
@@ -82,8 +82,12 @@ function WaitTable({ waits }: { readonly waits: readonly WaitView[] }): JSX.Elem
     ...whyColumn(waits),
     {
       title: 'Held by',
-      cell: ({ holders }) =>
-        holders.map((holder, index) => [index > 0 && ', ', <ProcessLink process={holder} />]),
+      cell: ({ holders, owner }) =>
+        owner !== undefined ? (
+          <HolderName owner={owner} />
+        ) : (
+          holders.map((holder, index) => [index > 0 && ', ', <ProcessLink process={holder} />])
+        ),
     },
     { title: 'Wait time', cell: ({ since }) => since && <Age since={since} /> },
   ];

@@ -1,12 +1,10 @@
 import type { JSX } from 'preact';
 import { plural } from '../../../base/format.js';
 import type { WaitCycle, LockView, ResourceId } from '../../overview/views.js';
-import type { Holder } from '../../../core/session/holder.js';
-import { HolderName, ResourceLink } from './names.js';
+import { HolderName, type HolderProps, ResourceLink } from './names.js';
 
-/** A process that holds one lock and waits for the lock of the next link. */
-interface Link {
-  readonly holder?: Holder | undefined;
+/** A process that holds one lock and waits for the lock of the next link. A reservation ends a chain. */
+interface Link extends HolderProps {
   readonly lease?: string | undefined;
   readonly holds: ResourceId;
   readonly waitsFor?: ResourceId | undefined;
@@ -27,9 +25,9 @@ export function WaitChain({ label, links, isClosed = false }: WaitChainProps): J
   return (
     <div class={isClosed ? 'chain closed' : 'chain'}>
       <ol aria-label={label}>
-        {links.map(({ holder, lease, holds, waitsFor }) => (
+        {links.map(({ holder, owner, lease, holds, waitsFor }) => (
           <li key={`${lease ?? ''} ${holds.namespace} ${holds.kind} ${holds.name}`}>
-            <HolderName holder={holder} />
+            <HolderName holder={holder} owner={owner} />
             <span class="holds">
               holds <ResourceLink resource={holds} />
             </span>
@@ -78,7 +76,7 @@ export function blockingChain(lock: LockView, others: readonly LockView[]): Link
     const next: readonly [LockView, LockView['holders'][number]] | undefined = firstWait(holds, others);
     const holder = next?.[1] ?? holds.holders[0];
     if (holder === undefined) break;
-    links.push({ holder: holder.holder, lease: holder.lease, holds, waitsFor: next?.[0] });
+    links.push({ ...holder, holds, waitsFor: next?.[0] });
     current = next?.[0];
   }
   return links;

@@ -8,6 +8,7 @@ import { commandLine } from '../../../cli/fixture.js';
 import { guardMs, pollOptions } from '../../../support/rig/timeouts.js';
 import { mentioning } from '../../../support/mentioning.js';
 import { Chromium } from './browser.js';
+import { overflow } from './fixture.js';
 
 /** End-to-end tests with a real browser, `conclave ui` and a real etcd. */
 const cli = commandLine();
@@ -69,6 +70,35 @@ it('shows a held lock in another namespace whose name contains a script', async 
   await screen(page, '.lead .holder').toBe('');
   program.child.kill('SIGTERM');
   expect(await program.ended).toMatchObject({ status: 0, stderr: '' });
+});
+
+it.each([1280, 360])('shows and force-releases a reservation in a window of %i pixels', async (width) => {
+  const { url } = await startUi('--allow-changes');
+  const mutex = cli.other.mutex(cli.name);
+  await mutex.tryReserve({ owner: `run-7\u202e<b>${'x'.repeat(480)}`, ttlMs: 600_000 });
+  const waiting = cli.other.mutex('outer').run(() => mutex.run(() => {}));
+  const page = await browser.open(url, { width });
+  const expectOwnerIn = async (selector: string): Promise<void> => {
+    await screen(page, selector).toContain('reservation of run-7U+202E<b>x');
+    expect(await page.locator('body').innerText()).not.toContain('another program');
+    expect(await page.getByRole('link', { name: 'run-7' }).count()).toBe(0);
+    expect(await overflow(page)).toBeLessThanOrEqual(0);
+  };
+
+  await expectOwnerIn('table');
+  await page.goto(`${url}#/mutex/conclave/outer`);
+  await expectOwnerIn('.chain');
+  await page.locator('.lead .process').click();
+  await expectOwnerIn('[aria-label=Waits]');
+  await page.locator('[aria-label=Waits] .resource').click();
+  await expectOwnerIn('.lead');
+  expect(await headingButton(page).count()).toBe(0);
+  await rowButtons(page, 'run-7').click();
+  await expectOwnerIn('dialog');
+  await page.keyboard.press('Escape');
+  await press(rowButtons(page, 'run-7'), 'abandoned');
+  await screen(page, '[role=status]').toContain('run-7U+202E');
+  await waiting;
 });
 
 it('requests the release of a lock, force-releases it and logs both actions', async () => {

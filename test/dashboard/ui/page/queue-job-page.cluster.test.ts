@@ -142,6 +142,14 @@ it('links a running job to its worker, to the lock that probably blocks it, and 
   expect(await page.locator('.problems').innerText()).toContain('two processes wait');
 });
 
+it('names the owner of the reservation that probably blocks a running job', async () => {
+  const page = await open(
+    jobPage({ state: 'running', blockedBy: { ...blockedBy, holders: [], owner: 'run-7' } }),
+  );
+  expect(await page.locator('.blocker').innerText()).toContain('run-7');
+  expect(await hrefs(page.locator('.blocker'))).toEqual(['#/mutex/shop/orders%2F42']);
+});
+
 it.each([
   ['ready', 1],
   ['running', 0],

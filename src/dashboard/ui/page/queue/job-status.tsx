@@ -59,10 +59,11 @@ function relevantProblem({ queue: { problem, claims }, job }: JobStatusProps): P
 }
 
 /** Says "probably" because etcd shows only that the worker's process waits, not which of its tasks does. */
-function Blocker({ wait: { resource, since, holders } }: { readonly wait: WaitView }): JSX.Element {
+function Blocker({ wait: { resource, since, holders, owner } }: { readonly wait: WaitView }): JSX.Element {
   return (
     <p class="blocker">
       Its handler is probably waiting for {kindLabels[resource.kind]} <ResourceLink resource={resource} />
+      {owner !== undefined && [', held by ', <HolderName owner={owner} />]}
       {holders.map((holder, index) => (
         <span key={processRowKey(holder)}>
           {index === 0 ? ', held by ' : ', '}

@@ -1,0 +1,83 @@
+import { beforeEach, expect, it } from 'vitest';
+import { createUi } from '../../../src/dashboard/ui/index.js';
+import { mentioning } from '../../support/mentioning.js';
+import { fixtureForEach, mails } from './fixture.js';
+
+const fixture = fixtureForEach();
+const thing = { namespace: 'conclave', kind: 'mutex', name: 'm' } as const;
+const owner = 'Run-7';
+let ticket: { key: string; fencingToken: string };
+
+beforeEach(async () => {
+  const { key, fencingToken } = (await fixture.api.mutex('m').tryReserve({ owner, ttlMs: 3_600_000 }))!;
+  ticket = { key, fencingToken: String(fencingToken) };
+});
+
+it('shows and finds a reservation by its owner, without a session', async () => {
+  await fixture.worker.mutex('other').acquire();
+  const { page } = await fixture.read({ view: 'locks', search: 'run-7' });
+  expect(page.rows.map(({ holders }) => holders)).toEqual([[{ ...ticket, owner }]]);
+});
+
+it('counts a reservation as a holder, but neither it nor its receipt as a session or process', async () => {
+  const { page } = await fixture.read({ view: 'processes' });
+  expect(page.rows).toMatchObject([{ name: 'api', holdCount: 0 }]);
+  await using ui = createUi(fixture.viewer);
+  const metrics = await (await fixture.world.run(ui.fetch(new Request('http://localhost/metrics')))).text();
+  expect(metrics).toMatch(/^conclave_sessions\{.*\} 1$/m);
+  expect(metrics).toMatch(/^conclave_lock_holders\{.*"mutex".*\} 1$/m);
+});
+
+it('reports no problem for a reservation that outlives its process', async () => {
+  await fixture.api.close();
+  await fixture.world.advance(600_000);
+  expect((await fixture.read({ view: 'processes' })).page.rows).toEqual([]);
+  expect(await fixture.problems()).toEqual([]);
+});
+
+it('names the owner for a blocked job and its process, and advises no release request', async () => {
+  await fixture.enqueue('mails', 2);
+  await fixture.work(fixture.worker.queue('mails'), ({ signal }) =>
+    fixture.worker.mutex('m').acquire({ signal }),
+  );
+  await fixture.world.advance(200_000);
+
+  const [problem] = (await fixture.read({ view: 'home' })).summary.problems;
+  const symptom = {
+    text: expect.stringMatching(mentioning('reservation', owner)) as string,
+    processes: [{ name: 'worker' }],
+  };
+  expect(problem).toMatchObject({
+    ...symptom,
+    cause: 'lock-wait',
+    consequences: [{ ...symptom, about: mails }],
+  });
+  expect(problem!.advice).not.toMatch(/request/i);
+  const { process } = await fixture.read({ view: 'process', process: problem!.processes[0]! });
+  expect(process.waits).toMatchObject([{ owner, holders: [] }]);
+});
+
+it('sees no deadlock through the process that made the reservation', async () => {
+  await fixture.worker.mutex('other').acquire();
+  await fixture.wait(fixture.worker.mutex('m').acquire());
+  await fixture.wait(fixture.api.mutex('other').acquire());
+  await fixture.world.advance(70_000);
+  expect(await fixture.causes()).toEqual(['lock-wait m > lock-wait other']);
+});
+
+it('rejects a release request, and names the owner after a force-release', async () => {
+  await using ui = createUi(fixture.viewer, { allowChanges: true });
+  const post = async (action: object): Promise<[number, string]> => {
+    const body = JSON.stringify({ thing, reason: 'abandoned', ...action });
+    const request = new Request('http://localhost/do', {
+      method: 'POST',
+      headers: { 'x-conclave': '1' },
+      body,
+    });
+    const response = await fixture.world.run(ui.fetch(request));
+    return [response.status, await response.text()];
+  };
+  expect(await post({ do: 'ask' })).toEqual([409, expect.stringContaining(owner)]);
+  expect(await post({ do: 'force', ...ticket })).toEqual([200, expect.stringContaining(owner)]);
+  expect(await post({ do: 'force', ...ticket })).toEqual([409, expect.not.stringContaining('process')]);
+});
