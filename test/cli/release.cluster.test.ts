@@ -175,3 +175,23 @@ it('a leader handles a release request in the same way', async () => {
   expect(await release('--kind', 'election', '--deadline', '30s')).toMatchObject({ status: 0 });
   expect((await program.ended).status).toBe(143);
 });
+
+it('every command names the owner of a reservation, with its control characters escaped', async () => {
+  const owner = 'run-7\u001b[31m\u009b\u202e';
+  await cli.other.mutex(cli.name).tryReserve({ owner, ttlMs: 600_000 });
+  const [json, ...results] = await Promise.all([
+    cli.run('inspect', cli.name, '--json'),
+    cli.run('status'),
+    cli.run('ls'),
+    cli.run('lock', cli.name, '--try'),
+    release(),
+  ]);
+  results.push(await release('--force'));
+
+  expect(JSON.parse(json.stdout)).toMatchObject({ holders: [{ owner }] });
+  expect(results.map(({ status }) => status)).toEqual([0, 0, 75, 75, 0]);
+  for (const { stdout, stderr } of results) {
+    expect(stdout + stderr).toMatch(/^(?=.*reserv).*run-7/m);
+    expect(stdout + stderr).not.toMatch(/another program|(?!\n)[\p{Cc}\p{Cf}]/u);
+  }
+});

@@ -108,7 +108,7 @@ function fingerprint({ holders, waiters }: ListEntry): string {
 }
 
 function lineOf({ kind, name, holders, waiters }: ListEntry): string {
-  const who = holders.map(({ holder }) => formatHolder(holder)).join(', ');
+  const who = holders.map(({ holder, owner }) => formatHolder(holder, owner)).join(', ');
   const waiting =
     waiters.length === 0 ? '' : `, ${waiters.length} ${plural(waiters.length, 'waits', 'wait')}`;
   return `${wordFor(kind)} ${name}: ${who === '' ? 'free' : `held by ${who}`}${waiting}`;

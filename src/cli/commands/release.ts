@@ -2,7 +2,7 @@ import { folderPrefix } from '../../base/keys.js';
 import { type Conclave, isConclaveError, type LineKind, type Place, type TicketInfo } from '../../index.js';
 import { type Command, command } from '../command.js';
 import { exitStatus, Failure, usageError } from '../failure.js';
-import { kindOption, kindsInUse, wordFor } from './kinds.js';
+import { inspectKind, kindOption, kindsInUse, wordFor } from './kinds.js';
 import { defined, pathOption } from '../args/option.js';
 import { parseInt64, parseTimeout } from '../args/option-values.js';
 import { withHints } from '../hints/unknown-resource.js';
@@ -19,7 +19,8 @@ Sends a release request to the holders of NAME and waits until they release it. 
 rwlock, semaphore or elect receives SIGTERM and has no deadline to exit.
 
 With --force, the next waiter acquires NAME immediately. The previous holder is notified, but can keep writing until
-the notification arrives, so the system that it writes to should check the fencing token.`,
+the notification arrives, so the system that it writes to should check the fencing token. A reservation needs
+--force, and its owner is not notified.`,
   examples: [
     'conclave release backup --reason "maintenance at 10" --deadline 1m',
     'conclave release backup --force',
@@ -50,7 +51,7 @@ the notification arrives, so the system that it writes to should check the fenci
     path: pathOption,
   },
   statuses: {
-    75: 'still held after the deadline, or the holder is not a Conclave client and cannot receive release requests',
+    75: 'still held after the deadline, or the holder cannot receive release requests (a reservation, or not a Conclave client)',
   },
   prepare(args) {
     for (const option of ['ticket', 'token'] as const)
@@ -72,7 +73,13 @@ the notification arrives, so the system that it writes to should check the fenci
     }
     const asked = await conclave
       .requestRelease(kind, place, { reason, deadlineMs })
-      .catch(rethrowUnsupported);
+      .catch(async (error: unknown) => {
+        if (!isConclaveError(error, 'UNSUPPORTED')) throw error;
+        const { holders } = await inspectKind(conclave, kind, place);
+        const who = formatHolder(undefined, holders[0]?.owner);
+        const text = `still held by ${who}, which cannot receive release requests. ${forceAdvice}`;
+        throw new Failure(exitStatus.notAcquired, text, { cause: error });
+      });
     const label = wording({ terminal: 'release requested', piped: 'asked' });
     if (!isJson) for (const each of asked) printLine(`${label}: ${describe(each)}`);
     const deadline = AbortSignal.any([AbortSignal.timeout(deadlineMs), interruption]);
@@ -142,12 +149,6 @@ async function hasDelete(changes: ReturnType<Conclave['store']['watch']>): Promi
   return false;
 }
 
-function rethrowUnsupported(error: unknown): never {
-  if (!isConclaveError(error, 'UNSUPPORTED')) throw error;
-  const text = `still held by another program, which cannot receive release requests. ${forceAdvice}`;
-  throw new Failure(exitStatus.notAcquired, text, { cause: error });
-}
-
-function describe({ holder, fencingToken, key }: TicketInfo): string {
-  return `${formatHolder(holder)}, token ${fencingToken}, ${key}`;
+function describe({ holder, owner, fencingToken, key }: TicketInfo): string {
+  return `${formatHolder(holder, owner)}, token ${fencingToken}, ${key}`;
 }

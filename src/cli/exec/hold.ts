@@ -152,7 +152,9 @@ async function describeHolders({ name, holders, isDelayed }: Resource): Promise<
     return `${JSON.stringify(name)} is in its lock delay, because the previous holder did not release it`;
   const [first, ...others] = await holders();
   // The holder may have released the resource in the meantime.
-  const who = first ? ` by ${formatHolder(first.holder)}${first.since ? ` since ${first.since}` : ''}` : '';
+  const who = first
+    ? ` by ${formatHolder(first.holder, first.owner)}${first.since ? ` since ${first.since}` : ''}`
+    : '';
   const more = others.length > 0 ? ` and ${others.length} more` : '';
   return `${JSON.stringify(name)} is held${who}${more}`;
 }

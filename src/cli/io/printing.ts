@@ -57,9 +57,10 @@ export const optionalColumns: readonly string[] = ['MODE', 'PERMITS', 'VALUE', '
 
 /** Returns the cells for a ticket: the holder, SINCE, TOKEN and the optional columns. */
 export function ticketCells(ticket: TicketInfo | Candidate): readonly string[] {
-  const { holder, since = '', fencingToken, mode = '', permits = '' } = ticket;
+  const { since = '', fencingToken, mode = '', permits = '' } = ticket;
   const { value = '', priority = '' } = 'value' in ticket ? ticket : {};
-  return [formatHolder(holder), since, String(fencingToken), mode, String(permits), value, String(priority)];
+  const who = formatHolder(ticket.holder, ticket.owner);
+  return [who, since, String(fencingToken), mode, String(permits), value, String(priority)];
 }
 
 /** Formats the time since an ISO timestamp, such as `3 m 12 s`. */
@@ -79,7 +80,8 @@ export function ageCells({ since, heldSince }: TicketInfo): readonly string[] {
   return heldSince === undefined ? ['', ageOf(since)] : [ageOf(heldSince), ''];
 }
 
-export function formatHolder(holder: Holder | undefined): string {
+export function formatHolder(holder: Holder | undefined, owner?: string): string {
+  if (owner !== undefined) return `the reservation of ${JSON.stringify(owner)}`;
   if (!holder) return 'another program';
   const process = `${holder.host}:${holder.pid}`;
   return holder.name === process ? process : `${holder.name} (${process})`;

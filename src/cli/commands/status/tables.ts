@@ -115,6 +115,7 @@ function unlessZero(number: number): string {
 
 function holdersOf({ holders: [first], holderCount }: LockView): string {
   if (!first) return 'none';
+  if (first.owner !== undefined) return `${first.owner} (reserved)`;
   const name = first.holder?.name ?? 'another program';
   return holderCount > 1 ? `${name} +${numberText(holderCount - 1)}` : name;
 }
