@@ -87,6 +87,28 @@ describe('a path shared with etcdctl lock', { timeout: guardMs }, () => {
     expect(await one.mutex({ path }).inspect()).toMatchObject({ holder: undefined, waiters: [] });
   });
 
+  it('is reserved only while etcdctl does not hold it, and granted to etcdctl only after unreserve', async () => {
+    const path = randomUUID();
+    const mutex = one.mutex({ path });
+    const options = { owner: 'run-7', ttlMs: 60_000 };
+    await using first = lock(path);
+    await first.holds();
+    expect(await mutex.tryReserve(options)).toBeUndefined();
+    expect(await mutex.unreserve('run-7')).toBe(false);
+    await first.interrupt();
+
+    const reservation = await mutex.tryReserve(options);
+    await using second = lock(path);
+    await untilWaiting(mutex, 1);
+    const { kvs } = await one.store.get(reservation!.key);
+    expect(await other.mutex({ path }).tryReserve(options)).toEqual(reservation);
+    await expect.poll(() => cluster.etcdctl('lease', 'list')).not.toContain(kvs[0]!.lease.toString(16));
+    expect(second.output).toBe('');
+    expect(await other.mutex({ path }).unreserve('run-7')).toBe(true);
+    await second.holds();
+    await second.interrupt();
+  });
+
   it('is not handed over past a waiting etcdctl', async () => {
     const path = randomUUID();
     await expectNoHandOverPast(one, path, { lock: () => lock(path), unlock: (theirs) => theirs.interrupt() });
