@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 
-import { AuthError, type Conclave, prefix, put, txn } from '../../src/index.js';
+import { AuthError, type Conclave, type Mutex, prefix, put, txn } from '../../src/index.js';
 import { eventually } from '../support/eventually.js';
 import { documentedNeeds } from './document.js';
 import { Secured } from './fixture.js';
@@ -157,6 +157,30 @@ describe('docs/operations/security.md', () => {
   });
 
   const pathNeeds = documentedNeeds('path-permission-table');
+
+  it.each([
+    ['all', 'all', needs.get('mutex')!.map((need) => `<ns>/${need}`)],
+    ['one', 'orders/42', ['<ns>/session/', '<ns>/lock/orders%2F42/']],
+    ['path', { path: '/reserved' }, pathNeeds.get('mutex')!],
+  ])('lets different users of a mutex role reserve, extend and unreserve: %s', async (role, place, given) => {
+    const namespace = `reserve-${role}`;
+    const readwrite = given.map((need) => need.replace('<ns>', namespace).replace('<path>', '/reserved'));
+    const asNewUser = async <T>(use: (mutex: Mutex) => Promise<T>): Promise<T> => {
+      const user = `user${++users}`;
+      await etcd.user(user, { readwrite });
+      await using conclave = await etcd.as(user, { namespace });
+      return await use(conclave.mutex(place));
+    };
+    const options = { owner: 'run-7', ttlMs: 600_000 };
+
+    const reservation = await asNewUser((mutex) => mutex.tryReserve(options));
+    expect(await asNewUser((mutex) => mutex.tryReserve(options))).toEqual(reservation);
+    await asNewUser(async (mutex) => {
+      expect(await mutex.tryAcquire()).toBeUndefined();
+      expect(await mutex.unreserve('run-7')).toBe(true);
+      expect(await mutex.tryAcquire()).toBeDefined();
+    });
+  });
 
   it('lists the prefixes of every feature that accepts a path', () => {
     expect([...pathNeeds.keys()].sort()).toEqual(Object.keys(usesOfPath).sort());
