@@ -1,3 +1,4 @@
+import { detached } from '../../base/callback-context.js';
 import { Cancellation, type Signal } from '../../base/cancellation.js';
 import { sleep } from '../../base/runtime.js';
 import { raceSignal } from '../../base/wait.js';
@@ -112,7 +113,7 @@ export class SessionWaiters {
     this.#report(watched.length > 0 ? 'standby' : 'watching');
     this.#subscribe(watched);
     if (this.#standbyAllowedAt > 0n && this.#waiters.size > 0 && !this.#stallChecks)
-      void this.#checkForStalls((this.#stallChecks = new Cancellation()));
+      void detached(() => this.#checkForStalls((this.#stallChecks = new Cancellation())));
   }
 
   /**
