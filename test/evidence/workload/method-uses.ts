@@ -20,7 +20,17 @@ export const methodUses: readonly Use[] = [
     await useHold(call, context, await call(lock, 'acquire', wait(context)));
     await useHold(call, context, await call(lock, 'tryAcquire'));
     await call(lock, 'run', () => work(context), wait(context));
+    await call(lock, 'tryRun', () => work(context), { maxHoldMs: limitMs(context) });
     await call(lock, 'inspect');
+  },
+
+  async (call, context) => {
+    const mutex = context.conclave.mutex('a');
+    const request = { owner: oneOf(context, 'x', 'y'), ttlMs: 2_000 };
+    const reservation = await call(mutex, 'tryReserve', request);
+    await work(context);
+    await call(mutex, 'tryReserve', { ...request, fencingToken: reservation?.fencingToken });
+    await call(mutex, 'unreserve', request.owner);
   },
 
   async (call, context) => {
@@ -40,6 +50,7 @@ export const methodUses: readonly Use[] = [
     await useHold(call, context, await call(semaphore, 'acquire', wait(context)));
     await useHold(call, context, await call(semaphore, 'tryAcquire'));
     await call(semaphore, 'run', () => work(context), wait(context));
+    await call(semaphore, 'tryRun', () => work(context), { maxHoldMs: limitMs(context) });
     await call(semaphore, 'inspect');
   },
 
