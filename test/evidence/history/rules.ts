@@ -55,6 +55,13 @@ export const rules: Readonly<Record<string, string>> = {
   release: 'the release of a force-released hold rejects, unless the session ends before etcd responds',
   taken: 'a lock is reported as taken only on evidence of a holder or waiter',
   delay: 'after a loss, no client is admitted before the lock delay has elapsed',
+  'max-hold': 'a hold is lost at the earliest maxHoldMs on its ticket, and no sooner',
+  'max-hold-hung': 'a hung holder loses its ticket one safety margin after its maxHoldMs',
+  'reservation-owner': 'a reservation has one owner, and is the oldest ticket of its mutex',
+  'reservation-write':
+    'a tryReserve writes once if it returns a token, and otherwise only if its outcome is unknown',
+  'reservation-end': 'only unreserve, a shorter extension or force ends a reservation before its ttlMs',
+  'reservation-result': 'the result of a tryReserve or unreserve matches what etcd stored',
   plan: 'shards are divided evenly, and no more of them move than necessary',
   liveness: 'every client completes a round once the faults stop',
   available: 'once the faults stop, every lock and every token becomes available, without closing any client',

@@ -1,5 +1,6 @@
 import { applicationBarriers } from '../workload/application/barriers.js';
 import { applicationHolders } from '../workload/application/holders.js';
+import { maxHoldWorkloads } from '../workload/application/max-hold.js';
 import { barrier } from '../workload/barrier.js';
 import { leadCallbacks, runCallbacks, shutdownCallbacks } from '../workload/callbacks.js';
 import { config } from '../workload/config.js';
@@ -24,6 +25,7 @@ import { priorityQueue } from '../workload/priority-queue.js';
 import { queue } from '../workload/queue.js';
 import { rate } from '../workload/rate.js';
 import { recipeQueues } from '../workload/recipe-queues.js';
+import { reservation } from '../workload/reservation.js';
 import { resizedSemaphore } from '../workload/resized-semaphore.js';
 import { retryQueue } from '../workload/retry-queue.js';
 import { rwLock } from '../workload/rw-lock.js';
@@ -77,8 +79,10 @@ export const workloads: readonly Workload[] = [
   once,
   forceRelease,
   handOver,
+  reservation,
   ...applicationHolders,
   ...applicationBarriers,
+  ...maxHoldWorkloads,
 ];
 
 export const simulatedWorkloads: readonly SimulatedWorkload[] = [

@@ -10,6 +10,13 @@ export function wasInjected(entries: readonly Entry[], ...faults: readonly strin
   );
 }
 
+/** Returns the times at which a simulation ended a client's leases early. */
+export function earlyRevocationsOf(entries: readonly Entry[]): number[] {
+  return notesOf(entries)
+    .filter(({ client, what }) => client === nemesis && ['expire', 'sudden expire'].includes(what))
+    .map(({ at }) => at);
+}
+
 /** Returns the stalls in the order in which they started. */
 export function stallsOf(entries: readonly Entry[]): Stall[] {
   return notesOf(entries)

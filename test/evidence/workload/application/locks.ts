@@ -1,4 +1,11 @@
-import { type Hold, type Lock, put, type ReadHold, type WriteHold } from '../../../../src/index.js';
+import {
+  type Hold,
+  type Lock,
+  type LockOptions,
+  put,
+  type ReadHold,
+  type WriteHold,
+} from '../../../../src/index.js';
 import { holdFacts, randomInt } from '../locking.js';
 import { randomTimeoutMs } from '../random-timeout.js';
 import type { Application } from './application.js';
@@ -13,8 +20,8 @@ export interface Scope {
   readonly isInCallback: boolean;
 }
 
-interface Target {
-  readonly lock: Pick<Lock<Hold>, 'acquire' | 'tryAcquire' | 'run'>;
+export interface Target {
+  readonly lock: Pick<Lock<Hold>, 'acquire' | 'tryAcquire' | 'run' | 'tryRun'>;
   /** The key prefixes of its tickets, relative to the namespace. */
   readonly prefixes: readonly string[];
   readonly share: number;
@@ -22,15 +29,20 @@ interface Target {
 
 const kinds: readonly Kind[] = ['mutex', 'rwLock', 'semaphore', 'multiLock'];
 /** Small enough for all readers of a run, and a power of two, so that sums are exact. */
-const readerShare = 2 ** -10;
+export const readerShare: number = 2 ** -10;
 
-function targetOf(app: Application, kind: Kind, name: string): Target {
+/** Creates a lock of this kind, with those of the options that the kind supports. */
+export function targetOf(
+  app: Application,
+  kind: Kind,
+  { name, ...options }: LockOptions & { readonly name: string },
+): Target {
   const { conclave } = app;
   switch (kind) {
     case 'mutex':
-      return { lock: conclave.mutex(name), prefixes: [`lock/${name}/`], share: 1 };
+      return { lock: conclave.mutex(name, options), prefixes: [`lock/${name}/`], share: 1 };
     case 'rwLock': {
-      const { read, write } = conclave.rwLock(name);
+      const { read, write } = conclave.rwLock(name, { reentrant: options.reentrant });
       const prefixes = [`rw/${name}/`];
       return app.withProbability(0.5)
         ? { lock: read, prefixes, share: readerShare }
@@ -44,7 +56,11 @@ function targetOf(app: Application, kind: Kind, name: string): Target {
       };
     case 'multiLock': {
       const names = [name, `${name}-${randomInt(app.context, 0, 1)}`];
-      return { lock: conclave.multiLock(names), prefixes: names.map((each) => `lock/${each}/`), share: 1 };
+      return {
+        lock: conclave.multiLock(names, options),
+        prefixes: names.map((each) => `lock/${each}/`),
+        share: 1,
+      };
     }
   }
 }
@@ -53,7 +69,7 @@ function targetOf(app: Application, kind: Kind, name: string): Target {
 export function useLock(app: Application, kind: Kind, { depth, isInCallback }: Scope): Promise<void> {
   const { random, signal } = app.context;
   const name = `depth${depth}-${randomInt(app.context, 0, 1)}`;
-  const { lock, prefixes, share } = targetOf(app, kind, name);
+  const { lock, prefixes, share } = targetOf(app, kind, { name });
   const wait = { signal, timeoutMs: randomTimeoutMs(random) };
   const enter = (hold: Hold, use: Use): Promise<void> =>
     section(app, hold, use, async () => {
@@ -93,7 +109,7 @@ export async function useManyLocks(app: Application, kind: Kind): Promise<void> 
     app.sometimesCompute();
   };
   const run = (i: number): Promise<void> =>
-    targetOf(app, kind, `${name}-${i}`).lock.run(callback, { signal });
+    targetOf(app, kind, { name: `${name}-${i}` }).lock.run(callback, { signal });
   await Promise.all([0, 1, 2, 3].map((i) => app.track(run(i))));
 }
 
@@ -112,7 +128,10 @@ export async function work(app: Application, hold: Hold | undefined, scope: Scop
 }
 
 /** Sometimes upgrades a reader or downgrades a writer. */
-async function changeMode(app: Application, hold: Hold | ReadHold | WriteHold): Promise<Hold | undefined> {
+export async function changeMode(
+  app: Application,
+  hold: Hold | ReadHold | WriteHold,
+): Promise<Hold | undefined> {
   if (app.withProbability(0.5)) return undefined;
   if ('downgrade' in hold) return callOn(app, hold, 'downgrade', () => hold.downgrade());
   return 'tryUpgrade' in hold ? callOn(app, hold, 'tryUpgrade', () => hold.tryUpgrade()) : undefined;

@@ -1,0 +1,82 @@
+/** Checks `maxHoldMs`. The rule `section` covers the holders that stop within the safety margin. */
+import { ticketNameIn } from '../../../../src/base/keys.js';
+import { earlyRevocationsOf } from '../../workload/injected-faults.js';
+import { type Evidence, nemesis } from '../../workload/workload.js';
+import { numberOf, textOf } from '../facts.js';
+import { type Lifetime, lifetimesOf } from '../lifetimes.js';
+import { type Note, notesOf, type Operation, operationsOf, type Violation } from '../record.js';
+
+/** The range of the clients' clock rates. */
+const [slowest, fastest] = [0.9, 1.1];
+const roundingMs = 1;
+/** Latency up to this does not count as a fault. A release may wait for a few other requests. */
+const latencyMs = 20;
+const releaseMs = 8 * latencyMs;
+
+/** The locks that have a lock delay. */
+interface DelayedLocks {
+  readonly prefix: string;
+  readonly delayMs: number;
+}
+
+export function checkMaxHold({ entries, changes, ttlMs }: Evidence, delayed: DelayedLocks): Violation[] {
+  const notes = notesOf(entries);
+  const lifetimes = lifetimesOf(changes);
+  const operations = operationsOf(entries);
+  const closes = operations.filter(({ call }) => call === 'close' || call === 'shutdown');
+  const revocations = earlyRevocationsOf(entries);
+  const sections = operations.filter(({ call }) => call === 'section');
+  const marginMs = Math.max(ttlMs / 5, 500);
+  const violations: Violation[] = [];
+  for (const { what, client, on, at, facts } of notes) {
+    const [key, token] = [textOf(facts, 'key'), numberOf(facts, 'token')];
+    const report = (rule: string, problem: string): void =>
+      void violations.push({ rule, what: `${client} (${key}, token ${token}) at ${at}: ${problem}` });
+    if (what === 'overdue' && numberOf(facts, 'overdueMs') > roundingMs)
+      report('max-hold', `${textOf(facts, 'belief')} ${textOf(facts, 'overdueMs')} ms after the limit`);
+    if (what !== 'limit reached') continue;
+    if (numberOf(facts, 'earlyMs') > roundingMs)
+      report('max-hold', `the hold is lost ${textOf(facts, 'earlyMs')} ms before the limit`);
+    const dueAt = at + marginMs / slowest + releaseMs;
+    // A callback that outlasts the drain timeout keeps its ticket until the lease expires.
+    const isClosed = closes.some((close) => close.on === on && close.returnedAt < dueAt);
+    const mayBeLate = isClosed || notes.some((note) => note.at < dueAt && mayDelay(note, client));
+    const tickets = lifetimes.filter(
+      (each) => each.createRevision === token && ticketNameIn(each.key) === ticketNameIn(key),
+    );
+    for (const ticket of tickets) {
+      if (ticket.deletedAt > dueAt && !mayBeLate)
+        report('max-hold-hung', `the ticket stays for ${ticket.deletedAt - at} ms after the limit`);
+      if (!ticket.key.startsWith(delayed.prefix)) continue;
+      const gapMs = nextSectionAt(ticket, sections) - ticket.deletedAt;
+      // The marker of the delay is on a contender's lease.
+      const isRevoked = revocations.some(
+        (time) => time > ticket.deletedAt && time < ticket.deletedAt + gapMs,
+      );
+      if (gapMs < delayed.delayMs / fastest - roundingMs && !isRevoked)
+        report('delay', `the next holder starts ${gapMs} ms after the ticket was deleted`);
+    }
+  }
+  return violations;
+}
+
+/**
+ * Returns whether an event may delay a client's release. The rule `available` covers such clients, because some hung
+ * holders never release.
+ */
+function mayDelay({ client: source, what, facts }: Note, client: string): boolean {
+  if (source !== nemesis) return source === client && what === 'computes';
+  if (what === 'healed' || (what === 'slow' && numberOf(facts, 'upToMs') <= latencyMs)) return false;
+  return facts['by'] === undefined || client.startsWith(`c${textOf(facts, 'by')}.`);
+}
+
+/** Returns when work first started under a later ticket of the same wait queue, or Infinity. */
+function nextSectionAt({ key, createRevision }: Lifetime, sections: readonly Operation[]): number {
+  const prefix = key.slice(0, key.lastIndexOf('/') + 1);
+  const next = sections.find(
+    ({ input }) =>
+      numberOf(input, 'token') > createRevision &&
+      (input['keys'] as readonly string[]).some((each) => each.startsWith(prefix)),
+  );
+  return next?.invokedAt ?? Infinity;
+}
