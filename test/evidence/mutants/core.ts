@@ -1177,6 +1177,7 @@ export const coreMutants: readonly Mutant[] = [
     find: 'this.session.marginMs',
     replace: '0',
     test: 'hold-margin',
+    simulation: { workload: 'max-hold-mutex', size: 'micro', rule: 'section' },
   },
   {
     name: 'only a timer checks maxHoldMs',
@@ -1191,6 +1192,7 @@ export const coreMutants: readonly Mutant[] = [
     find: 'if (limit) grant.setLimit(this, limit);',
     replace: '',
     test: 'hold-limit-upgrade',
+    simulation: { workload: 'max-hold-rw-lock', size: 'micro', rule: 'max-hold' },
   },
   {
     name: 'close revokes the lease within the margin of maxHoldMs',
@@ -1205,5 +1207,12 @@ export const coreMutants: readonly Mutant[] = [
     find: 'if (this.isLost) return;',
     replace: '',
     test: 'hold-limit-delay',
+  },
+  {
+    name: 'a local waiter skips the lock delay after maxHoldMs',
+    file: 'src/core/wait-queue/remove-ticket.ts',
+    find: '...opsToRemove(ticket, entry),',
+    replace: 'remove(entry.key), ...entry.waitQueue.opsToLeave(entry.key),',
+    simulation: { workload: 'max-hold-mutex', size: 'micro', rule: 'delay' },
   },
 ];

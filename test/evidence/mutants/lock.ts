@@ -129,4 +129,26 @@ export const lockMutants: readonly Mutant[] = [
     replace: 'Infinity',
     test: 'reservation-expired',
   },
+  {
+    name: 'an extension revives a reservation that has ended',
+    file: 'src/lock/reservation.ts',
+    find: 'current ? [isUnchanged(current)] :',
+    replace: 'current ? [] :',
+    simulation: { workload: 'reservation', size: 'micro', rule: 'reservation-write' },
+  },
+  {
+    name: 'a reservation is written without a receipt',
+    file: 'src/lock/reservation.ts',
+    find: 'commitExactlyOnce(writer, request, signal)',
+    replace:
+      'writer.store.txn({ if: request.if, then: request.then }).then(({ succeeded, header }) => ({ isDone: succeeded, revision: header.revision }))',
+    simulation: { workload: 'reservation', size: 'micro', rule: 'reservation-write' },
+  },
+  {
+    name: 'unreserve returns true for a reservation that has already ended',
+    file: 'src/lock/reservation.ts',
+    find: 'if: [isUnchanged(holder)],',
+    replace: 'if: [],',
+    simulation: { workload: 'reservation', size: 'micro', rule: 'reservation-result' },
+  },
 ];
