@@ -21,9 +21,12 @@ async function leftOf(world: World, call: (i: number) => Promise<unknown>): Prom
     await world.advance(12_000); // lets their shared in-flight requests finish too
   };
   await fail(); // triggers the one-time allocations
+  // The count includes the test runner's promises, which come and go. A leak shows in both batches.
   const before = livePromises();
   await fail();
-  return livePromises() - before;
+  const between = livePromises();
+  await fail();
+  return Math.min(between - before, livePromises() - between);
 }
 
 const requesting =
