@@ -30,6 +30,7 @@ export const rules: Readonly<Record<string, string>> = {
   start: 'no handler starts after a pause, cancel, clear or expiry, or above the rate',
   dependency: 'a dependent is released only after its prerequisites, and fails only if one of them did',
   concurrency: 'no claim exceeds the concurrency of its queue or group at its revision',
+  cleanup: 'a timed-out handler counts against those limits until it ends, for up to drainTimeoutMs',
   pause:
     'a pause stops all claims, is stored with its postponement, and is neither shortened nor ended early',
   yield: 'a job that yields its slot keeps its position in its group',

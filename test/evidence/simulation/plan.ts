@@ -132,13 +132,13 @@ export function drawFor(workload: SimulatedWorkload, size: Size['name'], seed: n
   if (deniable) plan = withRejections(plan, deniable);
   if (outlastsElections) plan = withElections(plan);
   if (hasOutages) plan = withOutage(plan);
-  if (workload.hasClockSkew) plan = withClockSkew(plan);
+  if (workload.skewedShare) plan = withClockSkew(plan, workload.skewedShare);
   return plan;
 }
 
-function withClockSkew(plan: Plan): Plan {
+function withClockSkew(plan: Plan, share: number): Plan {
   const random = new Random(plan.seed ^ hashOf('skew'));
-  if (random.next() < 0.7) return plan;
+  if (random.next() < 1 - share) return plan;
   const jumps = plan.clockRates.map((_, by): Fault => {
     return { at: 0, by, do: 'jumpWall', ms: Math.floor(random.between(-3_000, 3_000)) };
   });

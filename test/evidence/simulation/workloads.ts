@@ -32,6 +32,7 @@ import { rwLock } from '../workload/rw-lock.js';
 import { semaphore } from '../workload/semaphore.js';
 import { shards } from '../workload/shards.js';
 import { spreadMultiLock, spreadQueue, spreadShards } from '../workload/spread.js';
+import { stalledQueue } from '../workload/stalled-queue.js';
 import { succession } from '../workload/succession.js';
 import { threadedMutex } from '../workload/threaded-mutex.js';
 import { tryLock } from '../workload/try-lock.js';
@@ -67,6 +68,7 @@ export const workloads: readonly Workload[] = [
   recipeQueues,
   mixedQueue,
   limitedQueue,
+  stalledQueue,
   deniedMutex,
   deniedRwLock,
   tryLock,

@@ -23,7 +23,7 @@ export const limitedQueue: Workload = {
   name: 'limited-queue',
   weight: 10,
   latencyMs: ordinaryLatencyMs,
-  hasClockSkew: true,
+  skewedShare: 0.3,
   sometimes: ['row readmit', 'row yieldSlot'],
 
   async runRound(context) {

@@ -139,11 +139,11 @@ export interface Workload {
    */
   readonly hasOutages?: boolean;
   /**
-   * Whether the wall clocks of some simulated runs differ by seconds from the start.
+   * The share of simulated runs whose wall clocks differ by seconds from the start.
    *
-   * @default false
+   * @default 0
    */
-  readonly hasClockSkew?: boolean;
+  readonly skewedShare?: number;
   /**
    * The number of keys after which a simulated session continues on another lease.
    *

@@ -9,6 +9,8 @@ interface Claim extends Transition {
   readonly group: Scope;
   /** The revision at which the job was settled or the claim was lost. */
   readonly endRevision: number;
+  /** The worker ended the claim. After a loss, the job's record outlives it. */
+  readonly isSettled: boolean;
   /** The worker's wall-clock time when it prepared the claim. */
   readonly writtenAt: number;
   /** The job had expired, so it did not start. */
@@ -28,6 +30,15 @@ export function checkClaims(history: JobHistory, limits: StoredLimits, clocks: C
       .overrideChanges(start.group)
       .filter(({ revision }) => start.revision <= revision && revision <= now.revision)
       .some(({ revision, at }) => hasLeftWindow(start, limits.at(start.group, revision - 1).rate, at));
+  const [timeouts, cleanups] = ['timed out', 'cleaned up'].map((what) => history.notes(what));
+  /** Checks whether the worker of a timed-out job still has to wait for its handler. */
+  const isCleaningUp = ({ id, revision, isSettled }: Claim, now: number): boolean => {
+    const [from, to] = [timeouts, cleanups].map((notes) =>
+      notes?.find(({ facts }) => facts['id'] === id && facts['token'] === revision),
+    );
+    if (!isSettled || !from || !to) return false;
+    return now < to.at && clocks.elapsed(from.at, now) < numberOf(from.facts, 'drainTimeoutMs');
+  };
 
   const check = (claim: Claim, scope: Scope, { pause, concurrency, rate }: Limits): Violation[] => {
     const violation = (rule: string, what: string): Violation[] => [
@@ -40,6 +51,13 @@ export function checkClaims(history: JobHistory, limits: StoredLimits, clocks: C
     const running = past.filter(({ endRevision }) => endRevision > claim.revision);
     if (running.length > concurrency)
       return violation('concurrency', `allowed ${concurrency} of the claims at ${revisionsOf(running)}`);
+    const busy = past.filter(
+      (each) =>
+        each.endRevision > claim.revision ||
+        (isCleaningUp(each, claim.at) && limits.at(scope, each.revision - 1).concurrency < Infinity),
+    );
+    if (busy.length > concurrency)
+      return violation('cleanup', `allowed ${concurrency} of the handlers claimed at ${revisionsOf(busy)}`);
     if (scope === undefined || !rate) return [];
     const starts = past.filter(
       (start) => !start.isVoid && !hasLeftWindow(start, rate, claim.at) && !isForgotten(start, claim),
@@ -109,6 +127,7 @@ function claimsIn(history: JobHistory): Claim[] {
         ...claim,
         group,
         endRevision: end?.revision ?? Infinity,
+        isSettled: history.transitionsOf(id).some((each) => each.revision === end?.revision),
         writtenAt: token ? numberOf(parseFacts(token.value), 'at') : Infinity,
         isVoid: letter !== undefined && parseFacts(letter.value)['reason'] === 'expired',
       };

@@ -54,7 +54,9 @@ export class Clocks {
     const keeper = this.#keepers.findLast(({ at }) => at <= now);
     if (keeper?.name === undefined || writtenAt < keeper.at + firstReadMs) return true;
     const isHit = ({ facts }: Note): boolean =>
-      !('by' in facts) || keeper.name?.startsWith(`c${numberOf(facts, 'by')}.`) === true;
+      'by' in facts
+        ? keeper.name?.startsWith(`c${numberOf(facts, 'by')}.`) === true
+        : (facts['client'] ?? keeper.name) === keeper.name;
     return this.#faults.some((fault) => fault.at < writtenAt && delays(fault) && isHit(fault));
   }
 

@@ -1,4 +1,4 @@
-import type { BatchWorkOptions, Delivery, Rate } from '../../../../src/index.js';
+import { type BatchWorkOptions, type Delivery, isConclaveError, type Rate } from '../../../../src/index.js';
 import { fingerprint, type Payload } from '../../history/jobs/payload.js';
 import type { Facts } from '../../history/record.js';
 import { type Actor, sharedIds } from './actor.js';
@@ -6,6 +6,7 @@ import { postponeAndPause } from './limit.js';
 import { enqueueAll, replace } from './produce.js';
 
 export const rate: Rate = { max: 2, perMs: 300 };
+const drainTimeoutMs = 300;
 
 /** Runs a worker with an erratic handler until `signal` aborts. */
 export async function work(actor: Actor, signal: AbortSignal): Promise<void> {
@@ -15,14 +16,23 @@ export async function work(actor: Actor, signal: AbortSignal): Promise<void> {
   const options = {
     signal,
     concurrency: actor.integer(1, 3),
-    drainTimeoutMs: 300,
+    drainTimeoutMs,
     ...(hasRate && { rate }),
     ...prefetch,
   };
   const handler = async (delivery: Delivery): Promise<unknown> => {
     const tag = start(actor, delivery, { hasRate, isBatched, ...prefetch });
-    // A worker prefetches only while its jobs are short.
-    await perform(actor, delivery, tag, prefetch && actor.withProbability(0.9) ? 40 : 250);
+    const { signal } = delivery;
+    signal.addEventListener('abort', () => {
+      if (isConclaveError(signal.reason, 'WAIT_TIMEOUT'))
+        actor.note('timed out', { ...factsOf(delivery), drainTimeoutMs });
+    });
+    try {
+      // A worker prefetches only while its jobs are short.
+      await perform(actor, delivery, tag, prefetch && actor.withProbability(0.9) ? 40 : 250);
+    } finally {
+      if (signal.aborted) await cleanUp(actor, delivery);
+    }
     return settle(actor, delivery, tag);
   };
   if (isBatched) return workBatches(actor, handler, options);
@@ -99,6 +109,12 @@ export async function perform(actor: Actor, delivery: Delivery, tag: string, max
   if (actor.withProbability(0.6)) await actor.context.pause(actor.integer(0, maxMs));
   if (actor.misusesApi && actor.withProbability(0.1))
     for (const percent of [50, 100]) void delivery.progress(percent);
+}
+
+/** Rolls back after an abort, which sometimes takes longer than the worker waits. */
+async function cleanUp(actor: Actor, delivery: Delivery): Promise<void> {
+  await actor.context.pause(actor.pick([0, 50, 150, drainTimeoutMs + 50]));
+  actor.note('cleaned up', factsOf(delivery));
 }
 
 async function step(actor: Actor, delivery: Delivery, tag: string): Promise<void> {
