@@ -52,6 +52,11 @@ describe('the cost per participant in one process hardly grows with their number
     'readers of a read/write lock': (client, count) =>
       holdTogether(times(count, () => client.rwLock('r').read.acquire())),
 
+    'reentrant holds with maxHoldMs': (client, count) => {
+      const mutex = client.mutex('m', { reentrant: true });
+      return mutex.run(() => holdTogether(times(count, () => mutex.acquire({ maxHoldMs: 60_000 }))));
+    },
+
     'holders of a semaphore': async (client, limit, world) => {
       world.allowKeys('conclave/semaphore/');
       await holdTogether(times(limit, () => client.semaphore('s', { limit }).acquire()));

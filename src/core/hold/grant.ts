@@ -38,9 +38,10 @@ export class Grant implements Note {
   /** When the hold started, in wall-clock milliseconds. */
   readonly heldSince: number;
   readonly #release: ReleaseTicket;
-  /** Replaced on every change, because a listener may release a hold during an iteration. */
-  #holds: readonly GrantedHold[] = [];
+  readonly #holds = new Set<GrantedHold>();
   #limits: Map<GrantedHold, HoldLimit & { readonly timer: Timer }> | undefined;
+  /** No limit ends before this time. */
+  #earliestEnd = Infinity;
   #exceeded: HoldLimit | undefined;
   /** The result of an in-flight transaction that may replace this ticket. */
   #replacing: Promise<Ticket | undefined> | undefined;
@@ -79,7 +80,7 @@ export class Grant implements Note {
 
   /** True if more than one hold shares this grant. */
   get isShared(): boolean {
-    return this.#holds.length > 1;
+    return this.#holds.size > 1;
   }
 
   get hasExceededLimit(): boolean {
@@ -88,17 +89,15 @@ export class Grant implements Note {
 
   /** Adds a hold. */
   join(hold: GrantedHold): void {
-    this.#holds = this.#holds.toSpliced(0, 0, hold);
+    this.#holds.add(hold);
   }
 
   /** Makes all holds expire at the limit of this one, unless it is released first. */
   setLimit(hold: GrantedHold, limit: HoldLimit): void {
-    if (!this.#holds.includes(hold)) return; // it was lost as it was created
+    if (!this.#holds.has(hold)) return; // it was lost as it was created
     const { session } = this.ticket;
-    const timer = session.setTimer(limit.endsAt - session.options.runtime.now(), () => {
-      this.#exceeded ??= limit;
-      this.checkLimits();
-    });
+    const timer = session.setTimer(limit.endsAt - session.options.runtime.now(), () => this.#exceed(limit));
+    this.#earliestEnd = Math.min(this.#earliestEnd, limit.endsAt);
     this.#limits ??= new Map();
     this.#limits.set(hold, { ...limit, timer });
   }
@@ -112,12 +111,21 @@ export class Grant implements Note {
   }
 
   /** Expires all holds if a limit has passed. A blocked event loop may have kept its timer from firing. */
-  checkLimits(): void {
+  checkLimits(caller: GrantedHold): void {
     if (!this.#limits) return;
+    if (this.#exceeded) return caller.expire(this.#exceeded.maxHoldMs); // called by a listener of another hold
     const now = this.ticket.session.options.runtime.now();
-    this.#exceeded ??= [...this.#limits.values()].find(({ endsAt }) => now >= endsAt);
-    if (!this.#exceeded) return;
-    for (const hold of this.#holds) hold.expire(this.#exceeded.maxHoldMs);
+    if (now < this.#earliestEnd) return;
+    this.#earliestEnd = Infinity;
+    for (const limit of this.#limits.values()) {
+      if (now >= limit.endsAt) return this.#exceed(limit);
+      this.#earliestEnd = Math.min(this.#earliestEnd, limit.endsAt);
+    }
+  }
+
+  #exceed(limit: HoldLimit): void {
+    this.#exceeded ??= limit;
+    for (const hold of [...this.#holds].reverse()) hold.expire(this.#exceeded.maxHoldMs);
   }
 
   /**
@@ -125,8 +133,8 @@ export class Grant implements Note {
    * meantime.
    */
   leave(hold: GrantedHold): Promise<boolean> {
-    this.#holds = this.#holds.filter((each) => each !== hold);
-    if (this.#holds.length > 0 || this.#isReplaced) return Promise.resolve(true);
+    this.#holds.delete(hold);
+    if (this.#holds.size > 0 || this.#isReplaced) return Promise.resolve(true);
     if (!this.#replacing) return this.#release(this.ticket);
     return this.#replacing.then((next) => {
       if (next) this.ticket.session.messages.end(this.ticket.key);

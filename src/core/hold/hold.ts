@@ -548,7 +548,7 @@ export class Hold implements AsyncDisposable {
   #checkForLoss(): void {
     const { session } = this.grant.ticket;
     if (!session.isAlive()) this.#lose(session.signal.reason as Error);
-    else if (this.#state === 'held') this.grant.checkLimits();
+    else if (this.#state === 'held') this.grant.checkLimits(this);
   }
 
   #lose(cause: Error): void {

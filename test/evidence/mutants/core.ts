@@ -241,15 +241,15 @@ export const coreMutants: readonly Mutant[] = [
   {
     name: 'releasing the first of two holds releases their shared ticket',
     file: 'src/core/hold/grant.ts',
-    find: 'if (this.#holds.length > 0 || this.#isReplaced) return Promise.resolve(true);',
+    find: 'if (this.#holds.size > 0 || this.#isReplaced) return Promise.resolve(true);',
     replace: 'if (this.#isReplaced) return Promise.resolve(true);',
     test: 'lock-84',
   },
   {
     name: 'a hold that was upgraded releases the new ticket',
     file: 'src/core/hold/grant.ts',
-    find: 'if (this.#holds.length > 0 || this.#isReplaced) return Promise.resolve(true);',
-    replace: 'if (this.#holds.length > 0) return Promise.resolve(true);',
+    find: 'if (this.#holds.size > 0 || this.#isReplaced) return Promise.resolve(true);',
+    replace: 'if (this.#holds.size > 0) return Promise.resolve(true);',
     test: 'lock-115',
   },
   {
@@ -1182,7 +1182,7 @@ export const coreMutants: readonly Mutant[] = [
   {
     name: 'only a timer checks maxHoldMs',
     file: 'src/core/hold/hold.ts',
-    find: 'this.grant.checkLimits();',
+    find: 'this.grant.checkLimits(this);',
     replace: 'return;',
     test: 'hold-limit-check',
   },
