@@ -1,6 +1,6 @@
 import { untilAborted } from '../../base/cancellation.js';
 import { isConclaveError } from '../../base/errors.js';
-import { sleep } from '../../base/runtime.js';
+import { sleep, type Timer } from '../../base/runtime.js';
 import { Wait } from '../../base/wait.js';
 import type { ClientContext } from '../../core/context/client-context.js';
 import { Acquirer } from '../../core/hold/acquirer.js';
@@ -9,6 +9,7 @@ import type { Session } from '../../core/session/session.js';
 import { untilAdmitted } from '../../core/wait-queue/admission.js';
 import type { Ticket, TicketSpec } from '../../core/wait-queue/ticket.js';
 import { WaitQueue } from '../../core/wait-queue/wait-queue.js';
+import { prefix as keysUnder } from '../../store/model/operations.js';
 import { restartBackoff, restartDelayMs } from '../../store/request/retry.js';
 
 /** Work that one process does for all. It must be safe for two processes to do it concurrently. */
@@ -31,7 +32,8 @@ interface Term {
  * Keeps a ticket in the wait queue of a role, and does the work once that ticket is first.
  *
  * Workers that run one long computation after another lose every ticket before they can use it. A process that has
- * lost its ticket therefore does the work without one, until its own ticket or the holder's proves to last.
+ * lost its ticket therefore does the work without one, but only while no ticket lasts: beside a healthy holder, its
+ * clock would also decide what is due.
  */
 export class Campaign {
   readonly #client: ClientContext;
@@ -39,12 +41,12 @@ export class Campaign {
   readonly #stop: AbortSignal;
   /** The lifetime of the current ticket. */
   #attempt: Wait | undefined;
+  /** Fires when the current ticket has lasted for a TTL. */
+  #lasting: Timer | undefined;
   #term: Term | undefined;
   #hadTicket = false;
-  /** Whether the previous ticket was lost with its role lease, as it is in a stall. */
-  #wasLost = false;
-  /** The create revision of the oldest ticket ahead, when the latest ticket was created. */
-  #holder: bigint | undefined;
+  /** The revision after the latest loss of a ticket, unless a ticket of this process has lasted since. */
+  #lostAt: bigint | undefined;
 
   constructor(client: ClientContext, role: Role, stop: AbortSignal) {
     this.#client = client;
@@ -60,9 +62,9 @@ export class Campaign {
       const startedAt = runtime.now();
       const error = await this.#useOneTicket();
       if (isConclaveError(error, 'SESSION_LOST') && isForOneSession) break;
-      this.#wasLost = isConclaveError(error, 'CONFLICT');
-      const session = this.#client.openSession;
-      if (this.#wasLost && !this.#hadTicket && session) this.#startTerm(session);
+      // In a stall, the ticket is lost with its role lease, but the session and the work outlast it.
+      const isWorking = this.#term?.lifetime.ended.aborted === false;
+      if (isWorking || isConclaveError(error, 'CONFLICT')) await this.#workIfVacant().catch(() => {});
       // With a partial permission, a process gets a ticket each time, and is rejected afterward.
       const isRejected = isConclaveError(error, 'AUTH');
       if (isRejected ? runtime.now() - startedAt > restartBackoff.maxMs : this.#hadTicket) failures = 0;
@@ -79,6 +81,21 @@ export class Campaign {
   resign(reason: unknown): void {
     this.#term?.lifetime.ended.abort(reason);
     this.#attempt?.ended.abort(reason);
+  }
+
+  /** The role is vacant if it has no ticket, or none has lasted from the previous loss to this one. */
+  async #workIfVacant(): Promise<void> {
+    const { store, closing } = this.#client;
+    const oldest = { sort: ['create', 'ascend'], limit: 1, keysOnly: true, signal: closing } as const;
+    const { header, kvs } = await store.get(keysUnder(this.#role.prefix), oldest);
+    const session = this.#client.openSession;
+    if (kvs[0] && kvs[0].createRevision <= (this.#lostAt ?? header.revision)) this.#yieldToHolder();
+    else if (session) this.#startTerm(session);
+    this.#lostAt = header.revision;
+  }
+
+  #yieldToHolder(): void {
+    this.#term?.lifetime.ended.abort(new Error('another process has the role'));
   }
 
   /** @returns the reason why the ticket could not be created or kept */
@@ -103,6 +120,7 @@ export class Campaign {
       return error;
     } finally {
       attempt.end();
+      this.#lasting?.cancel();
     }
   }
 
@@ -110,13 +128,16 @@ export class Campaign {
     const { roleLease, session } = ticket.request;
     this.#hadTicket = true;
     if (roleLease) attempt.abortOn(roleLease.ended);
-    const stopWork = (): void => this.#term?.lifetime.ended.abort(new Error('another process has the role'));
-    const holder = ticket.entries[0]?.ahead?.oldest.createRevision;
-    if (holder !== undefined && holder === this.#holder) stopWork();
-    else if (this.#wasLost) this.#startTerm(session);
-    this.#holder = holder;
-    const timer = this.#term && this.#client.runtime.setTimer(session.ttlMs, stopWork, { background: true });
-    return untilAdmitted(ticket, wait.ended, () => {}).finally(() => timer?.cancel());
+    let isFirst = false;
+    const onLasting = (): void => {
+      this.#lostAt = undefined;
+      if (!isFirst) this.#yieldToHolder();
+    };
+    if (this.#term || this.#lostAt)
+      this.#lasting = this.#client.runtime.setTimer(session.ttlMs, onLasting, { background: true });
+    await untilAdmitted(ticket, wait.ended, () => {});
+    isFirst = true;
+    return 'admitted';
   }
 
   async #serve(hold: Hold, attempt: Wait): Promise<void> {

@@ -68,7 +68,7 @@ describe('a process that stalls with the keep-alive thread', () => {
     expect(await candidatesIn(free)).toBe(3);
   });
 
-  it('stops its maintenance one TTL after it sees its successor', async () => {
+  it('stops its maintenance when it sees its successor', async () => {
     await using world = await World.open({ trace: false });
     const fleet = new Fleet(world);
     const [busy, successor] = [await fleet.client({ keepAlive: 'thread' }), await fleet.client()];
@@ -77,7 +77,7 @@ describe('a process that stalls with the keep-alive thread', () => {
     world.stall(busy);
     await world.advance(takeoverMs);
     world.resume(busy);
-    await world.advance(takeoverMs);
+    await world.advance(100);
 
     world.pause(successor);
     await queue.enqueue('due', { delayMs: 100 });
@@ -85,6 +85,50 @@ describe('a process that stalls with the keep-alive thread', () => {
 
     expect(fleet.started).toEqual([]);
     world.resume(successor);
+  });
+
+  // guarantees.md: limits-clock-skew
+  it.each([
+    { when: 'after one stall', stalls: 1, awakeMs: 0 },
+    { when: 'between long stalls', stalls: 5, awakeMs: 500 },
+    { when: 'if it has no time for a ticket', stalls: 30, awakeMs: 2 },
+    { when: 'that arrived during its stall', stalls: 1, awakeMs: 0, hasDeploys: true },
+    { when: 'that changes in each of its rare stalls', stalls: 3, awakeMs: takeoverMs, hasDeploys: true },
+  ])('leaves timing to a healthy holder $when', async ({ stalls, awakeMs, hasDeploys }) => {
+    await using world = await World.open({ trace: false });
+    const fleet = new Fleet(world);
+    const hourMs = 3_600_000;
+    const join = async (client: Conclave): Promise<Conclave> => {
+      const queue = client.queue('q', { groupRate: { max: 1, perMs: hourMs } });
+      queue.work(({ value }) => void fleet.started.push(value)).catch(ignore);
+      await world.advance(100);
+      return client;
+    };
+    let holder = await join(await fleet.client());
+    const skewed = await fleet.client({ keepAlive: 'thread' });
+    world.latency(skewed, { requestMs: 1, replyMs: 1 });
+    world.jumpWall(skewed, 2 * hourMs);
+    await join(skewed);
+    const queue = holder.queue('q');
+    await queue.enqueueAll(['first', 'over the rate'].map((value) => ({ value, group: 'g' })));
+    await queue.enqueue('not due', { runAt: world.wallNow() + hourMs });
+    await queue.schedule('s', { everyMs: hourMs }, 'not scheduled yet');
+    await world.advance(500);
+
+    for (let i = 0; i < stalls; i++) {
+      world.stall(skewed);
+      await world.advance(takeoverMs);
+      if (hasDeploys) {
+        const previous = holder;
+        holder = await join(await fleet.client());
+        await world.run(previous.close());
+      }
+      world.resume(skewed);
+      await world.advance(awakeMs);
+    }
+    await world.advance(2 * takeoverMs);
+
+    expect(fleet.started).toEqual(['first']);
   });
 
   it('keeps to its group rate although the limit keeper has lost its ticket', async () => {
