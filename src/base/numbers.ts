@@ -30,6 +30,11 @@ export function checkDuration(ms: number, what: string, advice?: string): number
   throw new RangeError(`${what} must be 0 or more, got ${ms}`);
 }
 
+/** Like `checkDuration`, but returns 0 for a finite negative value, such as `dueAt - Date.now()` of a late caller. */
+export function checkDelay(ms: number, what: string, advice?: string): number {
+  return Number.isFinite(ms) && ms < 0 ? 0 : checkDuration(ms, what, advice);
+}
+
 /** Like `checkDuration`, but rejects 0. */
 export function checkPositiveDuration(ms: number, what: string): number {
   if (checkNumber(ms, what) > 0) return warnOfTimestamp(ms, what);

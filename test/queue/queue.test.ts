@@ -152,7 +152,7 @@ describe('enqueue with a delay', () => {
     await (await receiving).ack();
   });
 
-  it.each([[{ delayMs: -1 }], [{ delayMs: NaN }], [{ delayMs: 1, runAt: 1 }]])(
+  it.each([[{ delayMs: -Infinity }], [{ delayMs: NaN }], [{ delayMs: 1, runAt: 1 }]])(
     'rejects %j before any request',
     async (options) => {
       await using world = await World.open();

@@ -4,7 +4,7 @@ import { toText } from '../../base/bytes.js';
 import { isConclaveError } from '../../base/errors.js';
 import { mapInTurns } from '../../base/in-turns.js';
 import { namedCall } from '../../base/name-call.js';
-import { checkDuration, checkIntegerRange } from '../../base/numbers.js';
+import { checkDelay, checkIntegerRange } from '../../base/numbers.js';
 import { checkOptions, checkSignal } from '../../base/wait.js';
 import {
   commitExactlyOnceAcrossSessions,
@@ -38,7 +38,7 @@ export interface GroupScope extends AbortOptions {
 }
 
 export interface PauseOptions extends GroupScope {
-  /** The duration of the pause, in milliseconds. @default until `resume` */
+  /** The duration of the pause, in milliseconds. A negative one counts as 0. @default until `resume` */
   readonly forMs?: number | undefined;
   /** The end of the pause, as a Date or in milliseconds since the Unix epoch. Cannot be combined with `forMs`. */
   readonly until?: Date | number | undefined;
@@ -181,7 +181,8 @@ function checkPauseEnd(
   if (forMs === undefined) return { until: checkTime(until, now, `${what}: until`) ?? Infinity };
   if (until !== undefined)
     throw new TypeError(`${what}: forMs and until are mutually exclusive. Pass only one of them.`);
-  return { until: now + checkDuration(forMs, `${what}: forMs`, 'Pass it as until.'), forMs };
+  const ms = checkDelay(forMs, `${what}: forMs`, 'Pass it as until.');
+  return { until: now + ms, forMs: ms };
 }
 
 /** Returns a copy that has only the limits that change. */

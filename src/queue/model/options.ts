@@ -1,5 +1,5 @@
 import { encodeName } from '../../base/keys.js';
-import { checkDuration, checkIntegerRange } from '../../base/numbers.js';
+import { checkDelay, checkDuration, checkIntegerRange } from '../../base/numbers.js';
 import { isoTime, toWallMs } from '../../base/runtime.js';
 import { checkSchema, type StandardSchema } from '../../base/schema.js';
 import { checkOptions, checkTimeout } from '../../base/wait.js';
@@ -144,7 +144,10 @@ export interface EnqueueOptions<Id extends JobId = string> {
    * @default immediately
    */
   readonly runAt?: Date | number | undefined;
-  /** The delay before the job can run, in milliseconds. Cannot be combined with `runAt`. @default 0 */
+  /**
+   * The delay before the job can run, in milliseconds. A negative delay counts as 0. Cannot be combined with `runAt`.
+   * @default 0
+   */
   readonly delayMs?: number | undefined;
   /**
    * The time after which the job must not start. A worker that claims it later dead-letters it instead of
@@ -280,13 +283,14 @@ export function checkEnqueueOptions(
   what: string,
 ): CheckedEnqueueOptions {
   checkOptions(options, enqueueOptionNames, what);
-  const { group, priority = 0, attempts = defaults.attempts, delayMs, timeoutMs } = options;
+  const { group, priority = 0, attempts = defaults.attempts, timeoutMs } = options;
   const id = options.id === undefined ? undefined : toJobId(options.id, what);
   const backoff = options.backoff ?? noBackoff;
+  let { delayMs } = options;
   if (delayMs !== undefined && options.runAt !== undefined)
     throw new TypeError(`${what}: runAt and delayMs are mutually exclusive. Pass only one of them.`);
-  if (delayMs !== undefined && checkDuration(delayMs, `${what}: delayMs`, 'Pass it as runAt.') === Infinity)
-    throw new RangeError(`${what}: delayMs must be finite`);
+  if (delayMs !== undefined) delayMs = checkDelay(delayMs, `${what}: delayMs`, 'Pass it as runAt.');
+  if (delayMs === Infinity) throw new RangeError(`${what}: delayMs must be finite`);
   if (id !== undefined) checkName(id, `${what}: id`);
   for (const option of ['reuseId', 'replace'] as const) {
     const value = options[option];

@@ -140,7 +140,7 @@ it.each<[keyof Pick<Queue, 'setLimits' | 'pause' | 'resume' | 'limits'>, unknown
   ['pause', { groupId: 'a' }, /groupId/],
   ['pause', { group: 'a', for: 5 }, /"for"/],
   ['pause', { forMs: NaN }, /forMs/],
-  ['pause', { forMs: -1 }, /forMs/],
+  ['pause', { forMs: NaN }, /forMs/],
   ['pause', { until: new Date(NaN) }, /until/],
   ['pause', { forMs: 1, until: 1 }, /mutually exclusive/],
   ['resume', { group: undefined }, /group is undefined/],

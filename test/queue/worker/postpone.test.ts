@@ -35,7 +35,7 @@ it('a handler can postpone its job and gets a RangeError for an invalid delay', 
   const seen: unknown[] = [];
   const working = queue.work(
     async (delivery) => {
-      seen.push(delivery.attempt, await outcome(delivery.postpone({ delayMs: -1 })));
+      seen.push(delivery.attempt, await outcome(delivery.postpone({ delayMs: -Infinity })));
       if (seen.length === 2) return delivery.postpone({ delayMs: 1_000 });
       return 'done';
     },
