@@ -341,6 +341,15 @@ describe('a handler process', () => {
   });
 
   // guarantees.md: handler-process-exits
+  it("has exited before its timeout frees its job's group", async () => {
+    const { queue, run } = await start({ drainTimeoutMs: Infinity });
+    const child = (await run(pid)) as number;
+    await queue.enqueue(spin, { id: 'long', group: 'g', timeoutMs: 20 });
+    expect(await queue.waitFor('long')).toMatchObject({ state: 'dead' });
+    expect(isRunning(child)).toBe(false);
+  });
+
+  // guarantees.md: handler-process-exits
   it('is killed when its job times out', async () => {
     const { queue, run } = await start({ drainTimeoutMs: Infinity });
     const first = (await run(pid)) as number;

@@ -11,7 +11,7 @@ describe('a job with a timeout', () => {
     ['of the queue of its worker', { timeoutMs: 5_000 }, {}],
     ['of its own, which takes precedence', { timeoutMs: 3_600_000 }, { timeoutMs: 5_000 }],
   ])(
-    '%s fails when the timeout elapses, whatever its handler does, and its group continues',
+    '%s fails 10 s after the timeout if its handler hangs, and its group continues',
     async (_, queueOptions, jobOptions) => {
       await using world = await World.open();
       const [producer, worker] = [await world.client(), await world.client()];
@@ -35,14 +35,16 @@ describe('a job with a timeout', () => {
       await jobs.enqueue('ends', { id: 'second', group: 'ann', ...jobOptions });
 
       await world.advance(4_900);
+      expect(seen).toEqual([]);
+      await world.advance(200);
+      expect(seen).toMatchObject([{ code: 'WAIT_TIMEOUT' }]);
+      await world.advance(9_800);
       expect(await jobs.inspect()).toMatchObject({ running: [{ id: 'first' }], grouped: 1 });
       await world.advance(200);
 
       const error: unknown = expect.stringMatching(/^WaitTimeoutError: .*"first".*\b5000\b/);
       expect(await jobs.waitFor('first')).toEqual({ state: 'dead', reason: 'failed', error });
       expect(await world.run(jobs.waitFor('second'))).toEqual({ state: 'completed', result: 'ends' });
-      expect(seen).toMatchObject([{ code: 'WAIT_TIMEOUT' }]);
-      await world.advance(11_000);
       expect(errors).toEqual([expect.stringMatching(/^first: WaitTimeoutError: /)]);
       stop.abort();
       await working;
