@@ -1,5 +1,6 @@
 // Gives each program its library, connected to a queue of its own, and closes whatever the program opens.
 // `idle()` waits until no job is ready, delayed or running. `crash()` starts a worker that dies in its first job.
+// `disconnected()` returns a `queue` that has lost its connection, and cannot reconnect until `restore()`.
 import { spawn } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';
@@ -7,7 +8,8 @@ import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { connect } from '../../src/index.js';
 import { root } from '../project/program.js';
-import { until } from './steps.js';
+import { Proxy } from '../support/rig/proxy.js';
+import { sleep, until } from './steps.js';
 
 const die = "() => process.kill(process.pid, 'SIGKILL')";
 const json = JSON.stringify;
@@ -43,11 +45,31 @@ async function onBullmq(program, { require, packages, connection }) {
       `new (require('bullmq').Worker)('${name}', ${die}, ${json({ ...options, connection })})`,
     );
   const clients = [queue, queueEvents, flowProducer];
+  const proxy = await Proxy.start(`redis://${connection.host}:${connection.port}`);
+  const disconnected = async () => {
+    const proxied = new bullmq.Queue(name, {
+      connection: { ...connection, port: Number(new URL(proxy.endpoint).port) },
+    });
+    clients.push(proxied.on('error', () => {}));
+    await proxied.waitUntilReady();
+    return disconnect(proxied, proxy);
+  };
   try {
     await Promise.all(clients.map((client) => client.waitUntilReady()));
-    return await program({ ...bullmq, Worker, name, queue, queueEvents, flowProducer, idle, crash });
+    return await program({
+      ...bullmq,
+      Worker,
+      name,
+      queue,
+      queueEvents,
+      flowProducer,
+      idle,
+      crash,
+      disconnected,
+    });
   } finally {
     await Promise.all([...workers, ...clients].map((each) => each.close()));
+    await proxy[Symbol.asyncDispose]();
   }
 }
 
@@ -78,11 +100,24 @@ async function onConclave(program, endpoints) {
       `require('conclave').connect(${json({ ...connectOptions, endpoints })})
         .then((conclave) => conclave.queue('${name}', ${json(queueOptions)}).work(${die}))`,
     );
+  const proxy = await Proxy.start(endpoints[0]);
+  let proxied;
+  const disconnected = async (options) => {
+    proxied = await connect({ ...options, endpoints: proxy.endpoint });
+    return disconnect(proxied.queue(name), proxy);
+  };
   try {
-    return await program({ conclave, name, queue, idle, crash });
+    return await program({ conclave, name, queue, idle, crash, disconnected });
   } finally {
-    await conclave.close();
+    await Promise.all([conclave.close(), proxied?.close()]);
+    await proxy[Symbol.asyncDispose]();
   }
+}
+
+async function disconnect(queue, proxy) {
+  await proxy.set('refuse');
+  await sleep(200); // lets the client see the reset
+  return { queue, restore: () => proxy.set('pass') };
 }
 
 async function runUntilKilled(cwd, source) {

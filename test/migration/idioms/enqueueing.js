@@ -22,6 +22,29 @@ export const enqueueing = {
     same: { ran: ['mail ann', 'text bob'] },
   },
 
+  'await queue.add(...)': {
+    async before({ disconnected }) {
+      const { queue, restore } = await disconnected();
+      const adding = outcomeOf(() => queue.add('job', 1).then(() => 'stored'));
+      await sleep(6_000).then(restore);
+      return { outcome: await adding, jobs: await queue.count() };
+    },
+    async after({ disconnected }) {
+      const { queue, restore } = await disconnected({ dialTimeoutMs: 5_000 });
+      const enqueue = () => outcomeOf(() => queue.enqueue(1, { id: 'a' }).then(() => 'stored'));
+      const outcome = await enqueue();
+      await restore();
+      await until(async () => (await enqueue()) === 'stored');
+      return { outcome, jobs: (await queue.inspect()).ready };
+    },
+    same: { jobs: 1 },
+    differences: {
+      '`enqueue` [rejects](../guide/queues/enqueueing.md#when-something-fails) after about `dialTimeoutMs`': {
+        outcome: ['stored', 'UnavailableError'],
+      },
+    },
+  },
+
   data: {
     async before({ queue, queueEvents, name, Worker }) {
       const data = 'x'.repeat(900_000);

@@ -123,6 +123,31 @@ export const managing = {
     },
   },
 
+  'queue.getJobCountByTypes(...)': {
+    async before({ queue, name, Worker }) {
+      const ran = [];
+      const count = () => queue.getJobCountByTypes('waiting', 'delayed', 'active');
+      for (const delay of [0, 500]) await queue.add('job', delay, { delay });
+      const atStart = { running: await queue.getActiveCount(), unfinished: await count() };
+      new Worker(name, (job) => sleep(100).then(() => ran.push(job.data)));
+      await until(async () => (await count()) === 0);
+      return { ...atStart, finished: ran.length };
+    },
+    async after({ queue }) {
+      const ran = [];
+      const count = async () => {
+        const { ready, delayed, grouped, held, running } = await queue.inspect();
+        return ready + delayed + grouped + held + running.length;
+      };
+      for (const delayMs of [0, 500]) await queue.enqueue(delayMs, { delayMs });
+      const atStart = { running: (await queue.inspect()).running.length, unfinished: await count() };
+      void queue.work(({ value }) => sleep(100).then(() => ran.push(value)));
+      await until(async () => (await count()) === 0);
+      return { ...atStart, finished: ran.length };
+    },
+    same: { running: 0, unfinished: 2, finished: 2 },
+  },
+
   'queue.pause()': {
     async before({ queue, name, Worker, idle }) {
       const ran = [];

@@ -75,6 +75,41 @@ export const workers = {
     differences: { 'Running jobs are aborted after `drainTimeoutMs`': { long: ['finished', 'AbortError'] } },
   },
 
+  'worker.concurrency = n': {
+    async before({ queue, name, Worker, idle }) {
+      const [raised, lowered] = [overlapping(3), overlapping(1)];
+      await queue.addBulk([1, 2, 3, 4, 5, 6].map((data) => ({ name: 'job', data })));
+      const worker = new Worker(name, async ({ data }) => {
+        if (data === 1) worker.concurrency = 3;
+        else if (data > 4) await lowered();
+        else await raised().then(() => (worker.concurrency = 1));
+      });
+      await idle();
+      return { peaks: [raised.peak, lowered.peak] };
+    },
+    async after({ queue, idle }) {
+      const [raised, lowered] = [overlapping(3), overlapping(1)];
+      await queue.enqueueAll([1, 2, 3, 4, 5, 6].map((value) => ({ value })));
+      const slots = [];
+      const resize = (n) => {
+        for (const slot of slots.splice(n)) slot.abort();
+        while (slots.length < n) {
+          slots.push(new AbortController());
+          void queue.work(handler, { signal: slots.at(-1).signal, drain: true });
+        }
+      };
+      const handler = async ({ value }) => {
+        if (value === 1) resize(3);
+        else if (value > 4) await lowered();
+        else await raised().then(() => resize(1));
+      };
+      resize(1);
+      await idle();
+      return { peaks: [raised.peak, lowered.peak] };
+    },
+    same: { peaks: [3, 1] },
+  },
+
   "worker.on('drained')": {
     async before({ queue, name, Worker }) {
       const ran = [];
