@@ -34,7 +34,7 @@ export class Candidate {
       await election.lead((leadership) => this.#lead(leadership), {
         value: this.#name,
         signal,
-        onError: (error) => this.#emit({ type: 'error', message: error.message }),
+        onError: (error) => this.#emit({ type: 'error', message: String(error) }),
       });
     } catch (error) {
       if (!signal.aborted) throw error;

@@ -66,7 +66,7 @@ export class ReceiptSender {
     await receiptQueue(this.#conclave).work((delivery) => this.#send(delivery), {
       concurrency: 3,
       signal,
-      onError: (error) => this.#emit({ type: 'error', message: error.message }),
+      onError: (error) => this.#emit({ type: 'error', message: String(error) }),
     });
   }
 

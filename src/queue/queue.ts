@@ -102,7 +102,8 @@ const receivers = perClient<Queue>();
  *   delay or dependencies. Retried jobs go to the back of the queue, and released jobs go to the front.
  * - `enqueue` creates a job only once, even if responses are lost. With an `id`, this also holds across
  *   repeated calls while the id is reserved, normally until `keepMs` after the job finishes.
- * - The cost of an operation does not grow with the number of waiting jobs.
+ * - The cost of enqueueing, claiming or settling a job does not grow with the number of waiting jobs, except
+ *   that with `maxSize`, etcd counts them for each enqueue.
  *
  * Not guaranteed: that a job runs only once. Protect its writes with `delivery.guard()` or its
  * `fencingToken`.
@@ -161,14 +162,14 @@ export class Queue<T = unknown, Result = unknown> {
 
   /**
    * Adds a job to the queue, and resolves once the job is stored. Costs one round trip, which concurrent
-   * calls share, or two if jobs from other processes are waiting.
+   * calls share, or two with `maxSize` or if jobs from other processes are waiting.
    *
    * @throws InvalidValueError, TypeError or RangeError, before any I/O
    * @throws ResourceExhaustedError if the queue is full (`maxSize`)
    * @throws UnavailableError if etcd is unreachable, in which case nothing was enqueued
    * @throws the signal's reason if it aborts before the job is sent, in which case nothing was enqueued
    * @throws OutcomeUnknownError if it is unknown whether the job was enqueued, for example after a later
-   *   abort. Call again with the same `id`.
+   *   abort. Call again with the same `id`. With `reuseId` or `replace`, that can run the job twice.
    */
   async enqueue(value: InputOf<T>, options: EnqueueOptions<JobId> & AbortOptions = {}): Promise<Enqueued> {
     const isAbortable =
@@ -229,7 +230,7 @@ export class Queue<T = unknown, Result = unknown> {
    *
    * It is safe to call again, for example after a crash: existing jobs are kept, and missing jobs are
    * enqueued. The ids and outcomes of finished jobs are retained for `keepMs`, so the repeated call must come
-   * within that time.
+   * within that time. A finished job with `reuseId` runs again.
    *
    * @returns the `enqueue` result of each job, in the given order
    * @throws TypeError if the dependencies form a cycle or refer to a job that is not in `jobs`
@@ -395,7 +396,7 @@ export class Queue<T = unknown, Result = unknown> {
    * `when` is a cron expression in UTC, one with a time zone such as
    * `{ cron: '0 3 * * *', timeZone: 'Europe/Berlin' }`, or an interval such as `{ everyMs: 60_000 }`. The call
    * is idempotent, so every process can make it at startup. A change to `when` takes effect immediately, and
-   * other changes apply from the next job.
+   * discards missed occurrences. Other changes apply from the next job.
    *
    * Each occurrence fires once, even if processes crash. One of the processes that have called `schedule` or
    * `receive` fires it, by its own clock. A clock that moves backward does not repeat an occurrence. The job
@@ -535,8 +536,9 @@ export class Queue<T = unknown, Result = unknown> {
   }
 
   /**
-   * Returns the number of jobs in each state, and the worker of each running job. etcd does the counting, so
-   * waiting jobs are not transferred. With `group`, the delayed, held and dead jobs of all groups are read.
+   * Counts the waiting jobs by state, the dead letters and the idle workers, and lists the running jobs with
+   * their workers. etcd does the counting, so it visits every waiting job but transfers none.
+   * With `group`, the delayed, held and dead jobs of all groups are read.
    *
    * @throws TypeError or RangeError for an invalid group, before any I/O
    * @throws UnavailableError if etcd is unreachable for `dialTimeoutMs`

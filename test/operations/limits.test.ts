@@ -23,6 +23,7 @@ const uses: Readonly<Record<string, (client: Conclave, count: number) => unknown
   'candidate-bytes': (client, count) => client.election('e').campaign(json(count)),
   'member-bytes': (client, count) => client.group('g').join(json(count)),
   'job-bytes': (client, count) => client.queue('q').enqueue(json(count)),
+  'job-page': (client, count) => client.queue('q').jobs({ limit: count }),
   'schedule-bytes': (client, count) => client.queue('s').schedule('n', hourly, json(count)),
   'cron-length': (client, count) => client.queue('s').schedule('n', '0 0 1 1 *'.padStart(count, '0')),
   'once-bytes': (client, count) => client.once(`${count}`, () => json(count)),

@@ -28,7 +28,7 @@ it('the export in docs/guide/locks.md stops when its lock is force-released', as
   await using release = new ConclaveProgram(['release', 'export', '--force'], env);
   expect(await release.ended).toMatchObject({ status: 0 });
 
-  await exporter.printed('export abandoned: mutex "export" was force-released');
+  await exporter.printed('export abandoned: ForcedRelease: mutex "export" was force-released');
   expect(exporter.stdout).not.toContain('page 60');
 });
 

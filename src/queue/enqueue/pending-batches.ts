@@ -19,7 +19,8 @@ export interface CallLimits {
 
 type Outcomes = readonly JobOutcome[];
 
-const advice = 'Jobs may have been enqueued. Give them ids to make it safe to call again';
+const advice =
+  'Jobs may have been enqueued. It is safe to call again if they have ids and use neither reuseId nor replace';
 
 /** Returns the backlog of a client's enqueues. */
 export const enqueueBacklog: (client: ClientContext) => Backlog = weakMemo(newBacklog);

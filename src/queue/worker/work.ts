@@ -27,7 +27,8 @@ export interface WorkOptions<T = unknown, Result = unknown> {
   readonly signal?: AbortSignal | undefined;
   /**
    * Resolves the call when the queue has no waiting jobs, and no running jobs on any worker. Delayed jobs and jobs
-   * awaiting a retry count as waiting. Use it in scripts and tests.
+   * awaiting a retry count as waiting. So do the held dependents of a dead-letter job, so a failed flow can keep the
+   * call waiting forever. Use it in scripts and tests.
    *
    * @default false
    */
