@@ -103,6 +103,62 @@ describe('a final-failure hook', () => {
   );
 });
 
+describe.each(['work', 'workBatches', 'receive'])('a last attempt under %s during a shutdown', (method) => {
+  const declined = new Error('declined');
+  type Attempt = (job: Delivery, hook: () => void, shutDown: () => void) => unknown;
+
+  it.each<[string, Attempt, string[], number]>([
+    [
+      'stops early',
+      (job, hook, shutDown) => (shutDown(), hook(), job.stopping.throwIfAborted()),
+      ['not last', 'attempt 1 is last'],
+      1,
+    ],
+    [
+      'reads the flag and fails',
+      (_, hook, shutDown) => (shutDown(), hook(), Promise.reject(declined)),
+      ['not last', 'attempt 2 is last'],
+      2,
+    ],
+    [
+      'reads the flag and calls retry',
+      (job, hook, shutDown) => (shutDown(), hook(), job.retry({ error: declined })),
+      ['not last', 'attempt 2 is last'],
+      2,
+    ],
+    [
+      'is still recording an earlier failure',
+      (_, hook, shutDown) => (hook(), shutDown(), Promise.reject(declined)),
+      ['attempt 1 is last'],
+      1,
+    ],
+    ['fails without reading the flag', (_, __, shutDown) => (shutDown(), Promise.reject(declined)), [], 1],
+  ])('ends as the flag said if it %s', async (_, attempt, expected, failures) => {
+    await using world = await World.open();
+    const client = await world.client();
+    const [queue, next] = [client.queue('q'), (await world.client()).queue('q')];
+    await queue.enqueue(1, { id: 'a', attempts: 1 });
+    const seen: string[] = [];
+    const hook = (job: Delivery) =>
+      seen.push(job.isLastAttempt ? `attempt ${job.attempt} is last` : 'not last');
+    const shutDown = () => void client.shutdown({ onDrain: () => world.sleep(client, 100) });
+    const handler = async (job: Delivery) => void (await attempt(job, () => hook(job), shutDown));
+
+    if (method === 'work') void queue.work(handler, { onError() {} });
+    else if (method === 'workBatches') void queue.workBatches(([job]) => handler(job!), { onError() {} });
+    else {
+      await using job = await queue.receive();
+      await handler(job).catch((error: unknown) => (error === declined ? job.retry({ error }) : undefined));
+    }
+    await world.advance(200);
+    void next.work((job) => (hook(job), Promise.reject(declined)), { onError() {} });
+    await world.advance(5_000);
+
+    expect(seen).toEqual(expected);
+    expect(await next.get('a')).toMatchObject({ state: 'dead', errors: { length: failures } });
+  });
+});
+
 it('a replaced job has all its attempts again', async () => {
   await using world = await World.open();
   const queue = (await world.client()).queue('q', { attempts: 2 });

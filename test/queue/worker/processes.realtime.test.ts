@@ -488,6 +488,18 @@ describe('during a drain, a handler in a child process', () => {
     expect(await other.queue('q').waitFor('long')).toMatchObject({ result: [false, 'CLOSED'] });
   });
 
+  it.each([
+    ['reads isLastAttempt', 'delivery.isLastAttempt', 'false', 0],
+    ['does not read isLastAttempt', '"unread"', 'unread', 1],
+  ])('fails its last attempt as it expects if it %s', async (_, flag, message, dead) => {
+    const { queue, startJob, stop, working, errors } = await start({ drain: true, ...forever });
+    await startJob(`${until('stopping')} throw new Error(${flag})`);
+    stop.abort();
+    await working;
+    expect(errors).toMatchObject([{ message }]);
+    expect(await queue.inspect()).toMatchObject({ dead });
+  });
+
   it("may finish after the worker's own drain timeout while the shutdown waits", async () => {
     const { conclave, address, startJob, working } = await start({ drainTimeoutMs: 1 });
     await using other = await connect(address);

@@ -243,6 +243,7 @@ export class HandlerProcess {
       fail: (error) => failing().fail(unpackError(error)),
       postpone: (options) => delivery().postpone(options),
       release: () => delivery().release(),
+      promiseRetry: () => this.#delivery?.promiseRetry(),
       progress: (value) => delivery().progress(unpackJson(value, `${queue}: progress`)),
       step: (name, call) =>
         delivery().step(name, async () =>

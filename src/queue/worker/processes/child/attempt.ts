@@ -76,7 +76,11 @@ export class Attempt {
 
   #delivery(): ProcessDelivery {
     const isCancelled = (): boolean => this.#isCancelled;
-    const isLastAttempt = (): boolean => this.#job.isLastAttempt && this.#mayFail && !this.#stopped.aborted;
+    const isLastAttempt = (): boolean => {
+      if (!this.#job.isLastAttempt || !this.#mayFail) return false;
+      if (this.#stopping.aborted && !this.#isFinished) this.#parent.notify('promiseRetry');
+      return !this.#stopping.aborted;
+    };
     const onSettled = (): void => void (this.#mayFail = false);
     const stopping = this.#stopping;
     return {
