@@ -350,9 +350,10 @@ export class Queue<T = unknown, Result = unknown> {
       throw new TypeError(
         `${this.#context.layout.title}: work: prefetch cannot be combined with ${limit}, because prefetched jobs would count as running. Remove one of them.`,
       );
-    if (handler instanceof URL) return workInProcesses(this.#context, this.#consumer, handler, options);
+    const context = { ...this.#context, maintenance: this.#maintenance };
+    if (handler instanceof URL) return workInProcesses(context, this.#consumer, handler, options);
     const checked = toHandler(handler, this.#options.types, this.#title('work'));
-    return work(this.#context, this.#consumer, checked, options);
+    return work(context, this.#consumer, checked, options);
   }
 
   /**
@@ -376,7 +377,7 @@ export class Queue<T = unknown, Result = unknown> {
     options: BatchWorkOptions<OutputOf<T>, Result> = {},
   ): Promise<void> {
     const working = workBatches(
-      this.#context,
+      { ...this.#context, maintenance: this.#maintenance },
       this.#consumer,
       handler as BatchHandler<unknown>,
       options as BatchWorkOptions,

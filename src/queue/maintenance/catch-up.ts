@@ -7,6 +7,7 @@ import { contentOf } from '../../core/wait-queue/ticket-value.js';
 import type { Session } from '../../core/session/session.js';
 import { isTicketNameOf } from '../../core/session/ticket-names.js';
 import { get, prefix } from '../../store/model/operations.js';
+import type { KeyValue } from '../../store/model/results.js';
 import { readTogether } from '../../store/read/read-together.js';
 import { backoffMs, fastBackoff } from '../../store/request/retry.js';
 import { fireSchedules } from './fire-schedules.js';
@@ -20,6 +21,7 @@ import { resolveOnce } from './resolve-dependencies.js';
 const searchEveryMs = 250;
 /** The most held jobs, and the most group lanes, that a process that keeps polling reads after its writes. */
 const maxRechecked = 100;
+const oldest = { sort: ['create', 'ascend'], limit: 1 } as const;
 
 /**
  * Completes the maintenance that a `receive` with `timeoutMs: 0` would otherwise overtake: the work that was
@@ -94,6 +96,16 @@ export class MaintenanceCatchUp {
     throw wait.timeout();
   }
 
+  /** Enqueues the occurrences that are due, which no count of the queue's jobs includes. */
+  async fireDueSchedules(signal: AbortSignal): Promise<void> {
+    const { client, layout } = this.#context;
+    const [holder] = (await client.store.get(prefix(layout.maintenance), { ...oldest, signal })).kvs;
+    const onError = (error: unknown): never => {
+      throw error;
+    };
+    await TaskLoop.once({ ...this.#contextBeside(holder), signal, onError }, fireSchedules);
+  }
+
   async #untilNextSearch(step: Promise<unknown>): Promise<void> {
     let wake = (): void => {};
     const woken = new Promise<void>((resolve) => this.#sleepers.add((wake = resolve)));
@@ -135,7 +147,7 @@ export class MaintenanceCatchUp {
   /** Only the limit keeper ends pauses and returns tokens, and this process may be about to become it. */
   async #untilKeeperIsElected(): Promise<void> {
     const { client, layout, signal } = this.#context;
-    const options = { sort: ['create', 'ascend'], limit: 1, signal } as const;
+    const options = { ...oldest, signal };
     for (let reads = 0; this.limitLoops?.size === 0; reads++) {
       const [keeper] = (await client.store.get(prefix(layout.limitKeepers), options)).kvs;
       const leaseId = client.openSession?.leaseId ?? 0n;
@@ -144,19 +156,23 @@ export class MaintenanceCatchUp {
     }
   }
 
+  /** The clock of the process that runs maintenance decides what is due. It has passed the time in its ticket. */
+  #contextBeside(holder: KeyValue | undefined): MaintenanceContext {
+    const reached = holder && this.loops.size === 0 ? (contentOf(holder)?.since ?? 0) : Infinity;
+    return { ...this.#context, dueBy: () => Math.min(reached, this.#context.dueBy()) };
+  }
+
   async #promote(scope: 'all' | 'unblocked'): Promise<void> {
     const { client, layout, signal } = this.#context;
-    const { store, runtime } = client;
+    const { store } = client;
     const reads = [
-      get(prefix(layout.maintenance), { sort: ['create', 'ascend'], limit: 1 }),
+      get(prefix(layout.maintenance), oldest),
       get(prefix(layout.held), { countOnly: true }),
     ] as const;
     const { revision, results } = await readTogether(store, reads, { signal });
     const [candidates, held] = results;
     const [ticket] = candidates.kvs;
-    // The clock of the process that runs maintenance decides what is due. It has passed the time in its ticket.
-    const reached = ticket && this.loops.size === 0 ? (contentOf(ticket)?.since ?? 0) : Infinity;
-    const context = { ...this.#context, dueBy: () => Math.min(reached, runtime.wallNow()) };
+    const context = this.#contextBeside(ticket);
     if (scope === 'all')
       await Promise.all([
         TaskLoop.once(context, rescueOrphans),

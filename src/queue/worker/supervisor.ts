@@ -14,13 +14,17 @@ import { checkRate, type Rate } from '../../core/rate-tokens/rate.js';
 import type { TokenSupply } from '../../core/rate-tokens/token-supply.js';
 import { isSpaceExceeded } from '../../store/request/outcome.js';
 import { isAwaitingCredentials } from '../../store/request/rejections.js';
+import { isUnreachableOrUnknown, retry } from '../../store/request/retry.js';
 import { queueTokens } from '../limits/queue-limits.js';
+import type { QueueMaintenance } from '../maintenance/maintenance.js';
 import type { QueueContext } from '../model/context.js';
 import { observeQueue, remaining } from '../read/observe.js';
 import type { Delivery } from './delivery.js';
 import { WorkerStats } from './worker-stats.js';
 
 const warningIntervalMs = 60_000;
+
+export type WorkerContext = QueueContext & { readonly maintenance: QueueMaintenance };
 
 /** See `WorkOptions`. */
 interface SupervisorOptions extends DrainOptions {
@@ -49,7 +53,7 @@ export class WorkerSupervisor {
   readonly tokens: TokenSupply | undefined;
   /** Aborts with the caller's signal, on shutdown or close, or with an error that stops all loops. */
   readonly #draining = new AbortController();
-  readonly #context: QueueContext;
+  readonly #context: WorkerContext;
   readonly #options: SupervisorOptions;
   readonly #onError: SupervisorOptions['onError'];
   /** One limit for each result of `hasLogged`, so that logged errors cannot hide the others. */
@@ -59,7 +63,7 @@ export class WorkerSupervisor {
   #quotaReportedAt = -Infinity;
 
   /** @throws TypeError, RangeError for an invalid option */
-  constructor(context: QueueContext, options: SupervisorOptions, title: string) {
+  constructor(context: WorkerContext, options: SupervisorOptions, title: string) {
     const { client, layout } = context;
     const { rate, drainTimeoutMs = defaultDrainTimeoutMs, untilEmpty = false, onError } = options;
     this.#context = context;
@@ -121,12 +125,27 @@ export class WorkerSupervisor {
 
   async #stopWhenEmpty(): Promise<void> {
     const options = { signal: this.stop.signal, onRetry: (error: unknown) => this.report(error) };
+    await this.#fireDueSchedules(); // only once, or a frequent schedule would keep the worker running
     try {
       for await (const { state } of observeQueue(this.#context, options))
         if (remaining(state) === 0) this.stop.abort();
     } catch (error) {
       this.#draining.abort(error);
     }
+  }
+
+  /** Never rejects: a schedule that cannot fire stays due, and must not keep the worker from finishing. */
+  #fireDueSchedules(): Promise<void> {
+    const { client, maintenance } = this.#context;
+    const { signal } = this.stop;
+    const endUse = maintenance.use();
+    const fire = async (): Promise<void> => maintenance.catchUp?.fireDueSchedules(signal);
+    const shouldRetry = (error: unknown): boolean => {
+      if (signal.aborted || !isUnreachableOrUnknown(error) || isSpaceExceeded(error)) return false;
+      this.report(error);
+      return true;
+    };
+    return retry(client.runtime, fire, { signal, shouldRetry }).then(endUse, endUse);
   }
 
   /** Records that a job was claimed, so etcd is not over quota. */

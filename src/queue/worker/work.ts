@@ -1,12 +1,11 @@
 import { checkIntegerRange } from '../../base/numbers.js';
 import { checkOptions } from '../../base/wait.js';
 import type { Rate } from '../../core/rate-tokens/rate.js';
-import type { QueueContext } from '../model/context.js';
 import type { Delivery } from './delivery.js';
 import type { JobHandler } from './job-handlers.js';
 import { Prefetcher } from './prefetch/prefetcher.js';
 import { Settlements } from './prefetch/settlements.js';
-import { supervisorOptionNames, WorkerSupervisor } from './supervisor.js';
+import { supervisorOptionNames, type WorkerContext, WorkerSupervisor } from './supervisor.js';
 import { type Consumer, type Receive, runSlot } from './worker-loop.js';
 
 export interface WorkOptions<T = unknown, Result = unknown> {
@@ -28,7 +27,7 @@ export interface WorkOptions<T = unknown, Result = unknown> {
   /**
    * Resolves the call when the queue has no waiting jobs, and no running jobs on any worker. Delayed jobs and jobs
    * awaiting a retry count as waiting. So do the held dependents of a dead-letter job, so a failed flow can keep the
-   * call waiting forever. Use it in scripts and tests.
+   * call waiting forever. Schedules that are due when the call starts fire first. Use it in scripts and tests.
    *
    * @default false
    */
@@ -42,7 +41,8 @@ export interface WorkOptions<T = unknown, Result = unknown> {
   readonly drain?: boolean | undefined;
   /**
    * How long to wait for a handler to stop, in milliseconds, after `signal` aborts or its job is canceled,
-   * lost or timed out. After this time, `work` continues without the handler, or returns.
+   * lost or timed out. After this time, `work` continues without the handler, or returns. A timed-out job keeps
+   * its group's slot and its `maxRunning` permit during this wait, but for at most 10 s.
    *
    * @default 10000, or the limit of `Conclave.shutdown` if that stops the worker
    */
@@ -73,7 +73,7 @@ const maxPrefetch = 1_000;
  * @param wrap adds a step to each receive of a slot, but not to the claims that prefetch jobs
  */
 export async function work(
-  context: QueueContext,
+  context: WorkerContext,
   consumer: Consumer,
   handler: JobHandler,
   options: WorkOptions,

@@ -1,11 +1,12 @@
 import { inspect } from 'node:util';
 import { describe, expect, it } from 'vitest';
-import type { Delivery, Queue, WorkOptions } from '../../../src/index.js';
+import type { Delivery, Queue, ScheduleOptions, WorkOptions } from '../../../src/index.js';
 import { World } from '../../../src/testing/index.js';
 import { mark } from '../pair.js';
 
 type Start = (queue: Queue, handler: (job: Delivery) => Promise<void>, options: WorkOptions) => Promise<void>;
 
+const hourMs = 3_600_000;
 const untilEmpty = { untilEmpty: true, onError() {} };
 const ignore = async (): Promise<void> => {};
 
@@ -39,6 +40,86 @@ describe.each<[string, Start]>([
 
     expect(seen).toEqual(['dies', 'retries', 'retries', 'replaces', 'last']);
     await world.run(start(queue, handler, untilEmpty));
+  });
+
+  /** Declares a schedule, and lets 100 occurrences pass without a worker. */
+  async function missOccurrences(world: World, options: ScheduleOptions = {}): Promise<void> {
+    const client = await world.client();
+    await client.queue('q').schedule('s', { everyMs: hourMs }, 1, options);
+    await world.run(client.close());
+    await world.advance(100.5 * hourMs);
+  }
+
+  describe.each([0, 1, 30, 200])('at a latency of %i ms', (ms) => {
+    it.each<[ScheduleOptions, number]>([
+      [{}, 1],
+      [{ group: 'g' }, 1],
+      [{ catchUp: 'all' }, 100],
+      [{ catchUp: 'none' }, 0],
+    ])('runs the missed occurrences of a schedule with %j', async (options, expected) => {
+      await using world = await World.open({ trace: false });
+      await missOccurrences(world, options);
+      const client = await world.client();
+      world.latency(client, { requestMs: ms, replyMs: ms });
+      let runs = 0;
+
+      await world.run(start(client.queue('q'), async () => void runs++, { ...untilEmpty, concurrency: 50 }));
+
+      expect(runs).toBe(expected);
+    });
+  });
+
+  it('runs a missed occurrence although etcd is unreachable at first', async () => {
+    await using world = await World.open({ trace: false });
+    await missOccurrences(world);
+    const client = await world.client();
+    world.latency(client, { requestMs: 1, replyMs: 1 });
+    world.partition(client, { refuses: true });
+    let runs = 0;
+
+    const working = start(client.queue('q'), async () => void runs++, untilEmpty);
+    await world.advance(30_000);
+    world.heal(client);
+    await world.run(working);
+
+    expect(runs).toBe(1);
+  });
+
+  it('stops if etcd has no space for a missed occurrence', async () => {
+    await using world = await World.open({ trace: false });
+    await missOccurrences(world);
+    const queue = (await world.client()).queue('q');
+    world.engine.noSpace = true;
+
+    await expect(world.run(start(queue, ignore, untilEmpty))).resolves.toBeUndefined();
+
+    world.engine.noSpace = false;
+  });
+
+  it('fires nothing by its own clock while another process runs maintenance', async () => {
+    await using world = await World.open({ trace: false });
+    await (await world.client()).queue('q').schedule('s', { everyMs: hourMs }, 1);
+    await world.advance(100);
+    const skewed = await world.client();
+    world.jumpWall(skewed, 2 * hourMs);
+    let runs = 0;
+
+    await world.run(start(skewed.queue('q'), async () => void runs++, untilEmpty));
+
+    expect(runs).toBe(0);
+  });
+
+  it('stops between the occurrences of a frequent schedule', async () => {
+    await using world = await World.open({ trace: false });
+    const client = await world.client();
+    world.latency(client, { requestMs: 20, replyMs: 20 });
+    await world.run(client.queue('q').schedule('s', { everyMs: 1_000 }, 1));
+    await world.advance(1_000);
+    let runs = 0;
+
+    await world.run(start(client.queue('q'), () => (runs++, world.sleep(client, 400)), untilEmpty));
+
+    expect(runs).toBe(1);
   });
 
   it('runs a chain of next jobs', async () => {

@@ -3,7 +3,7 @@ import { checkIntegerRange } from '../../../base/numbers.js';
 import { checkOptions } from '../../../base/wait.js';
 import type { QueueContext } from '../../model/context.js';
 import type { Delivery } from '../delivery.js';
-import { supervisorOptionNames, WorkerSupervisor } from '../supervisor.js';
+import { supervisorOptionNames, type WorkerContext, WorkerSupervisor } from '../supervisor.js';
 import type { WorkOptions } from '../work.js';
 import type { Consumer } from '../worker-loop.js';
 import { BatchBuffer } from './batch-buffer.js';
@@ -55,7 +55,7 @@ const lingerMs = 100;
 
 /** Implements `Queue.workBatches`. */
 export async function workBatches(
-  context: QueueContext,
+  context: WorkerContext,
   consumer: Consumer,
   handler: BatchHandler<unknown>,
   options: BatchWorkOptions,

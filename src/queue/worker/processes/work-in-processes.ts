@@ -3,8 +3,8 @@ import { checkIntegerRange } from '../../../base/numbers.js';
 import { sleep } from '../../../base/runtime.js';
 import { checkOptions, raceSignal, settledWithin } from '../../../base/wait.js';
 import { backoffMs, restartBackoff } from '../../../store/request/retry.js';
-import type { QueueContext } from '../../model/context.js';
 import type { Delivery } from '../delivery.js';
+import type { WorkerContext } from '../supervisor.js';
 import { knownOptions, work } from '../work.js';
 import type { Consumer, Receive } from '../worker-loop.js';
 import { Grace } from './grace.js';
@@ -20,7 +20,7 @@ const releaseTimeoutMs = 1_000;
 
 /** Runs `work` with the default export of a module as the handler, in child processes. See `Queue.work`. */
 export async function workInProcesses(
-  context: QueueContext,
+  context: WorkerContext,
   consumer: Consumer,
   module: URL,
   options: ProcessWorkOptions,
