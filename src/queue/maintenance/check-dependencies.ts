@@ -63,7 +63,7 @@ export class DependencyCheck {
         const verdict = await this.#evaluate(job, id).catch(skip);
         if (verdict === true) job.satisfied.add(id);
         else job.satisfied.delete(id);
-        if (typeof verdict === 'string')
+        if (typeof verdict === 'string' && !job.atDeath)
           this.failed.set(job, {
             cause: id,
             error: `the job depends on ${JSON.stringify(id)}, which ${verdict}`,
@@ -87,7 +87,7 @@ export class DependencyCheck {
     if (outcome.state === 'dead') {
       const fails =
         failsAfter === undefined ? ifFailed === 'fail' : failsAfter !== String(outcome.modRevision);
-      if (!fails) return false;
+      if (!fails || job.atDeath) return false;
       return `failed permanently: ${await cached(this.#errors, id, () => this.#errorOf(id, status.revision))}`;
     }
     // Notes and history may be about an earlier run than the one that left the tombstone.
@@ -98,9 +98,12 @@ export class DependencyCheck {
     }
     // An outcome that is no longer retained does not undo a note, unless the job has finished again since.
     if (outcome.state === 'absent' && job.satisfied.has(id) && !this.#deletions?.has(id)) return true;
+    // A later run may have died without a tombstone, because no job was held, so unwatched history proves nothing.
+    if (outcome.state === 'absent' && job.atDeath && !this.#deletions?.has(id)) return false;
+    const question = `${id}/${since < job.createRevision}`; // `#pastState` ignores a run from before the job
     const state =
       outcome.state === 'absent'
-        ? await cached(this.#histories, id, () => this.#pastState(job, id, status))
+        ? await cached(this.#histories, question, () => this.#pastState(job, id, status))
         : outcome.state;
     if (state === 'completed' && tombstone) this.obsolete.add(tombstone);
     // The process that watched the job finish may know better, so only that process fails the dependent.
@@ -109,8 +112,11 @@ export class DependencyCheck {
     if (state === 'dead') return 'failed permanently and was dropped';
     if (state === 'completed' || job.satisfied.has(id)) return true;
     if (status.mayHaveExpired)
-      return 'is gone: its dead letter or its outcome was dropped (keepDeadMs, keepMs). Enqueue the flow again with reuseId.';
-    return "finished, but its outcome was not retained. Increase the queue's keepMs.";
+      return (
+        'is gone, with no record of whether it completed (keepMs, keepDeadMs). If it did not, enqueue it again and ' +
+        'retry this job. If all dependencies completed, enqueue only this job again, with reuseId.'
+      );
+    return "finished, but its outcome was not retained. If it completed, retry this job. Increase the queue's keepMs.";
   }
 
   /** Returns how a job finished, according to etcd's history. */

@@ -2,14 +2,17 @@ import type { KeyValue } from '../../store/model/results.js';
 import type { QueueLayout } from '../model/keys.js';
 import { idIn } from '../model/lane.js';
 import { type NextRun, nextRunIn, waitingAt, type WaitingLocation } from '../model/location.js';
-import type { HeldRecord, Dependency } from '../model/records.js';
+import { deadIn, type Dependency, encode, type HeldRecord, satisfiedAtDeath } from '../model/records.js';
 import { ifReadable } from '../model/if-readable.js';
 import type { MirroredChange } from './reconcile.js';
 
-/** A held job, or a pending next run, which depends on the current job with its id. */
+/** A held job or its dead letter, or a pending next run, which depends on the current job with its id. */
 export interface DependentJob {
   readonly location: WaitingLocation;
+  /** For a dead letter, its mod revision. */
   readonly createRevision: bigint;
+  /** Set only for a dead letter: the dependencies that it lists as satisfied. */
+  readonly atDeath?: ReadonlySet<string>;
   readonly nextRun: NextRun | undefined;
   /** The dependencies, by id. Empty if `isCorrupt`. */
   readonly after: ReadonlyMap<string, Dependency>;
@@ -17,7 +20,7 @@ export interface DependentJob {
   readonly isCorrupt: boolean;
   /** The dependencies that no longer block the job. */
   readonly satisfied: Set<string>;
-  /** The dependencies for which a note is stored. */
+  /** The dependencies that are stored as satisfied. */
   readonly noted: Set<string>;
 }
 
@@ -53,6 +56,10 @@ export class DependencyGraph {
     return this.#jobs.size === 0;
   }
 
+  get deadJobs(): readonly DependentJob[] {
+    return [...this.#jobs.values()].filter(({ atDeath }) => atDeath);
+  }
+
   /** Saves the next pass from reading the dependencies that are themselves held, and therefore unfinished. */
   skipHeldDependencies(): void {
     for (const [job, ids] of this.#pending.edges)
@@ -76,33 +83,51 @@ export class DependencyGraph {
     if (before) this.#remove(before);
     const job = kv && decode(this.#layout, key, kv);
     if (!job) {
-      if (before?.noted.size) this.leftovers.add(id);
       if (before?.nextRun) this.checkDependentsOf(id);
+      else if (before && (before.noted.size > 0 || before.satisfied.size < before.after.size))
+        this.leftovers.add(id);
       return;
     }
-    this.#jobs.set(id, job);
-    for (const other of job.after.keys())
-      this.#dependentsOf.set(other, (this.#dependentsOf.get(other) ?? new Set()).add(job));
     if (before?.createRevision === job.createRevision) {
       for (const other of before.satisfied) if (job.after.has(other)) job.satisfied.add(other);
       for (const other of before.noted) job.noted.add(other);
     }
-    this.check(job);
+    this.#add(job);
   }
 
-  /** Applies a stored note that a dependency of a job is satisfied. */
+  /** Adds a dead letter, unless its id is in the graph. @returns false if it has no readable dependencies */
+  applyDead(id: string, kv: KeyValue): boolean {
+    const value = Buffer.from(encode(deadIn(kv)?.record ?? {})); // as the job had it in `held`
+    const job = decode(this.#layout, this.#layout.heldOf(id), { ...kv, value });
+    if (!job || job.isCorrupt) return false;
+    const atDeath = satisfiedAtDeath(job.location.record);
+    const stored = { atDeath, satisfied: new Set(atDeath), noted: new Set(atDeath) };
+    if (!this.#jobs.has(id)) this.#add({ ...job, ...stored, createRevision: kv.modRevision });
+    return true;
+  }
+
+  /** Removes a dead letter that is gone, unless another job has replaced it. */
+  removeDead(job: DependentJob): void {
+    if (this.#jobs.get(job.location.id) === job) this.#remove(job);
+    this.leftovers.add(job.location.id);
+  }
+
+  /** Applies a stored note. See `QueueLayout.noteOf`. */
   applyNote(id: string, other: string, revision: bigint): void {
     const job = this.#jobs.get(id);
     if (!job) this.leftovers.add(id);
     else if (job.after.has(other) && revision > job.createRevision) {
-      job.satisfied.add(other);
-      job.noted.add(other);
+      for (const ids of [job.satisfied, job.noted])
+        if (job.atDeath?.has(other)) ids.delete(other);
+        else ids.add(other);
     }
   }
 
-  /** @returns whether any job depends on this one */
+  /** @returns whether the deletion needs a pass */
   applyDeletion(id: string, deletion: Deletion): boolean {
-    if (!this.#dependentsOf.has(id)) return false;
+    const job = this.#jobs.get(id);
+    if (job?.atDeath && deletion.revision > job.createRevision) this.removeDead(job);
+    if (!this.#dependentsOf.has(id)) return this.leftovers.has(id);
     const { deletions } = this.#pending;
     if (deletion.revision >= (deletions.get(id)?.revision ?? 0n)) deletions.set(id, deletion);
     this.checkDependentsOf(id);
@@ -119,7 +144,8 @@ export class DependencyGraph {
 
   /** Makes the next pass retry the jobs that are still held although nothing blocks them. */
   checkSkipped(): void {
-    for (const job of this.#jobs.values()) if (job.satisfied.size === job.after.size) this.check(job);
+    for (const job of this.#jobs.values())
+      if (!job.atDeath && job.satisfied.size === job.after.size) this.check(job);
   }
 
   /** Returns the ids of up to `count` jobs that block others. Repeated calls rotate through all of them. */
@@ -135,6 +161,13 @@ export class DependencyGraph {
 
   checkDependentsOf(id: string): void {
     for (const job of this.#dependentsOf.get(id) ?? []) this.check(job, [id]);
+  }
+
+  #add(job: DependentJob): void {
+    this.#jobs.set(job.location.id, job);
+    for (const other of job.after.keys())
+      this.#dependentsOf.set(other, (this.#dependentsOf.get(other) ?? new Set()).add(job));
+    this.check(job);
   }
 
   #remove(job: DependentJob): void {

@@ -3,10 +3,12 @@ import { chunks, mapLazily } from '../../base/collections.js';
 import { mapInTurns } from '../../base/in-turns.js';
 import { compare, get, prefix, put, remove } from '../../store/model/operations.js';
 import type { KeyValue } from '../../store/model/results.js';
+import { ReadPacer } from '../../store/read/read-pacer.js';
 import { readTogether } from '../../store/read/read-together.js';
 import { scan } from '../../store/read/scan.js';
 import { combineMoves, type Move } from '../model/batch.js';
 import { isFinished } from '../model/dependencies.js';
+import { ifReadable } from '../model/if-readable.js';
 import { reportDeadLetter } from '../model/job-failures.js';
 import { idIn } from '../model/lane.js';
 import type { WaitingLocation } from '../model/location.js';
@@ -37,7 +39,7 @@ const checksWhileIdle = 100;
 /**
  * Releases held jobs whose dependencies have finished, dead-letters those that can never run, and starts
  * pending next runs. Every release of Conclave deletes a job's body when the job finishes, so this task
- * watches for those deletions while any job is held.
+ * watches for those deletions while any job is held, or is a dead letter that needs notes.
  */
 export async function resolveDependencies(loop: TaskLoop): Promise<TaskPass> {
   const { context } = loop;
@@ -48,6 +50,7 @@ export async function resolveDependencies(loop: TaskLoop): Promise<TaskPass> {
   let idleCounts: string | undefined;
   let sweptAt = 0n;
   let isListed = false;
+  let mirroredAt = 0n;
   graph.mayHaveTombstones = context.keepDeadMs !== Infinity;
 
   const watchDeletions = (start: string, startRevision: bigint): (() => void) =>
@@ -61,35 +64,45 @@ export async function resolveDependencies(loop: TaskLoop): Promise<TaskPass> {
     return (await readTogether(client.store, reads, { signal })).results.map(({ count }) => count).join();
   };
 
-  const updateWatches = (revision: bigint): void => {
+  const updateWatches = (): void => {
     if (graph.isEmpty) {
       for (const cancel of deletionWatches) cancel();
       deletionWatches = [];
     } else if (deletionWatches.length === 0) {
-      deletionWatches = [layout.jobs, layout.dead].map((start) => watchDeletions(start, revision + 1n));
+      deletionWatches = [layout.jobs, layout.dead].map((start) => watchDeletions(start, mirroredAt + 1n));
     }
   };
 
   await loop.mirror(layout.held, { everyMs: 60_000, whileEmptyMs: 600_000 }, (changes, revision) => {
     for (const change of changes) graph.apply(change);
-    if (isListed) updateWatches(revision); // the graph ignores a deletion whose dependents it does not have yet
+    mirroredAt = revision;
+    if (isListed) updateWatches(); // the graph ignores a deletion whose dependents it does not have yet
     idleCounts = undefined;
     loop.wakeAt(0);
   });
   isListed = true;
-  updateWatches(loop.verifiedAt);
+  updateWatches();
   await readNotes(context, graph);
+  await resolveLeftovers(context, graph);
+  if (graph.deadJobs.length > 0) await readNotes(context, graph);
 
   return async (isResync) => {
     if (isResync && !graph.isEmpty) {
       // A deletion whose event was lost changes a count, unless a new job replaces it.
       const counts = await readCounts();
       const ids = graph.blockers(counts === idleCounts ? checksWhileIdle : Infinity);
+      const dead = counts === idleCounts ? [] : graph.deadJobs;
       idleCounts = counts;
+      const kept = await whereFound(context, dead, ({ location }) =>
+        get(layout.deadOf(location.id), { keysOnly: true }),
+      );
+      for (const job of dead) if (!kept.has(job)) graph.removeDead(job);
       const queued = await whereFound(context, ids, (id) => get(layout.job(id), { keysOnly: true }));
       for (const id of ids) if (!queued.has(id)) graph.checkDependentsOf(id);
       graph.checkSkipped();
     }
+    await resolveLeftovers(context, graph);
+    updateWatches();
     for (const job of (await resolve(context, graph, graph.takePending())).conflicts) {
       graph.check(job);
       loop.retry();
@@ -132,6 +145,25 @@ async function readNotes(
     for (const { key, modRevision } of notes) graph.applyNote(...layout.noteIn(toText(key)), modRevision);
 }
 
+/** Adds the dead letters that need notes to the graph, and deletes the notes of other jobs that are not held. */
+async function resolveLeftovers(context: MaintenanceContext, graph: DependencyGraph): Promise<void> {
+  const { client, layout, signal } = context;
+  const all = [...graph.leftovers].filter((id) => ifReadable(() => layout.job(id)));
+  graph.leftovers.clear();
+  const noted = await whereFound(context, all, (id) =>
+    get(prefix(layout.endedFor(id)), { keysOnly: true, limit: 1 }),
+  );
+  for (const ids of chunks([...noted], bodiesPerRead)) {
+    const reads = ids.map((id) => [get(layout.deadOf(id))]);
+    const letters = await new ReadPacer(client.store).readAll(reads, { signal });
+    const removals = await mapInTurns(client.runtime, ids.entries(), ([i, id]) => {
+      const kv = letters[i]?.kvs[0];
+      return kv && ifReadable(() => graph.applyDead(id, kv)) ? [] : removeNotes(context, id, kv);
+    });
+    await moveJobs(context, removals.flat());
+  }
+}
+
 /** @returns the jobs whose move failed a comparison, and the jobs that can never run */
 async function resolve(
   context: MaintenanceContext,
@@ -141,7 +173,8 @@ async function resolve(
   const { runtime } = context.client;
   const check = new DependencyCheck(context, deletions);
   const { failed } = check;
-  const isReady = (job: DependentJob): boolean => job.satisfied.size === job.after.size && !failed.has(job);
+  const isReady = (job: DependentJob): boolean =>
+    !job.atDeath && job.satisfied.size === job.after.size && !failed.has(job);
   await check.run(edges);
   // A dependency that was satisfied earlier may have been enqueued again.
   const candidates: Pending['edges'] = new Map();
@@ -160,7 +193,7 @@ async function resolve(
   const releases = mapLazily(ready.drain(), (job) => release(context, job));
   const unmoved = new Set([
     ...(await moveJobs(context, releases)),
-    ...(await failDependents(context, failed)),
+    ...(await failDependents(context, graph, failed)),
   ]);
   if (candidates.size > 0 || failed.size > 0) runtime.probe('queue.released');
 
@@ -170,19 +203,12 @@ async function resolve(
     if (!isReady(job) && !failed.has(job))
       notes.push(...updateNotes(context, job, candidates.get(job) ?? ids));
     else if (unmoved.has(job.location.id)) conflicts.push(job);
-    else {
+    else if (!failed.has(job)) {
       job.noted.clear();
       graph.leftovers.delete(job.location.id);
     }
   });
-  const leftovers = await mapInTurns(runtime, graph.leftovers, (id) => {
-    graph.leftovers.delete(id);
-    return removeNotes(context, id);
-  });
-  await moveJobs(
-    context,
-    notes.concat(leftovers, await mapInTurns(runtime, check.obsolete, removeTombstone)),
-  );
+  await moveJobs(context, notes.concat(await mapInTurns(runtime, check.obsolete, removeTombstone)));
   if (notes.length > 0) runtime.probe('queue.noted');
   return { conflicts, failed: failed.keys() };
 }
@@ -213,6 +239,7 @@ function release(
 /** @returns the ids of the jobs whose move failed a comparison */
 async function failDependents(
   context: MaintenanceContext,
+  { mayHaveTombstones }: DependencyGraph,
   failed: ReadonlyMap<DependentJob, DependencyFailure>,
 ): Promise<readonly string[]> {
   const { client, layout } = context;
@@ -226,8 +253,10 @@ async function failDependents(
       const build: PlannedMove['build'] = (_, expiry) => {
         if (!from.body) return discard(layout, from);
         const to = { kind: 'dead', reason: 'failed', at: client.runtime.wallNow(), expiry } as const;
-        const wasNotRetried = { if: cause === undefined ? [] : isFinished(layout, cause), then: [] };
-        return combineMoves([wasNotRetried, transition(layout, { cause: 'failDependent', from, to, error })]);
+        const wasNotRetried = cause === undefined ? [] : isFinished(layout, cause);
+        const marker = mayHaveTombstones ? [put(layout.endedFor(from.id), '')] : [];
+        const death = transition(layout, { cause: 'failDependent', from, to, error });
+        return combineMoves([{ if: wasNotRetried, then: marker }, death]);
       };
       const onApplied = (): void => {
         if (from.body)
@@ -256,25 +285,30 @@ function updateNotes(
   job: DependentJob,
   ids: Iterable<string>,
 ): readonly PlannedMove[] {
-  const { location, createRevision, satisfied, noted } = job;
+  const { location, createRevision, satisfied, noted, atDeath } = job;
   const { id, key } = location;
   const outdated = [...ids].filter((other) => satisfied.has(other) !== noted.has(other));
   for (const other of outdated) if (!noted.delete(other)) noted.add(other);
+  const isSameJob = atDeath
+    ? compare.modRevision(layout.deadOf(id), '=', createRevision)
+    : compare.createRevision(key, '=', createRevision);
+  const hasNote = (other: string): boolean => satisfied.has(other) !== Boolean(atDeath?.has(other));
   return chunks(outdated, notesPerMove).map((others) => {
     const build = (): Move => ({
-      if: [compare.createRevision(key, '=', createRevision)],
+      if: [isSameJob],
       then: others.map((other) =>
-        satisfied.has(other) ? put(layout.noteOf(id, other), '') : remove(layout.noteOf(id, other)),
+        hasNote(other) ? put(layout.noteOf(id, other), '') : remove(layout.noteOf(id, other)),
       ),
     });
     return { id, bytes: bytesOf(others.map((other) => key + other)), build };
   });
 }
 
-/** Deletes the notes that an older release leaves when it cancels a held job. */
-function removeNotes({ layout }: MaintenanceContext, id: string): PlannedMove {
+/** Deletes the notes that outlast a dead letter, or a held job that an older release canceled. */
+function removeNotes({ layout }: MaintenanceContext, id: string, dead: KeyValue | undefined): PlannedMove {
+  const hasNotDiedSince = compare.modRevision(layout.deadOf(id), '=', dead?.modRevision ?? 0n);
   const build = (): Move => ({
-    if: [compare.createRevision(layout.heldOf(id), '=', 0n)],
+    if: [compare.createRevision(layout.heldOf(id), '=', 0n), hasNotDiedSince],
     then: [remove(prefix(layout.endedFor(id)))],
   });
   return { id, bytes: bytesOf(), build };

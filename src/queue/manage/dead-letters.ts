@@ -15,6 +15,7 @@ import { commitExactlyOnceAcrossSessions, removeAllExactlyOnce } from '../../cor
 import { withStoreTimeout } from '../../core/context/with-store-timeout.js';
 import { get, prefix } from '../../store/model/operations.js';
 import type { KeyValue } from '../../store/model/results.js';
+import { ReadPacer } from '../../store/read/read-pacer.js';
 import { readTogether } from '../../store/read/read-together.js';
 import { scan } from '../../store/read/scan.js';
 import { hasTooManyOps } from '../../store/request/rejections.js';
@@ -22,12 +23,13 @@ import { combineMoves, splitForTransactions } from '../model/batch.js';
 import type { QueueContext } from '../model/context.js';
 import { lanesOf, pinFloors, readFloors } from '../model/floors.js';
 import { checkGroupFilter, type GroupFilter, lenientScope } from '../model/group-filter.js';
+import { ifReadable } from '../model/if-readable.js';
 import { type JobId, toJobId } from '../model/job-id.js';
 import { idIn } from '../model/lane.js';
-import { deadAt, type DeadLocation } from '../model/location.js';
+import { deadAt, type DeadLocation, outcomeAt } from '../model/location.js';
 import { groupToChange } from '../model/options.js';
 import { overheadBytes } from '../model/prepare-job.js';
-import { type Dependency, freshRecord, type JobRecord } from '../model/records.js';
+import { type Dependency, freshRecord, satisfiedAtDeath } from '../model/records.js';
 import type { JobTarget } from '../model/target.js';
 import { transition } from '../model/transition.js';
 import { type DeadLetter, type DeadLetterOf, letterIn } from '../read/dead-letter.js';
@@ -117,7 +119,7 @@ export class DeadLetters<Input = unknown> {
    * Moves a job back to the queue, behind the waiting jobs of its priority and without `expiresAt`. Its attempt
    * count restarts at 1 and its previous `errors` are discarded, but its completed steps are kept. If the job
    * has dependencies, it waits for those that are still in the queue or in the dead-letter queue. If dead letters
-   * expire (`keepDeadMs`), a dependency that is gone without having completed dead-letters the job again.
+   * expire (`keepDeadMs`), a dependency that is gone without proof of completion dead-letters the job again.
    *
    * @returns false if there is no such dead-letter job
    * @throws ConflictError if the job is unreadable
@@ -268,7 +270,7 @@ export class DeadLetters<Input = unknown> {
     const floors = await readFloors(client.store, lanesOf(layout, bodies), { signal });
     const moves = [];
     for (const [index, from] of jobs.entries()) {
-      const after = await this.#unresolved(from.letter?.record ?? freshRecord, signal);
+      const after = await this.#unresolved(from, signal);
       const to: JobTarget =
         after.length > 0
           ? { kind: 'held', after, runAt: undefined, index }
@@ -288,25 +290,34 @@ export class DeadLetters<Input = unknown> {
   /**
    * Returns the dependencies that a retried job must wait for: those that are unfinished or dead. A dead one may
    * be retried next, so its current dead letter must not fail the job again. A missing one counts as waived by an
-   * operator, unless it may have expired.
+   * operator, unless it may have expired. Then only proof that it completed resolves it.
    */
-  async #unresolved(
-    { after = [], satisfied = '' }: JobRecord,
-    signal: AbortSignal,
-  ): Promise<readonly Dependency[]> {
+  async #unresolved(job: DeadLocation, signal: AbortSignal): Promise<readonly Dependency[]> {
     const { client, layout } = this.#context;
     const unresolved: Dependency[] = [];
-    const wasSatisfied = new Set(after.flatMap(({ id }, i) => (satisfied[i] === '1' ? [id] : [])));
-    for (const some of chunks(after, dependenciesPerRead)) {
+    const record = job.letter?.record ?? freshRecord;
+    const atDeath = satisfiedAtDeath(record);
+    const isSinceDeath = (kv: KeyValue | undefined): boolean => (kv?.modRevision ?? 0n) > job.modRevision;
+    for (const some of chunks(record.after ?? [], dependenciesPerRead)) {
       const keys = some.flatMap(({ id }) => [layout.job(id), layout.heldOf(id), layout.deadOf(id)]);
       const reads = [...keys, layout.deadExpires].map((key) => get(key, { keysOnly: true }));
       const { results } = await readTogether(client.store, reads, { signal });
       const mayHaveExpired = results.at(-1)?.kvs[0] !== undefined;
+      const more = some.map(({ id }) => [
+        get(layout.noteOf(job.id, id)),
+        get(layout.tombstoneOf(id)),
+        ...(atDeath.has(id) ? [] : [get(layout.result(id))]),
+      ]);
+      const evidence = mayHaveExpired ? await new ReadPacer(client.store).readAll(more, { signal }) : [];
       for (const [i, { id, ifFailed, failsAfter }] of some.entries()) {
         const [body, nextRun, dead] = results.slice(3 * i, 3 * i + 3).map(({ kvs }) => kvs[0]);
+        const [note, tombstone, result] = evidence[i]?.kvs ?? [];
+        const isProven = result
+          ? ifReadable(() => outcomeAt(result).state) === 'completed'
+          : atDeath.has(id) !== isSinceDeath(note) && !isSinceDeath(tombstone);
         const policy = failsAfter === undefined ? ifFailed : 'fail';
         if (dead && policy === 'fail') unresolved.push({ id, failsAfter: String(dead.modRevision) });
-        else if (body ?? nextRun ?? dead ?? (mayHaveExpired && !wasSatisfied.has(id)))
+        else if (body ?? nextRun ?? dead ?? (mayHaveExpired && !isProven))
           unresolved.push(policy ? { id, ifFailed: policy } : { id });
       }
     }

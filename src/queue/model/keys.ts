@@ -204,12 +204,12 @@ export class QueueLayout {
     return this.held + encodeName(id);
   }
 
-  /** Returns the prefix under which each finished dependency of a job has a key. */
+  /** Returns the prefix of a job's notes. As a key, it marks a dead letter that maintenance keeps notes for. */
   endedFor(id: string): string {
     return `${this.ended}${encodeName(id)}/`;
   }
 
-  /** Returns the key that notes that a dependency of a job has finished. */
+  /** Returns the key that notes a finished dependency. For a dead letter, it inverts a digit of `satisfied`. */
   noteOf(id: string, dependency: string): string {
     return this.endedFor(id) + encodeName(dependency);
   }
@@ -233,7 +233,7 @@ export class QueueLayout {
     return `${this.prefix}place/${encodeName(id)}`;
   }
 
-  /** Returns the key that outlasts an expiring dead letter for as long as a held job depends on it. */
+  /** Returns the key that outlasts an expiring dead letter for as long as another job depends on it. */
   tombstoneOf(id: string): string {
     return this.tombstones + encodeName(id);
   }

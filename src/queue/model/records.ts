@@ -272,6 +272,11 @@ export function deadIn(kv: KeyValue): DeadRecord | undefined {
   return dead && 'body' in dead && 'record' in dead ? (dead as DeadRecord) : undefined;
 }
 
+/** Returns the dependencies that were satisfied when a job was dead-lettered. */
+export function satisfiedAtDeath({ after = [], satisfied = '' }: JobRecord): ReadonlySet<string> {
+  return new Set(after.flatMap(({ id }, i) => (satisfied[i] === '1' ? [id] : [])));
+}
+
 /** Returns the number of the job's current or next attempt, starting at 1. */
 export function attemptOf({ failures, crashes }: JobRecord): number {
   return failures + crashes + 1;

@@ -1,5 +1,5 @@
 import { without } from '../../base/collections.js';
-import { compare, type Compare, type Op, prefix, put, remove } from '../../store/model/operations.js';
+import { compare, type Compare, type Op, prefix, put, range, remove } from '../../store/model/operations.js';
 import { type StoredFailure, withFailure } from './attempts.js';
 import { combineMoves, type Move, noMove } from './batch.js';
 import type { QueueLayout } from './keys.js';
@@ -214,6 +214,9 @@ function leave(
     return keys.map((key) => remove(key));
   }
   if (from.key === nextKey) return [];
+  // The same transaction may write the prefix itself as a key. Encoded ids are printable ASCII.
+  if (rule === transitions.failDependent)
+    return [remove(from.key), remove(range(`${layout.endedFor(id)}\0`, `${layout.endedFor(id)}\x7f`))];
   if (from.state === 'held') return [remove(from.key), remove(prefix(layout.endedFor(id)))];
   return from.state === 'running' && from.claim
     ? [remove(from.claim.key), remove(from.key)]

@@ -137,9 +137,30 @@ export const queueMutants: readonly Mutant[] = [
   {
     name: 'queue: a retry waives an expired dependency',
     file: 'src/queue/manage/dead-letters.ts',
-    find: 'mayHaveExpired && !wasSatisfied.has(id)',
+    find: 'mayHaveExpired && !isProven',
     replace: 'false',
     test: 'keep-dead-dependent',
+  },
+  {
+    name: 'queue: a retry counts a note despite a later tombstone',
+    file: 'src/queue/manage/dead-letters.ts',
+    find: '!isSinceDeath(tombstone)',
+    replace: 'true',
+    test: 'resume-tombstone',
+  },
+  {
+    name: 'queue: a late note counts for a later dead letter',
+    file: 'src/queue/maintenance/resolve-dependencies.ts',
+    find: '[isSameJob]',
+    replace: '[]',
+    test: 'resume-late-note',
+  },
+  {
+    name: 'queue: the history of an earlier run satisfies a dead letter',
+    file: 'src/queue/maintenance/check-dependencies.ts',
+    find: 'job.atDeath && !this.#deletions?.has(id)',
+    replace: 'false',
+    test: 'resume-rerun',
   },
   {
     name: 'Go queue: an item is dequeued even though it was rewritten concurrently',

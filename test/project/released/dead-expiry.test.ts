@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import type { Conclave, Queue } from '../../../src/index.js';
+import { type Conclave, prefix, type Queue } from '../../../src/index.js';
 import { World } from '../../../src/testing/index.js';
 import { libraryOf } from '../../evidence/simulation/released.js';
 import { releasesSince } from './released.js';
@@ -81,6 +81,78 @@ describe.each(releasesSince('eed2243'))('the maintenance of %s', (commit, releas
     // A release that knows keepDeadMs passes it on to the dependent.
     const dead = release.isAtLeast('6248ebd') ? 0 : 1;
     expect(await world.run(old.inspect())).toMatchObject({ ready: 0, held: 0, dead });
+    await world.run(released.close());
+  });
+});
+
+// guarantees.md: job-dependencies
+describe.each(releasesSince('eed2243'))('a dead dependent beside %s', (commit) => {
+  const options = { keepMs: 1_000, keepDeadMs: 3_600_000 };
+  const flow = [
+    { id: 'pack', value: 0, dependentsIfFailed: 'fail' },
+    { id: 'charge', value: 0 },
+    { id: 'ship', value: 0, after: ['charge', 'pack'] },
+  ] as const;
+
+  /** Under current maintenance, `ship` dies, and a released worker then completes `charge`. */
+  async function breakFlow(world: World): Promise<[leader: Conclave, released: Conclave]> {
+    const leader = await world.client();
+    await leader.queue('q', options).enqueueFlow(flow);
+    await failNext(world, leader.queue('q', options));
+    await world.advance(1_000);
+    const released = open(world, commit);
+    const charge = await world.run(released.queue('q', { keepMs: 1_000 }).receive());
+    await world.run(charge.ack());
+    await world.advance(10_000);
+    return [leader, released];
+  }
+
+  async function stateAfterRetry(world: World): Promise<string | undefined> {
+    const queue = (await world.client()).queue('q', options);
+    await world.run(queue.deadLetters.retryAll());
+    await world.run(queue.receive().then((job) => job.ack()));
+    await world.advance(2_000);
+    return (await queue.get('ship'))?.state;
+  }
+
+  it('resumes after a completion by its worker', async () => {
+    await using world = await World.open();
+    const [, released] = await breakFlow(world);
+    expect(await stateAfterRetry(world)).toBe('ready');
+    await world.run(released.close());
+  });
+
+  it('does not start after a later run expires under its maintenance', async () => {
+    await using world = await World.open();
+    const [leader, released] = await breakFlow(world);
+    await world.run(leader.close());
+    const queue = (await world.client()).queue('q', { keepDeadMs });
+    await queue.enqueue(0, { id: 'charge' });
+    await failNext(world, queue);
+    await world.advance(15 * 60_000);
+    expect((await world.store.get(prefix('conclave/queue/q/ended/'))).count).toBe(0);
+    expect(await stateAfterRetry(world)).toBe('dead');
+    await world.run(released.close());
+  });
+
+  it('does not pass its notes on to a flow that the release enqueues again', async () => {
+    await using world = await World.open();
+    const [leader, released] = await breakFlow(world);
+    const old = released.queue('q');
+    world.crash(leader);
+    await world.run(old.enqueueFlow(flow.map((job) => ({ ...job, reuseId: true }))));
+    await world.run(old.receive().then((job) => job.ack()));
+    await world.advance(120_000);
+    expect(await world.run(old.inspect())).toMatchObject({ ready: 1, held: 1 });
+    await world.run(released.close());
+  });
+
+  it.each(['retryAll', 'dropAll'] as const)('leaves no notes after its %s', async (method) => {
+    await using world = await World.open();
+    const [, released] = await breakFlow(world);
+    await world.run(released.queue('q').deadLetters[method]());
+    await world.advance(1_000);
+    expect((await world.store.get('conclave/queue/q/ended/ship/charge')).count).toBe(0);
     await world.run(released.close());
   });
 });
