@@ -206,6 +206,20 @@ export const queueMutants: readonly Mutant[] = [
     simulation: { workload: 'limited-queue', size: 'micro', rule: 'leftover', maxSeeds: 1_000 },
   },
   {
+    name: 'simulated limits: a timeout frees a group during the cleanup',
+    file: 'src/queue/worker/delivery.ts',
+    find: 'this.begin(Math.min(graceMs, maxCleanupMs));',
+    replace: 'this.begin();',
+    simulation: { workload: 'limited-queue', size: 'micro', rule: 'cleanup' },
+  },
+  {
+    name: 'simulated limits: a candidate works beside the keeper after a stall',
+    file: 'src/queue/maintenance/campaign.ts',
+    find: '(this.#lostAt ?? header.revision)',
+    replace: '0n',
+    simulation: { workload: 'stalled-queue', size: 'micro', rule: 'rate', maxSeeds: 1_000 },
+  },
+  {
     name: 'simulated limits: a pause replaces a longer one',
     file: 'src/queue/limits/pause.ts',
     find: 'else: [write]',
