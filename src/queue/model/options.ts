@@ -32,9 +32,9 @@ export interface QueueOptions<Schema extends StandardSchema = StandardSchema> {
    */
   readonly reuseId?: boolean | undefined;
   /**
-   * The timeout of each attempt, in milliseconds. When it expires, `delivery.signal` aborts, the attempt
-   * fails, and the job's group continues, even if the handler keeps running. It applies to the jobs that this
-   * process runs. `enqueue` can override it.
+   * The timeout of each attempt, in milliseconds. When it expires, `delivery.signal` aborts and the attempt
+   * fails. A group or `maxRunning` waits for the handler for the lesser of `drainTimeoutMs` and 10 s, and then
+   * continues beside it. It applies to the jobs that this process runs. `enqueue` can override it.
    *
    * @default Infinity
    */

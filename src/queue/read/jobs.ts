@@ -38,7 +38,7 @@ export interface JobsOptions<State extends keyof JobsByState = JobState> {
   /** The `next` cursor of the previous page. @default the first page */
   readonly after?: string | undefined;
   /**
-   * The maximum number of jobs per page. It is capped at 100 because values can be large. With `group`, and
+   * The maximum number of jobs per page. It must be at most 100 because values can be large. With `group`, and
    * for `completed` and `cancelled`, a page can have fewer jobs even though more pages follow.
    *
    * @default 20

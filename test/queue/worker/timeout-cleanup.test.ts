@@ -40,7 +40,7 @@ async function timeOut(world: World, cleanupMs: number, scenario: Scenario) {
   return { client, other, seen };
 }
 
-// guarantees.md: queue-progress
+// guarantees.md: hung-handler
 describe.each<[string, Scenario]>([
   ['a group', { group: 'g' }],
   ['strict group order', { group: 'g', queue: { strictGroupOrder: true } }],
