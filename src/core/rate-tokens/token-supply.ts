@@ -92,10 +92,15 @@ export class TokenSupply {
    * Waits for one token like `take`, but leaves it to the caller to spend or refund it.
    *
    * @param onRetry called with each transient error
+   * @param keep receives the token synchronously. Before a promise delivered it, the caller could reserve another
    */
-  async reserve(wait: Wait, onRetry: (error: unknown) => void): Promise<Reservation> {
+  async reserve(wait: Wait, onRetry: Waiter['onRetry'], keep: (token: Reservation) => void): Promise<void> {
     wait.ended.throwIfAborted();
-    return this.tryReserve() ?? this.#enqueue({ count: 1, wait, onRetry }, () => this.#block?.reserve());
+    await this.#enqueue({ count: 1, wait, onRetry }, () => {
+      const reservation = this.#block?.reserve();
+      if (reservation) keep(reservation);
+      return reservation !== undefined;
+    });
   }
 
   /** Reserves one token if that needs no request and no other call is waiting. */
@@ -103,11 +108,11 @@ export class TokenSupply {
     return this.#waiters.isEmpty ? this.#block?.reserve() : undefined;
   }
 
-  /** Queues a call until `attempt` returns a truthy value. */
-  #enqueue<T>(
+  /** Queues a call until `attempt` returns true. */
+  #enqueue(
     { count, wait, onRetry }: Pick<Waiter, 'count' | 'wait' | 'onRetry'>,
-    attempt: () => T | undefined,
-  ): Promise<T> {
+    attempt: () => boolean,
+  ): Promise<void> {
     return new Promise((resolve, reject) => {
       const leave = (): void => {
         forget();
@@ -118,10 +123,9 @@ export class TokenSupply {
         wait,
         onRetry,
         tryServe: () => {
-          const result = attempt();
-          if (!result) return false;
+          if (!attempt()) return false;
           leave();
-          resolve(result);
+          resolve();
           return true;
         },
         reject: (error) => {

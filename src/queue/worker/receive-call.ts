@@ -246,14 +246,12 @@ export class StartToken {
    */
   async reserve(onRetry: (error: unknown) => void): Promise<boolean> {
     const supply = this.currentSupply();
-    if (!supply) return true;
+    if (!supply || this.tryReserve()) return true;
     if (this.#wait) return false;
     const wait = (this.#wait = Wait.start(this.#context.client.runtime, {}, 'rate'));
     wait.abortOn(this.#context.client.closing);
     try {
-      const reservation = await supply.reserve(wait, onRetry);
-      if (wait.ended.aborted) reservation.refund();
-      else this.#reservation = reservation;
+      await supply.reserve(wait, onRetry, (reservation) => (this.#reservation = reservation));
       return !wait.ended.aborted;
     } catch (error) {
       if (error !== undefined) throw error;

@@ -255,6 +255,7 @@ export class Consumer {
         else wait.waitReason = ''; // the call starts over under the new limits
       }
     } finally {
+      if (!worker?.token) token.refund();
       endUse();
       keeper?.cancel();
       wait.end();
