@@ -1,4 +1,5 @@
-import { Cancellation, type Signal } from '../../base/cancellation.js';
+import { abortOn, Cancellation, type Signal } from '../../base/cancellation.js';
+import type { Timer } from '../../base/runtime.js';
 import { raceSignal } from '../../base/wait.js';
 import type { ClientContext } from '../context/client-context.js';
 import { withLeaseCapacity } from '../session/lease-pool.js';
@@ -13,6 +14,9 @@ import { countedTokens, withinRate } from './counted-tokens.js';
 import { KeptTicket } from './kept-ticket.js';
 import { OverdueTickets } from './overdue-tickets.js';
 import type { Rate } from './rate.js';
+
+/** How long a partly free block waits for the rest, per ticket, so that a long wait queue stops fragmenting. */
+const remainderDelayMs = 10_000;
 
 export interface TokenWaitQueueSpec {
   /** The prefix of the ticket keys. */
@@ -87,31 +91,18 @@ export class TokenWaitQueue {
    *
    * @param onQueued called when the ticket has been created
    */
-  async take({ weight, minWeight }: BlockSize, signal: Signal, onQueued: () => void): Promise<KeptTicket> {
+  async take(size: BlockSize, signal: Signal, onQueued: () => void): Promise<KeptTicket> {
     const options = { signal, retriesUnavailable: true };
-    const ticket = await this.#withRequest(weight, options, (request) => {
+    const ticket = await this.#withRequest(size.weight, options, (request) => {
       const roleLease = this.#usesRoleLease ? request.session.lastingRoleLease() : undefined;
       return createTicket({ ...request, roleLease }, options);
     });
-    const free = this.#freeTokensFor(ticket);
-    // Under sustained demand, tokens return piece by piece, and taking each piece would fragment the blocks.
-    if (free < weight && free >= Math.max(minWeight, this.isSaturated ? weight / 2 : 0)) {
-      await leaveWaitQueue(ticket);
-      return this.take({ weight: free, minWeight }, signal, onQueued);
-    }
     onQueued();
-    try {
-      await this.#untilAdmitted(ticket, signal);
-    } catch (error) {
+    const weight = await this.#untilGranted(ticket, size, signal).catch((error: unknown) => {
       ticket.session.runInBackground(leaveWaitQueue(ticket));
       throw error;
-    }
-    return KeptTicket.keep(this.#client, ticket, {
-      weight,
-      rate: this.#rate,
-      leases: this.#leases,
-      signal,
     });
+    return KeptTicket.keep(this.#client, ticket, { weight, rate: this.#rate, leases: this.#leases, signal });
   }
 
   /**
@@ -166,14 +157,10 @@ export class TokenWaitQueue {
     );
   }
 
-  /**
-   * Returns the tokens that older tickets leave free, or 0 if the wait queue was not read with the ticket.
-   */
-  #freeTokensFor({ entries: [entry], createRevision }: Ticket): number {
-    if (!entry || entry.initialState.revision < createRevision) return 0;
-    return this.#freeBeside(
-      entry.initialState.tickets.filter((each) => each.createRevision < createRevision),
-    );
+  /** Returns the tokens that older tickets leave free, or 0 if the state is older than the ticket. */
+  #freeTokensFor({ createRevision }: Ticket, { revision, tickets }: WaitQueueState = unread): number {
+    if (revision < createRevision) return 0;
+    return this.#freeBeside(tickets.filter((each) => each.createRevision < createRevision));
   }
 
   #freeBeside(tickets: WaitQueueState['tickets']): number {
@@ -181,11 +168,27 @@ export class TokenWaitQueue {
     return Math.max(0, this.#max - counted);
   }
 
-  /** Waits for admission, and in the meantime removes the tickets that become overdue. */
-  async #untilAdmitted(ticket: Ticket, signal: Signal): Promise<void> {
-    if (isAdmittedImmediately(ticket)) return;
+  /** Waits for tokens and returns their number. In the meantime, removes the tickets that become overdue. */
+  async #untilGranted(ticket: Ticket, { weight, minWeight }: BlockSize, signal: Signal): Promise<number> {
+    if (isAdmittedImmediately(ticket)) return weight;
+    let free = this.#freeTokensFor(ticket, ticket.entries[0]?.initialState);
+    // Under sustained demand, tokens return piece by piece, and taking each piece would fragment the blocks.
+    if (free >= Math.max(minWeight, this.isSaturated ? weight / 2 : 0)) return Math.min(free, weight);
+    const { runtime } = this.#client;
+    const waiting = new Cancellation();
+    const forget = abortOn(waiting, [signal]);
+    let granted = weight;
+    let timer: Timer | undefined;
     let removing: Cancellation | undefined;
     const onState: WaitListener['onState'] = (state, mode) => {
+      free = this.#freeTokensFor(ticket, state);
+      if (free >= minWeight)
+        timer ??= runtime.setTimer(state.tickets.length * remainderDelayMs, () => {
+          timer = undefined;
+          if (free < minWeight) return; // a ticket with a longer window counts again
+          granted = free;
+          waiting.abort(undefined);
+        });
       if (!this.#observe(state) && removing && mode === 'watching') return;
       removing?.abort(undefined);
       // On standby, this process would not see that a ticket has already been removed.
@@ -193,11 +196,16 @@ export class TokenWaitQueue {
       if (removing) void this.#overdue.keepRemoving(removing);
     };
     try {
-      await untilWaitQueueAdmits(ticket, signal, { onBlocked: () => {}, onState });
+      await untilWaitQueueAdmits(ticket, waiting, { onBlocked: () => {}, onState });
+    } catch (error) {
+      if (signal.aborted || !waiting.aborted) throw error;
     } finally {
-      this.#saturatedUntil = this.#client.runtime.now() + this.#perMs;
+      this.#saturatedUntil = runtime.now() + this.#perMs;
+      forget();
+      timer?.cancel();
       removing?.abort(undefined);
     }
+    return Math.min(granted, weight);
   }
 
   /** @returns the result of `OverdueTickets.observe` */

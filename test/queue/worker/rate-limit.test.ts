@@ -1,4 +1,4 @@
-import { expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { prefix, type Queue, type StandardSchema } from '../../../src/index.js';
 import { World } from '../../../src/testing/index.js';
 import { errorMatching } from '../../support/error-matching.js';
@@ -53,6 +53,52 @@ it('an invalid rate is rejected before any job is claimed', async () => {
   const working = client.queue('q').work(() => {}, { rate: { max: 0, perMs: 1_000 } });
   await expect(working).rejects.toThrow(errorMatching(RangeError, /rate.*\bmax\b/));
   expect(world.calls(client)).toEqual([]);
+});
+
+describe.each([
+  { processes: 1, concurrency: 1, latencyMs: 0 },
+  { processes: 1, concurrency: 5, latencyMs: 0 },
+  { processes: 3, concurrency: 1, latencyMs: 0 },
+  { processes: 3, concurrency: 5, latencyMs: 1 },
+])('a daily rate with %j', ({ processes, concurrency, latencyMs }) => {
+  it.each(['work', 'workBatches', 'groups', 'a stored rate'])('starts exactly max jobs: %s', async (mode) => {
+    for (const max of [10, 100]) {
+      await using world = await World.open({ trace: false });
+      const rate = { max, perMs: 86_400_000 };
+      const producer = (await world.client()).queue('q');
+      const jobs = Array.from({ length: max + 30 }, (_, value) => ({
+        value,
+        group: mode === 'groups' ? `${value % 3}` : undefined,
+      }));
+      await world.run(producer.enqueueAll(jobs));
+      if (mode === 'a stored rate') await producer.setLimits({ rate });
+      let started = 0;
+      for (const client of await Promise.all(Array.from({ length: processes }, () => world.client()))) {
+        world.latency(client, { requestMs: latencyMs, replyMs: latencyMs });
+        const queue = client.queue('q');
+        const options = mode === 'a stored rate' ? { concurrency, prefetch: 4 } : { concurrency, rate };
+        if (mode === 'workBatches') void queue.workBatches(({ length }) => void (started += length), options);
+        else void queue.work(() => void (started += 1), options);
+      }
+
+      await world.advance(5_000);
+
+      expect(started).toBe(max);
+    }
+  });
+});
+
+it('a receive that rejects after its claim returns its token', async () => {
+  await using world = await World.open();
+  const queue = (await world.client()).queue('q');
+  await queue.setLimits({ rate: { max: 1, perMs: 86_400_000 } });
+  await queue.enqueue(0, { id: 'new' });
+  await world.store.put('conclave/queue/q/job/new', JSON.stringify({ v: 2 }));
+
+  await expect(world.run(queue.receive())).rejects.toMatchObject({ code: 'CONFLICT' });
+  await world.advance(1_000);
+
+  expect((await world.store.get(prefix('conclave/queue/q/rate/'))).kvs).toEqual([]);
 });
 
 const perMinute = { max: 1, perMs: 60_000 };

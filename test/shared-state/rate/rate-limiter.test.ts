@@ -178,6 +178,26 @@ describe('a rate limiter', () => {
     expect(world.now()).toBe(0);
   });
 
+  it.each([1, 3])('grants all tokens of each long window to %i waiting processes', async (processes) => {
+    await using world = await World.open({ trace: false });
+    const hourly = { max: 100, perMs: 3_600_000 };
+    const clients = await Promise.all(
+      Array.from({ length: processes }, () => world.client({ sessionTtlMs: 600_000 })),
+    );
+    let taken = 0;
+    const keepTaking = async (client: Conclave): Promise<never> => {
+      for (; ; taken++) await client.rateLimiter('api', hourly).take();
+    };
+    for (const client of clients) keepTaking(client).catch(() => {});
+
+    await world.advance(1);
+    expect(taken).toBe(100);
+    await world.advance(1.1 * hourly.perMs);
+    expect(taken).toBe(200);
+    await world.advance(hourly.perMs);
+    expect(taken).toBe(300);
+  });
+
   it('is forgotten when idle', async () => {
     await using world = await World.open();
     const client = await world.client();
