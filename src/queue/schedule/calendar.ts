@@ -1,5 +1,6 @@
 import { checkIntegerRange, warnOfTimestamp } from '../../base/numbers.js';
 import { checkOptions } from '../../base/wait.js';
+import { warnOnce } from '../../base/warnings.js';
 import { loadCronParser, parseCron, quoted } from './cron.js';
 import { TimeZone } from './time-zone.js';
 
@@ -14,7 +15,7 @@ export interface CronTiming {
    */
   readonly cron: string;
   /**
-   * The time zone of the cron expression, for example `Europe/Berlin`.
+   * The time zone of the cron expression, for example `Europe/Berlin`. Abbreviations cause a warning.
    *
    * If the expression specifies hours, each matching time fires once per day, even across a daylight saving
    * change. A skipped time fires right after the change, and a repeated time fires only the first time. With
@@ -31,7 +32,7 @@ export interface CronTiming {
 export interface IntervalTiming {
   /**
    * The interval in milliseconds, at least 1000. The first occurrence is one interval after the schedule is
-   * created.
+   * created, by the clock of the process that creates it.
    */
   readonly everyMs: number;
   readonly cron?: undefined;
@@ -101,6 +102,11 @@ function checkTimeZone(timeZone: unknown = 'UTC', label: string): string {
       `${label}: unknown time zone ${quoted(timeZone)}. Use a name such as "Europe/Berlin".`,
     );
   }
+  if (/^(?!UTC|GMT)[a-z]{3}$/i.test(timeZone))
+    warnOnce(
+      `${label}: the time zone abbreviation "${timeZone}" is read as "${TimeZone.named(timeZone).resolvedName}", whose offset or daylight saving time may not be what you mean. Use the full name of your time zone, such as "Europe/Berlin".`,
+      `time zone ${timeZone.toUpperCase()}`,
+    );
   return timeZone;
 }
 

@@ -11,6 +11,8 @@ export interface ParsedCron {
 const syntax =
   'Use five fields: minute (0-59), hour (0-23), day (1-31), month (1-12) and weekday (SUN-SAT), or six with seconds first, or an alias such as "@daily".';
 const weekdays = ['SUN', 'MON', 'TUE', 'WED', 'THU', 'FRI', 'SAT'];
+/** The last value of each field. The week ends with Sunday, as in BullMQ and Nest. */
+const lastValues = [59, 59, 23, 31, 12, 7];
 /**
  * The parser gives up after 400 years, which can take 0.4 s, or in the year 3000. The 30 years before that
  * have every date on every weekday.
@@ -29,7 +31,7 @@ export async function loadCronParser(): Promise<typeof Croner> {
 /** @throws RangeError */
 export function parseCron({ CronDate, CronPattern }: typeof Croner, cron: string, label: string): ParsedCron {
   try {
-    const pattern = new CronPattern(cron, undefined, { mode: '5-or-6-parts' });
+    const pattern = new CronPattern(withRanges(cron), undefined, { mode: '5-or-6-parts' });
     pattern.year = []; // 80 kB that the parser reads only for an expression with a year
     return {
       isEveryHour: pattern.hour.every(Boolean),
@@ -46,13 +48,21 @@ export function parseCron({ CronDate, CronPattern }: typeof Croner, cron: string
   }
 }
 
+/** Rewrites steps such as `5/15` as `5-59/15`, the only form that older versions can read from etcd. */
+export function withRanges(cron: string): string {
+  if (awsAdvice(cron) !== undefined) return cron; // stays invalid, or its minutes would be read as seconds
+  const start = /(?<=^|[,+])(\d+|[a-z]{3})(?=\/)/gi;
+  const fields = cron.split(' ');
+  return fields.map((field, i) => field.replace(start, `$1-${lastValues.at(i - fields.length)}`)).join(' ');
+}
+
 /** Validates an expression, and warns if it means something else in its apparent dialect. @throws RangeError */
 export function checkCron(parser: typeof Croner, cron: string, label: string): void {
   const { nextLocal } = parseCron(parser, cron, label);
   const what = `${label}: cron ${quoted(cron)}`;
   if (nextLocal(lastYearsStart) === undefined)
     throw new RangeError(`${what} never fires. ${awsAdvice(cron) ?? 'Check its day, month and weekday.'}`);
-  const misreading = misreadingOf(cron);
+  const misreading = misreadingOf(withRanges(cron));
   if (misreading === undefined || warned.has(cron) || warned.size >= maxWarnings) return;
   warned.add(cron);
   emitWarning(`${what} is read ${misreading}`);

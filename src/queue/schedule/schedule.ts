@@ -8,7 +8,7 @@ import type { Calendar, CheckedTiming } from './calendar.js';
 
 /**
  * How a schedule handles occurrences that were missed because no process was running or a clock jumped
- * forward:
+ * forward. Changing its expression, time zone or interval discards them. Otherwise:
  *
  * - `none`: occurrences that are more than a minute late are skipped.
  * - `last`: only the most recent missed occurrence fires.
@@ -55,6 +55,7 @@ export interface ScheduleRecord extends ScheduleDefinition {
 /** A schedule, as returned by `Queue.schedules`. */
 export interface Schedule {
   readonly name: string;
+  /** The stored expression, in which a step such as `5/15` is a range: `5-59/15`. */
   readonly cron: string | undefined;
   /** The time zone of `cron`, or `undefined` for an interval schedule. */
   readonly timeZone: string | undefined;

@@ -8,7 +8,7 @@ import { writeInOrder, writeValidatedInOrder } from '../../core/commit/write-in-
 import { compare, prefix, put } from '../../store/model/operations.js';
 import { scan } from '../../store/read/scan.js';
 import { calendarOf, checkTiming, type Timing } from './calendar.js';
-import { checkCron, loadCronParser, quoted } from './cron.js';
+import { checkCron, loadCronParser, quoted, withRanges } from './cron.js';
 import { snapshotValue } from '../model/prepare-job.js';
 import { type Backoff, encode } from '../model/records.js';
 import { checkChoice, type CheckedQueueOptions, checkEnqueueOptions } from '../model/options.js';
@@ -221,19 +221,20 @@ export class Schedules {
     checkChoice(overlap, overlaps, `${label}: overlap`);
     const now = client.runtime.wallNow();
     const { priority, attempts, backoff, group } = checkEnqueueOptions(jobOptions, this.#options, now, label);
-    const timing = checkTiming(when, label);
+    const given = checkTiming(when, label);
     const call = `${this.#context.layout.title}: schedule`;
     warnOfOptionsInValue(value, when, call);
     const snapshot = await snapshotValue(this.#options, value ?? null, maxValueBytes, {
       call,
       what: `value for ${label}`,
     });
-    const parser = 'cron' in timing && (await loadCronParser());
+    const parser = 'cron' in given && (await loadCronParser());
     // With an unconditional `await`, concurrent calls would all pass this point before the first one parses.
     const turning = client.runtime.untilLoopTurns?.();
     if (turning) await turning;
-    if (parser && timing.cron.length > maxCronLength) await this.#checkLongCron(name, timing.cron);
-    else if (parser) checkCron(parser, timing.cron, label);
+    if (parser && given.cron.length > maxCronLength) await this.#checkLongCron(name, given.cron);
+    else if (parser) checkCron(parser, given.cron, label);
+    const timing = parser ? { ...given, cron: withRanges(given.cron) } : given;
     client.closing.throwIfAborted();
     const job = { value: snapshot.value, priority, attempts, backoff, ...(group !== undefined && { group }) };
     return { timing, catchUp, overlap: overlap === 'skip' ? overlap : undefined, set: undefined, job };

@@ -8,6 +8,7 @@ const shared = new Map<string, TimeZone>();
  * the Unix epoch, as if its date and time were in UTC.
  */
 export class TimeZone {
+  readonly resolvedName: string = 'UTC';
   readonly #format: Intl.DateTimeFormat | undefined;
 
   /** Shares instances, because a formatter is large and slow to create. @throws RangeError if unknown */
@@ -20,6 +21,7 @@ export class TimeZone {
   private constructor(name: string) {
     if (name === 'UTC') return;
     this.#format = new Intl.DateTimeFormat('en-US', { timeZone: name, timeZoneName: 'longOffset' });
+    this.resolvedName = this.#format.resolvedOptions().timeZone;
   }
 
   /** Returns the offset from UTC at this time, in milliseconds. It is positive east of Greenwich. */

@@ -40,6 +40,12 @@ describe('an expression in another dialect', () => {
     for (const part of [cron, reading, advice]) expect(warnings[0]).toContain(part);
   });
 
+  it('is suspected in a step of weekdays, which Quartz ends on Saturday', async () => {
+    const warnings = collectWarnings();
+    await queue.schedule('s', '0 0 12 ? * MON/2');
+    expect(warnings).toEqual([expect.stringContaining('"MON-SAT/2"')]);
+  });
+
   it('is not suspected in an unambiguous expression', async () => {
     const warnings = collectWarnings();
     const withSeconds = ['0 0 12 * * ?', '0 0 12 ? * FRI#3,SATL', '0 0 12 ? * 0-4', '0 0 9 * * 1-5'];
@@ -64,6 +70,11 @@ it.each([
   ['0 0 0 1 1 * 2030', 'number of fields'],
   ['@fortnightly', 'unknown alias'],
   ['0 18 ? * MON-FRI *', '"0 18 * * MON-FRI"'],
+  ['0/15 * * * ? *', '"*/15 * * * *"'],
+  ['60/5 * * * *', 'minute (0-59)'],
+  ['5/0 * * * *', 'stepping: 0'],
+  ['0/5 0 30 2 *', 'never fires'],
+  ['0/5 0 0 1 1 * 2030', 'number of fields'],
   ['cron(0/15 * * * ? *)', '"*/15 * * * *"'],
 ])('%s is rejected with a reason in the terms of the caller', async (cron, reason) => {
   const error = await queue.schedule('s', cron).catch((thrown: unknown) => thrown);
@@ -115,6 +126,29 @@ it('an expression above the limit times out in an outage, because it may be stor
   world.partition(client);
   const scheduling = client.queue('q').schedule('s', '0 0 1 1 *'.padStart(3_000, '0'));
   await expect(world.run(scheduling)).rejects.toMatchObject({ code: 'UNAVAILABLE' });
+});
+
+describe('a time zone', () => {
+  it.each([
+    ['BST', 'Asia/Dhaka', '2023-11-15T03:00:00.000Z'],
+    ['CST', 'America/Chicago', '2023-11-15T15:00:00.000Z'],
+  ])('%s causes one warning that names %s, and fires there', async (timeZone, resolved, at) => {
+    const warnings = collectWarnings();
+    const cron = '0 9 * * *';
+
+    await queue.scheduleAll('set', [{ name: 'a', when: { cron, timeZone } }]);
+    await queue.schedule('b', { cron, timeZone: timeZone.toLowerCase() });
+    await world.advance(17 * 3_600_000);
+
+    expect(warnings).toEqual([expect.stringMatching(`"${timeZone}".*"${resolved}"`)]);
+    expect((await queue.schedules())[0]).toMatchObject({ timeZone, last: new Date(at) });
+  });
+
+  it.each(['UTC', 'gmt', 'Europe/London', 'EST5EDT', 'Cuba'])('%s causes no warning', async (timeZone) => {
+    const warnings = collectWarnings();
+    await queue.schedule('s', { cron: '@daily', timeZone });
+    expect(warnings).toEqual([]);
+  });
 });
 
 describe('the cost of an expression', () => {
