@@ -7,6 +7,7 @@ import { pollOptions } from '../support/rig/timeouts.js';
 import { mentioning } from '../support/mentioning.js';
 import { type ConclaveProgram, type ExitResult, until } from './conclave-program.js';
 import { commandLine } from './fixture.js';
+import { Terminal } from './terminal.js';
 
 const cli = commandLine();
 let queue: Queue;
@@ -389,6 +390,13 @@ describe('the queue management commands', () => {
     await delivery.ack();
     expect((await run('show', 'a')).stdout).toBe('state: completed\n');
     expect(await run('show', 'no-such-job')).toMatchObject({ status: 66, stdout: '' });
+  });
+
+  it('label the idle workers on a terminal, and keep the piped column', async () => {
+    await using terminal = new Terminal('queue list', cli.cluster.endpoints);
+    await terminal.ended;
+    expect(terminal.shown).toMatch(/DEAD +IDLE WORKERS/);
+    expect((await cli.run('queue', 'list')).stdout).toMatch(/DEAD +WORKERS/);
   });
 
   it('list waiting and finished jobs, and show the causes of an error', async () => {

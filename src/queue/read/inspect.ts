@@ -27,7 +27,7 @@ export interface QueueState {
   readonly held: number;
   readonly dead: number;
   readonly running: readonly RunningJob[];
-  /** The number of processes waiting for a job of any group. */
+  /** The number of idle worker processes, which wait for a job of any group. It is 0 if all workers are busy. */
   readonly workers: number;
 }
 
