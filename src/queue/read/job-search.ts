@@ -46,6 +46,9 @@ const maxPageSize = 100;
 const maxRestMs = 1_000;
 /** Matches a string, which it captures, or whitespace. A JSON fragment can start in a key and end in a string. */
 const stringOrSpace = /("(?!:\s)(?:\\.|[^"\\])*"?)|\s+/g;
+// `normalize` is quadratic on a run of combining characters, so it gets short pieces. A piece keeps the marks, and
+// the Hangul and Kirat Rai letters, that combine with its last character. No language needs more than 30.
+const piece = /.{1,50}[\p{M}\u1160-\u11ff\u{16d67}\u{16d68}]{0,30}/gsu;
 
 /**
  * Scans the jobs of a queue for those that match a filter, and keeps nothing but its position. Each page is read
@@ -157,10 +160,12 @@ export function typeIn(value: unknown): string | undefined {
 function hasText(json: string, text: string): boolean {
   const compact = /":|^\s*[[{]/.test(text) ? text.replace(stringOrSpace, '$1') : text;
   const folded = foldCase(json);
-  return [text, compact, JSON.stringify(text).slice(1, -1)].some((form) => folded.includes(foldCase(form)));
+  const forms = new Set([text, compact, JSON.stringify(text).slice(1, -1)]);
+  // A run of more than 30 marks can fold differently in the text and in the JSON.
+  return [...forms].some((form) => json.includes(form) || folded.includes(foldCase(form)));
 }
 
 /** Uses upper case, because the lower case of a Greek sigma depends on its position in the word. */
 function foldCase(text: string): string {
-  return text.normalize().toUpperCase();
+  return text.replace(piece, (part) => part.normalize()).toUpperCase();
 }

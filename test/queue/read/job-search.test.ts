@@ -67,6 +67,27 @@ it.each(['a b', '"to": "a b"'])('does not ignore the space in the string of %j',
   expect(await matchesOf(searchFor({ search }))).toEqual([]);
 });
 
+it.each(['ệ', '각', '\u{1109a}', '\u{16d6a}'])('composes %s at every position', async (search) => {
+  const values = Array.from({ length: 100 }, (_, i) => 'x'.repeat(i) + search.normalize('NFD'));
+  await queue.enqueueAll(values.map((value) => ({ value })));
+  expect(await matchesOf(searchFor({ search }))).toHaveLength(100);
+});
+
+// The quadratic work is native and cannot be counted, but it would make the two spellings match.
+it.each(['\u0301\u0316', '\u{16d67}'])('does not normalize a long run of %j as a whole', async (marks) => {
+  const raw = `"${marks.repeat(2_000)}"`;
+  const spellings = Object.entries({ raw, normalized: raw.normalize() });
+  for (const [id, json] of spellings) await queue.enqueue(JSON.parse(json), { id });
+  for (const [id, search] of spellings)
+    expect(await matchesOf(searchFor({ search }))).toEqual([`${id} ready`]);
+});
+
+it('finds a long run of marks that was copied from a value', async () => {
+  const search = '\u0301\u0316'.repeat(2_000);
+  await queue.enqueue({ search }, { id: 'a' });
+  expect(await matchesOf(searchFor({ search }))).toEqual(['a ready']);
+});
+
 it('matches the exact type, and nothing that is stored beside the value', async () => {
   const values = [
     { type: 'mail' },
