@@ -27,7 +27,7 @@ const shapes: Readonly<Record<ViewRequest['view'], Shape>> = {
 
 const states: readonly QueueRequest['state'][] = [
   ...(['ready', 'grouped', 'delayed', 'held', 'running'] as const),
-  ...(['dead', 'completed', 'auto'] as const),
+  ...(['dead', 'completed', 'auto', 'all'] as const),
 ];
 
 /** Validates a request, which may be arbitrary JSON. @throws TypeError, RangeError */
@@ -47,7 +47,9 @@ export function checkViewRequest(request: ViewRequest): void {
   checkChoice(fields['order'], 'order', ['newest']);
   checkChoice(fields['history'], 'history', [true, false]);
   checkChoice(fields['isStopped'], 'isStopped', [true, false]);
-  if (fields['state'] === 'completed' && (fields['type'] ?? fields['search']) !== undefined)
+  const isSearch = (fields['type'] ?? fields['search']) !== undefined;
+  if (fields['state'] === 'all' && !isSearch) throw new RangeError('state "all" requires search or type');
+  if (fields['state'] === 'completed' && isSearch)
     throw new RangeError(
       'cannot search completed jobs, because their values are not retained. Use another state',
     );

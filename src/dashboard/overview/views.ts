@@ -123,6 +123,8 @@ export interface LockView extends ResourceId {
 export type CountedState = 'ready' | 'grouped' | 'delayed' | 'held' | 'running' | 'dead';
 /** The states whose jobs can be listed. */
 export type JobTab = CountedState | 'completed';
+/** The jobs of a list. `all` is only for a search, and means every `CountedState`. */
+export type JobScope = JobTab | 'all';
 
 /** A limit and its origin. A `default` comes from the workers' code, and an `override` is stored in etcd. */
 export interface LimitView<Value> {
@@ -516,7 +518,7 @@ export interface QueueRequest {
   readonly view: 'queue';
   readonly thing: ResourceId;
   /** `auto` selects the state that explains the queue's problem, or else the first that has jobs. @default 'ready' */
-  readonly state?: JobTab | 'auto';
+  readonly state?: JobScope | 'auto';
   readonly after?: string;
   /**
    * Lists dead letters by time instead of by id, unless there are more than 20,000 or they are not
@@ -589,7 +591,7 @@ export type View = { readonly summary: Summary } & (
       /** The requested `group`, if it could be read. Its completed jobs are not counted. */
       readonly jobGroup?: JobGroupDetails;
       /** The state of `jobs`. */
-      readonly state: JobTab;
+      readonly state: JobScope;
       readonly jobs: Page<JobView>;
       /** Set in a search. `jobs.count` then includes the jobs that do not match. */
       readonly search?: SearchProgress;

@@ -26,6 +26,32 @@ it.each([10, 90_000])('pages through the matches among values of %i characters',
   expect(ids).toEqual(times(25, (i) => `${2 * i}`));
 });
 
+it('pages through all states, and searches only ready jobs for a request without a state', async () => {
+  const queue = fixture.api.queue('mails');
+  await queue.enqueue('ada', { id: 'dead', group: 'g' });
+  await (await fixture.world.run(queue.receive())).fail('no');
+  await queue.enqueueAll(['running', 'grouped'].map((id) => ({ id, value: 'ada', group: 'g' })));
+  const running = await fixture.world.run(queue.receive());
+  await queue.enqueueAll(times(19, (i) => ({ id: `${i}`, value: 'ada' })));
+  await queue.enqueueFlow([
+    { id: 'delayed', value: 'ada', delayMs: 3_600_000 },
+    { id: 'held', value: 'ada', after: ['delayed'] },
+  ]);
+  const all = { ...request, state: 'all', search: 'ada' } as const;
+  const ready = times(19, (i) => `${i}`);
+
+  const { ids, next = '' } = await find(all);
+  expect(ids).toEqual([...ready, 'grouped']);
+  expect((await find({ ...all, after: next })).ids).toEqual(['delayed', 'held', 'running', 'dead']);
+  expect((await fixture.read(all)).jobs.count).toBe(24);
+  expect((await fixture.read({ ...all, group: 'g' })).jobs).toMatchObject({
+    count: 3,
+    rows: [{ id: 'grouped' }, { id: 'running' }, { id: 'dead' }],
+  });
+  expect((await find({ search: 'ada' })).ids).toEqual(ready);
+  await running.ack();
+});
+
 it('finds a job that arrives later', async () => {
   await fixture.enqueue('mails', 1);
   expect(await find({ search: 'ada' })).toMatchObject({ ids: [], searched: 1 });
@@ -47,14 +73,17 @@ it.each(releasesSince('493d73e'))('finds the jobs and dead letters of %s', async
   await fixture.world.run(released.close());
 });
 
-it.each([{ type: 1 }, { search: [] }, { isStopped: 'yes' }, { state: 'completed', search: 'a' }])(
-  'rejects %j before any I/O',
-  async (filter) => {
-    const calls = fixture.world.calls(fixture.viewer).length;
-    await expect(find(filter as never)).rejects.toThrow(Object.keys(filter)[0]);
-    expect(fixture.world.calls(fixture.viewer)).toHaveLength(calls);
-  },
-);
+it.each([
+  { type: 1 },
+  { search: [] },
+  { isStopped: 'yes' },
+  { state: 'all' },
+  { state: 'completed', search: 'a' },
+])('rejects %j before any I/O', async (filter) => {
+  const calls = fixture.world.calls(fixture.viewer).length;
+  await expect(find(filter as never)).rejects.toThrow(Object.keys(filter)[0]);
+  expect(fixture.world.calls(fixture.viewer)).toHaveLength(calls);
+});
 
 describe('a search reveals nothing about', () => {
   it('the part of a value that no page shows', async () => {

@@ -13,7 +13,7 @@ import { readInBatches } from '../../../store/read/read-together.js';
 import { type DatedKey, maxScannedKeys, newestFirst, newestKeys } from '../queues/newest-keys.js';
 import type { PolledQueue } from '../queues/queue-state.js';
 import { versionId } from '../queues/version-cache.js';
-import type { JobView, JobTab, Page, QueueRequest, ScheduleView } from '../views.js';
+import type { JobScope, JobView, Page, QueueRequest, ScheduleView } from '../views.js';
 import type { SearchResult } from './job-search.js';
 import {
   deadLetterView,
@@ -35,7 +35,7 @@ const timeCursor = /^(\d{1,19}) (.+)$/s;
 
 export interface JobListRequest extends QueueRequest {
   readonly queue: PolledQueue;
-  readonly state: JobTab;
+  readonly state: JobScope;
   /** The jobs to list, if the request is a search. */
   readonly found: SearchResult | undefined;
 }
@@ -82,6 +82,7 @@ export class JobListReader implements PageReader<JobListRequest, JobListData> {
   async #jobs(layout: QueueLayout, request: JobListRequest): Promise<Jobs> {
     const { queue, state, after, errorGroup, group, found } = request;
     if (found) return this.#matches(layout, request, found);
+    if (state === 'all') return { rows: [] }; // only a search has this state
     if (state === 'completed' && group === undefined)
       return this.#page(await this.#newestOutcomes(layout, queue), after, (kv) => outcomeView(outcomeAt(kv)));
     if (listsDeadLettersByTime(request)) {

@@ -12,6 +12,7 @@ import type { Snapshot } from '../snapshot.js';
 import type {
   JobGroupDetails,
   JobLink,
+  JobScope,
   JobTab,
   ListRequest,
   Problem,
@@ -89,7 +90,7 @@ export class QueuePages {
     const { thing, after, order, group, type, search } = request;
     const isSearch = (type ?? search) !== undefined;
     const errorGroup = isSearch ? undefined : request.errorGroup;
-    // A cursor or a search belongs to one state, which is the default unless the request names it.
+    // The state of a cursor or a search must not change between updates, so `auto` means the default.
     const wanted =
       (request.state === 'auto' && (isSearch || after !== undefined) ? undefined : request.state) ?? 'ready';
     const queue = snapshot.queues.find((each) => isSameResource(each, thing));
@@ -98,7 +99,7 @@ export class QueuePages {
       .filter((problem) => group === undefined || (problem.group ?? group) === group);
     const jobGroup = queue && (await this.#jobGroup(snapshot, queue, group));
     const found = queue && isSearch ? await this.#scan(snapshot, request) : undefined;
-    const readList = async (state: JobTab): Promise<JobListData | undefined> => {
+    const readList = async (state: JobScope): Promise<JobListData | undefined> => {
       const id = JSON.stringify([
         idOf(thing),
         state,
@@ -126,13 +127,14 @@ export class QueuePages {
       errorGroup === undefined ? view.jobs.dead : (groups.find(({ id }) => id === errorGroup)?.count ?? 0);
     const counts: Partial<Record<JobTab, number>> =
       group === undefined ? { ...view.jobs, dead, completed: completedCount } : { ...jobGroup?.jobs };
+    const total = usualStates.reduce((sum, each) => sum + (counts[each] ?? 0), 0);
     return {
       ...{ view: 'queue', summary: snapshot.summary, problems, schedules, state, completedCount },
       queue: { ...view, ...(problems[0] && { problem: problems[0] }) },
       workers: (queue?.activity.workers ?? []).slice(0, maxOnPage).map(workerView),
       ...(queue && { jobGroups: queue.groups.longest.map((each) => jobGroupView(queue, each)) }),
       ...(jobGroup && { jobGroup }),
-      jobs: { ...jobs, count: counts[state] ?? jobs.rows.length },
+      jobs: { ...jobs, count: state === 'all' ? total : (counts[state] ?? jobs.rows.length) },
       ...(found && { search: found.progress }),
       ...((queue ? !list?.jobs : mayBeMissing(snapshot, thing)) && { isUnread: true }),
       ...(list?.order && { order: list.order }),
@@ -143,7 +145,8 @@ export class QueuePages {
 
   async #scan(snapshot: Snapshot, request: QueueRequest): Promise<SearchResult> {
     const { thing, state = 'auto', after, group, type, search, isStopped } = request;
-    const states = [state === 'auto' || state === 'completed' ? 'ready' : state] as const;
+    const scope = state === 'auto' || state === 'completed' ? 'ready' : state;
+    const states = scope === 'all' ? (['waiting', 'running', 'dead'] as const) : [scope];
     const filter = { group, type, search, maxLength: visibleLength };
     const input = { ...resourceOf(thing), ...filter, states, after, limit: jobsPerPage };
     const id = JSON.stringify(input);

@@ -68,7 +68,7 @@ function partsOf(route: PageRoute): Parts {
   }
   if (route.view === 'queue') {
     const { thing, group, order, errorGroup, type, search, after } = route;
-    const state = route.state === 'auto' ? undefined : route.state;
+    const state = route.state === 'auto' || route.state === 'all' ? undefined : route.state;
     const stopped = route.isStopped ? 'true' : undefined;
     return { path: pathOf(thing), query: { group, state, order, errorGroup, type, search, after, stopped } };
   }

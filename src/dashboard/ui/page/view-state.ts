@@ -51,7 +51,9 @@ export function useViewState(route: PageRoute): ViewState {
 function requestOf(route: PageRoute): ViewRequest {
   if (route.view === 'etcd') return { view: 'home' };
   if (route.view === 'home') return { history: true, ...route };
-  return route.view === 'queue' ? { state: 'auto', order: 'newest', history: true, ...route } : route;
+  if (route.view !== 'queue') return route;
+  const state = (route.type ?? route.search) === undefined ? 'auto' : 'all';
+  return { state, order: 'newest', history: true, ...route };
 }
 
 function useIsVisible(): boolean {

@@ -168,6 +168,7 @@ it.each([1280, 360])('finds jobs by type and text in a window of %i pixels', asy
   await queue.enqueueAll(Array.from({ length: 150 }, () => ({ value: { type: 'bill', to: 'ann' } })));
   for (const type of ['bill', 'mail']) await queue.enqueue({ type, to }, { id: type });
   const page = await browser.open(`${url}#/queue/conclave/${cli.name}?state=ready`, { width });
+  await page.getByRole('combobox', { name: 'State' }).selectOption('ready');
   await page.getByLabel('Text in the value').fill(to.toLowerCase());
   await page.keyboard.press('Enter');
   await listedIds(page).toEqual(['bill', 'mail']);
@@ -184,8 +185,42 @@ it.each([1280, 360])('finds jobs by type and text in a window of %i pixels', asy
   expect(await page.getByRole('button', { name: 'Drop all' }).count()).toBe(0);
   await confirm(page, 'Retry');
   await page.getByText('No dead jobs match').waitFor();
-  await page.getByRole('link', { name: 'Show all' }).click();
+  await page.getByRole('link', { name: 'Clear search' }).click();
   await page.getByText('No dead-letter jobs.').waitFor();
+});
+
+it('searches all states from any tab, until the user picks one', async () => {
+  const queue = cli.other.queue(cli.name);
+  await failJobs({ ada: 'no' });
+  await queue.enqueue('ada', { id: 'twice' });
+  const running = await queue.receive();
+  await queue.enqueue('ada', { id: 'twice', replace: true });
+  await queue.enqueue('ada', { id: 'later', delayMs: 3_600_000 });
+  const all = ['later', 'twice', 'twice', 'ada'];
+  const page = await openQueue('?state=dead');
+  await page.getByLabel('Text in the value').fill('ada');
+  await page.keyboard.press('Enter');
+  await listedIds(page).toEqual(all);
+  await page.getByRole('link', { name: 'later' }).hover();
+  await page.getByText('Searched 4 of 4 jobs').waitFor();
+  expect(await page.locator('td[data-title=State]').allInnerTexts()).toEqual([
+    'Delayed',
+    'Held',
+    'Running',
+    'Dead',
+  ]);
+
+  const state = page.getByRole('combobox', { name: 'State' });
+  await page.getByRole('link', { name: 'Delayed 1' }).click();
+  await listedIds(page).toEqual(['later']);
+  expect(await state.inputValue()).toBe('delayed');
+  await state.selectOption('all');
+  await page.getByRole('button', { name: 'Search' }).click();
+  await page.reload();
+  await listedIds(page).toEqual(all);
+  await page.getByRole('link', { name: 'Clear search' }).click();
+  await page.locator('.states [aria-current]').waitFor();
+  await running.ack();
 });
 
 it('continues a stopped search', async () => {

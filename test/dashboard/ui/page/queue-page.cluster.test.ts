@@ -42,7 +42,7 @@ function showStates(preferred: JobTab): ViewRequest[] {
   const requests: ViewRequest[] = [];
   ui.server.show((request) => {
     requests.push(request);
-    if (request.view !== 'queue') return sample.home();
+    if (request.view !== 'queue' || request.state === 'all') return sample.home();
     const state = request.state === 'auto' ? preferred : (request.state ?? 'ready');
     const jobs = sample.pageOf(sample.job(`${state}-job`, { state }));
     return queuePage({ state, jobs, completedCount: requests.length });
@@ -129,7 +129,7 @@ describe('the tabs', () => {
     expect(await row(page, 'c1').innerText()).toContain('{"sent":true}');
     expect(await row(page, 'c2').innerText()).toContain('Canceled');
     expect(await page.locator('.job-list .note').innerText()).toContain('keepMs');
-    expect(await page.locator('.job-list button').count()).toBe(0);
+    expect(await page.locator('.job-list button').allInnerTexts()).toEqual(['Search']);
   });
 
   it('do not claim that a list is empty while etcd is unreachable', async () => {

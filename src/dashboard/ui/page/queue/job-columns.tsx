@@ -1,6 +1,6 @@
 import type { JSX } from 'preact';
 import { numberText } from '../../../../base/format.js';
-import type { JobView, JobTab, QueueView } from '../../../overview/views.js';
+import type { JobScope, JobView, QueueView } from '../../../overview/views.js';
 import { Age, Until } from '../age.js';
 import { HolderName, JobIdLink, Name } from '../names.js';
 import type { Column } from '../table.js';
@@ -13,8 +13,8 @@ const maxDependencies = 3;
 
 const typeColumn: Column<JobView> = { title: 'Type', cell: ({ type }) => type && <Name>{type}</Name> };
 
-/** Returns the columns of the table of jobs in one state. */
-export function jobColumns(queue: QueueView, state: JobTab, jobs: readonly JobView[]): Column<JobView>[] {
+/** Returns the columns of a table of jobs. */
+export function jobColumns(queue: QueueView, state: JobScope, jobs: readonly JobView[]): Column<JobView>[] {
   const name: Column<JobView> = { title: 'Job', cell: (job) => <JobName queue={queue} job={job} /> };
   if (state === 'completed')
     return [
@@ -32,7 +32,8 @@ export function jobColumns(queue: QueueView, state: JobTab, jobs: readonly JobVi
   ];
 }
 
-function stateColumns(queue: QueueView, state: JobTab): Column<JobView>[] {
+function stateColumns(queue: QueueView, state: JobScope): Column<JobView>[] {
+  if (state === 'all') return [{ title: 'State', cell: (job) => stateLabels[job.state] }];
   if (state === 'delayed') return [{ title: 'Due', cell: ({ runAt }) => runAt && <Until time={runAt} /> }];
   if (state === 'dead')
     return [{ title: 'Dead-lettered', cell: ({ diedAt }) => diedAt && <Ago time={diedAt} /> }];

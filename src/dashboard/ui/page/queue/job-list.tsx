@@ -22,7 +22,7 @@ export function JobList({ view, route }: JobListProps): JSX.Element {
   const isFiltered = route.group !== undefined;
   return (
     <div class="job-list">
-      {state !== 'completed' && <JobFilterForm route={route} />}
+      <JobFilterForm route={route} />
       {search && <SearchStatus route={route} progress={search} total={jobs.count} />}
       {showsAllDead && jobGroup && <GroupDeadLetters queue={queue} group={jobGroup} />}
       {showsAllDead && !isFiltered && queue.jobs.dead > 0 && <DeadLetterPanel view={view} route={route} />}
@@ -38,10 +38,11 @@ export function JobList({ view, route }: JobListProps): JSX.Element {
           <Table
             // A table keeps its rows under the pointer, but must not keep the rows of another list.
             key={hrefOf(route)}
-            label={`Jobs: ${stateLabels[state]}`}
+            label={`Jobs: ${state === 'all' ? 'All states' : stateLabels[state]}`}
             columns={jobColumns(queue, state, jobs.rows)}
             rows={jobs.rows}
-            keyOf={({ id }) => id}
+            // A running job and its pending next run share an id.
+            keyOf={(job) => `${job.state} ${job.id}`}
           />
         </SearchText.Provider>
       )}
@@ -59,7 +60,7 @@ function emptyText({ view: { jobs, state, summary, isUnread, search }, route }: 
   if (isUnread) return 'These jobs cannot be read at the moment.';
   if (search && (search.finishedAt === undefined || jobs.next !== undefined)) return 'No matches so far.';
   if (search && route.after === undefined)
-    return `No ${state} jobs match. Select another state to search its jobs.`;
+    return `No ${state === 'all' ? 'waiting, running or dead' : state} jobs match.`;
   if (route.group !== undefined && jobs.next !== undefined)
     return 'No jobs of this group were found so far. The search continues on the next page.';
   if (route.after !== undefined) return 'No more jobs.';

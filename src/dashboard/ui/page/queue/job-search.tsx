@@ -4,6 +4,7 @@ import { counted, numberText } from '../../../../base/format.js';
 import type { ResourceId, SearchProgress } from '../../../overview/views.js';
 import { hrefOf, type PageRoute, type QueueRoute } from '../route.js';
 import { Ago } from './job-columns.js';
+import { listedStates, stateLabels } from './states.js';
 
 /** Opens the page of the job whose id the user enters. */
 export function JobSearch({ queue }: { readonly queue: ResourceId }): JSX.Element {
@@ -21,23 +22,34 @@ export function GroupSearch({ queue }: { readonly queue: ResourceId }): JSX.Elem
   );
 }
 
-/** Searches the jobs of the selected tab. It waits for Enter, because each search scans the queue. */
+/** Searches all states, unless the user picks one. It waits for Enter, because each search scans the queue. */
 export function JobFilterForm({ route }: { readonly route: QueueRoute }): JSX.Element {
+  const scope = (route.type ?? route.search) === undefined ? undefined : route.state;
   const [type, setType] = useState('');
   const [search, setSearch] = useState('');
+  const [state, setState] = useState('all');
+  useLayoutEffect(() => setState(scope ?? 'all'), [scope]);
   useLayoutEffect(() => setType(route.type ?? ''), [route.type]);
   useLayoutEffect(() => setSearch(route.search ?? ''), [route.search]);
   const all = { ...route, type: '', search: '', after: '', errorGroup: '', isStopped: false };
   const submit = (event: Event): void => {
     event.preventDefault();
-    location.hash = hrefOf({ ...all, type: type.trim(), search: search.trim() });
+    const filter = { type: type.trim(), search: search.trim() };
+    const wanted = listedStates.find((each) => each === state) ?? 'all';
+    location.hash = hrefOf(filter.type || filter.search ? { ...all, ...filter, state: wanted } : all);
   };
   return (
     <form class="job-filter" role="search" aria-label="Job values" onSubmit={submit}>
       <SearchField label="Text in the value" text={search} onInput={setSearch} />
       <SearchField label="Job type" text={type} onInput={setType} />
+      <select aria-label="State" value={state} onChange={(event) => setState(event.currentTarget.value)}>
+        <option value="all">All states</option>
+        {listedStates.map(
+          (each) => each !== 'completed' && <option value={each}>{stateLabels[each]}</option>,
+        )}
+      </select>
       <button type="submit">Search</button>
-      {(route.type ?? route.search) !== undefined && <a href={hrefOf(all)}>Show all</a>}
+      {scope && <a href={hrefOf(all)}>Clear search</a>}
     </form>
   );
 }
@@ -61,7 +73,7 @@ export function SearchStatus({ route, progress, total }: SearchStatusProps): JSX
       )}
       <span>
         Searched {numberText(searched)} {route.after !== undefined && 'more '}of{' '}
-        {counted(Math.max(searched, total), `${route.state} job`)}{' '}
+        {counted(Math.max(searched, total), route.state === 'all' ? 'job' : `${route.state} job`)}{' '}
         {finishedAt === undefined ? 'so far' : <Ago time={finishedAt} />}.
         {undecided > 0 && ` Too long to search in full here, or unreadable: ${counted(undecided, 'job')}.`}
       </span>

@@ -1,13 +1,13 @@
 import type { JSX } from 'preact';
 import { useLayoutEffect } from 'preact/hooks';
 import { numberText } from '../../../../base/format.js';
-import type { JobTab } from '../../../overview/views.js';
+import type { JobScope, JobTab } from '../../../overview/views.js';
 import { hrefOf, parseRoute, type QueueRoute } from '../route.js';
 import { listedStates, stateDescriptions, stateLabels } from './states.js';
 
 interface StateTabsProps {
   readonly route: QueueRoute;
-  readonly selected: JobTab;
+  readonly selected: JobScope;
   readonly counts: Readonly<Partial<Record<JobTab, number>>>;
 }
 
@@ -46,10 +46,11 @@ export function StateTabs({ route, selected, counts }: StateTabsProps): JSX.Elem
  * Writes the state that the server selected into the URL. Otherwise the server would select it again for each
  * update, and the tab could change while the user reads.
  */
-function usePinnedState(route: QueueRoute, state: JobTab): void {
+function usePinnedState(route: QueueRoute, state: JobScope): void {
   useLayoutEffect(() => {
     // A page stays visible while the next one loads, and must not undo that navigation.
     const isCurrent = hrefOf(parseRoute(location.hash)) === hrefOf(route);
-    if (route.state === undefined && isCurrent) location.replace(hrefOf({ ...route, state }));
+    if (route.state === undefined && state !== 'all' && isCurrent)
+      location.replace(hrefOf({ ...route, state }));
   }, [route, state]);
 }
