@@ -98,7 +98,7 @@ export class DependencyCheck {
     }
     // An outcome that is no longer retained does not undo a note, unless the job has finished again since.
     if (outcome.state === 'absent' && job.satisfied.has(id) && !this.#deletions?.has(id)) return true;
-    // A later run may have died without a tombstone, because no job was held, so unwatched history proves nothing.
+    // An older worker leaves no tombstone of a later run unless a job is held, so unwatched history proves nothing.
     if (outcome.state === 'absent' && job.atDeath && !this.#deletions?.has(id)) return false;
     const question = `${id}/${since < job.createRevision}`; // `#pastState` ignores a run from before the job
     const state =

@@ -37,10 +37,13 @@ export interface Pending {
   readonly deletions: Map<string, Deletion>;
 }
 
+/** The most dead letters that one pass loads or verifies. They can be many, and must not delay the held jobs. */
+export const deadPerPass = 100;
+
 /** The dependents of a queue, as its watches report them. It omits those that a newer version wrote. */
 export class DependencyGraph {
-  /** The ids of jobs that are no longer held, but may still have notes. */
-  readonly leftovers: Set<string> = new Set();
+  /** The ids of jobs that are no longer held, but may still have notes, with the revisions of the known notes. */
+  readonly leftovers: Map<string, Map<string, bigint> | undefined> = new Map();
   /** Whether the queue is known to use `keepDeadMs`. Other queues need no requests for tombstones. */
   mayHaveTombstones = false;
   readonly #layout: QueueLayout;
@@ -56,8 +59,11 @@ export class DependencyGraph {
     return this.#jobs.size === 0;
   }
 
-  get deadJobs(): readonly DependentJob[] {
-    return [...this.#jobs.values()].filter(({ atDeath }) => atDeath);
+  /** Returns some of the dead letters. Repeated calls rotate through all of them. */
+  nextDead(): readonly DependentJob[] {
+    const jobs = [...this.#jobs].filter(([, { atDeath }]) => atDeath).slice(0, deadPerPass);
+    for (const [id, job] of jobs) if (this.#jobs.delete(id)) this.#jobs.set(id, job);
+    return jobs.map(([, job]) => job);
   }
 
   /** Saves the next pass from reading the dependencies that are themselves held, and therefore unfinished. */
@@ -85,7 +91,7 @@ export class DependencyGraph {
     if (!job) {
       if (before?.nextRun) this.checkDependentsOf(id);
       else if (before && (before.noted.size > 0 || before.satisfied.size < before.after.size))
-        this.leftovers.add(id);
+        this.leftovers.set(id, undefined);
       return;
     }
     if (before?.createRevision === job.createRevision) {
@@ -96,26 +102,27 @@ export class DependencyGraph {
   }
 
   /** Adds a dead letter, unless its id is in the graph. @returns false if it has no readable dependencies */
-  applyDead(id: string, kv: KeyValue): boolean {
+  applyDead(id: string, kv: KeyValue, notes: Iterable<[string, bigint]> = []): boolean {
     const value = Buffer.from(encode(deadIn(kv)?.record ?? {})); // as the job had it in `held`
     const job = decode(this.#layout, this.#layout.heldOf(id), { ...kv, value });
     if (!job || job.isCorrupt) return false;
     const atDeath = satisfiedAtDeath(job.location.record);
     const stored = { atDeath, satisfied: new Set(atDeath), noted: new Set(atDeath) };
     if (!this.#jobs.has(id)) this.#add({ ...job, ...stored, createRevision: kv.modRevision });
+    for (const note of notes) this.applyNote(id, ...note);
     return true;
   }
 
   /** Removes a dead letter that is gone, unless another job has replaced it. */
   removeDead(job: DependentJob): void {
     if (this.#jobs.get(job.location.id) === job) this.#remove(job);
-    this.leftovers.add(job.location.id);
+    this.leftovers.set(job.location.id, undefined);
   }
 
   /** Applies a stored note. See `QueueLayout.noteOf`. */
   applyNote(id: string, other: string, revision: bigint): void {
     const job = this.#jobs.get(id);
-    if (!job) this.leftovers.add(id);
+    if (!job) this.leftovers.set(id, (this.leftovers.get(id) ?? new Map()).set(other, revision));
     else if (job.after.has(other) && revision > job.createRevision) {
       for (const ids of [job.satisfied, job.noted])
         if (job.atDeath?.has(other)) ids.delete(other);
@@ -153,7 +160,8 @@ export class DependencyGraph {
     const ids = new Set<string>();
     for (const [id, dependents] of this.#dependentsOf) {
       if (ids.size === count || ids.has(id)) break;
-      for (const { satisfied } of dependents) if (!satisfied.has(id)) ids.add(id);
+      for (const { satisfied, atDeath } of dependents)
+        if (!satisfied.has(id) && (!atDeath || ids.size < deadPerPass)) ids.add(id);
       if (ids.has(id) && this.#dependentsOf.delete(id)) this.#dependentsOf.set(id, dependents);
     }
     return [...ids];

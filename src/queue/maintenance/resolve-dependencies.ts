@@ -16,7 +16,7 @@ import type { HeldRecord } from '../model/records.js';
 import { whenDue } from '../model/target.js';
 import { transition } from '../model/transition.js';
 import { DependencyCheck, type DependencyFailure } from './check-dependencies.js';
-import { DependencyGraph, type DependentJob, type Pending } from './dependency-graph.js';
+import { deadPerPass, DependencyGraph, type DependentJob, type Pending } from './dependency-graph.js';
 import {
   bodiesPerRead,
   bytesOf,
@@ -83,16 +83,14 @@ export async function resolveDependencies(loop: TaskLoop): Promise<TaskPass> {
   isListed = true;
   updateWatches();
   await readNotes(context, graph);
-  await resolveLeftovers(context, graph);
-  if (graph.deadJobs.length > 0) await readNotes(context, graph);
 
   return async (isResync) => {
     if (isResync && !graph.isEmpty) {
       // A deletion whose event was lost changes a count, unless a new job replaces it.
       const counts = await readCounts();
       const ids = graph.blockers(counts === idleCounts ? checksWhileIdle : Infinity);
-      const dead = counts === idleCounts ? [] : graph.deadJobs;
       idleCounts = counts;
+      const dead = graph.nextDead();
       const kept = await whereFound(context, dead, ({ location }) =>
         get(layout.deadOf(location.id), { keysOnly: true }),
       );
@@ -107,6 +105,7 @@ export async function resolveDependencies(loop: TaskLoop): Promise<TaskPass> {
       graph.check(job);
       loop.retry();
     }
+    if (graph.leftovers.size > 0) return loop.wakeAt(0); // They may need tombstones, so the sweep waits.
     if (!graph.mayHaveTombstones || sweptAt === loop.verifiedAt) return;
     sweptAt = loop.verifiedAt; // The dependents of a newer tombstone may not be in the graph yet.
     const isUnneeded = (kv: KeyValue): boolean =>
@@ -124,6 +123,7 @@ export async function resolveOnce(context: MaintenanceContext): Promise<void> {
   for await (const page of scan(client.store, prefix(layout.held), { pageSize: 500, signal }))
     await mapInTurns(client.runtime, page, (kv) => graph.apply({ key: toText(kv.key), kv }));
   if (graph.isEmpty) return;
+  graph.mayHaveTombstones = context.keepDeadMs !== Infinity;
   await readNotes(context, graph);
   graph.skipHeldDependencies();
   for (let { edges } = graph.takePending(); edges.size > 0; { edges } = graph.takePending()) {
@@ -148,9 +148,10 @@ async function readNotes(
 /** Adds the dead letters that need notes to the graph, and deletes the notes of other jobs that are not held. */
 async function resolveLeftovers(context: MaintenanceContext, graph: DependencyGraph): Promise<void> {
   const { client, layout, signal } = context;
-  const all = [...graph.leftovers].filter((id) => ifReadable(() => layout.job(id)));
-  graph.leftovers.clear();
-  const noted = await whereFound(context, all, (id) =>
+  const notes = new Map([...graph.leftovers].slice(0, deadPerPass));
+  for (const id of notes.keys()) graph.leftovers.delete(id);
+  const valid = [...notes.keys()].filter((id) => ifReadable(() => layout.job(id)));
+  const noted = await whereFound(context, valid, (id) =>
     get(prefix(layout.endedFor(id)), { keysOnly: true, limit: 1 }),
   );
   for (const ids of chunks([...noted], bodiesPerRead)) {
@@ -158,7 +159,8 @@ async function resolveLeftovers(context: MaintenanceContext, graph: DependencyGr
     const letters = await new ReadPacer(client.store).readAll(reads, { signal });
     const removals = await mapInTurns(client.runtime, ids.entries(), ([i, id]) => {
       const kv = letters[i]?.kvs[0];
-      return kv && ifReadable(() => graph.applyDead(id, kv)) ? [] : removeNotes(context, id, kv);
+      const isNeeded = kv && ifReadable(() => graph.applyDead(id, kv, notes.get(id)));
+      return isNeeded ? [] : removeNotes(context, id, kv);
     });
     await moveJobs(context, removals.flat());
   }

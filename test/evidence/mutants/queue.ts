@@ -149,6 +149,13 @@ export const queueMutants: readonly Mutant[] = [
     test: 'resume-tombstone',
   },
   {
+    name: 'queue: the sweep deletes the tombstones of dead dependents that are not loaded yet',
+    file: 'src/queue/maintenance/resolve-dependencies.ts',
+    find: 'return loop.wakeAt(0)',
+    replace: 'loop.wakeAt(0)',
+    test: 'resume-sweep',
+  },
+  {
     name: 'queue: a late note counts for a later dead letter',
     file: 'src/queue/maintenance/resolve-dependencies.ts',
     find: '[isSameJob]',

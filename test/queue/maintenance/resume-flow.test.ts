@@ -1,9 +1,9 @@
 import { inspect } from 'node:util';
 import { describe, expect, it } from 'vitest';
 import { type Conclave, prefix, type Queue, type QueueOptions, toText } from '../../../src/index.js';
-import { World } from '../../../src/testing/index.js';
+import { type RequestTo, World } from '../../../src/testing/index.js';
 import { jobsOf, named } from '../crashes.js';
-import { isDependencyUpdate } from '../requests.js';
+import { isDependencyUpdate, isRelease } from '../requests.js';
 
 const minute = 60_000;
 const start = 'conclave/queue/q/';
@@ -138,6 +138,22 @@ describe('a flow whose outcomes have expired resumes', () => {
     expect(await resume(world, queue)).toBe('pack,ship');
   });
 
+  it('if a poll writes the first dead letter of the queue, after a cancellation', async () => {
+    await using world = await World.open();
+    const leader = await maintain(world);
+    world.pause(leader);
+    const [queue] = await open(world);
+    await queue.enqueueFlow(flow);
+    const charge = await world.run(queue.receive());
+    await queue.cancel('pack');
+    await expect(world.run(queue.receive({ timeoutMs: 0 }))).rejects.toMatchObject({ code: 'WAIT_TIMEOUT' });
+    expect(await queue.get('ship')).toMatchObject({ state: 'dead' });
+    world.resume(leader);
+    await charge.ack();
+    await queue.enqueue(0, { id: 'pack' });
+    expect(await resume(world, queue)).toBe('pack,ship');
+  });
+
   it('with the longest list of dependencies, and one write for each', async () => {
     await using world = await World.open({ trace: false });
     const [queue] = await open(world);
@@ -193,6 +209,7 @@ describe('a retried dependent does not start', () => {
       await settle(world, queue, when === 'before' ? 'fail' : 'ack');
       await queue.enqueue(0, { id: 'charge', reuseId: true });
       await settle(world, (await open(world, { keepDeadMs: 0 }))[0], 'fail');
+      await world.store.remove(`${start}expiry/died/charge`); // as if a worker of 0.3 had failed it
       await world.run(leader.close());
       expect(await resume(world, queue)).toBe('pack');
     },
@@ -204,7 +221,7 @@ describe('a retried dependent does not start', () => {
     await charge.ack();
     await forgetOutcomes(world);
     world.pause(leader);
-    await queue.enqueueFlow([flow[0], { id: 'other', value: 0, after: ['charge'] }]);
+    await queue.enqueue(0, { id: 'charge' });
     await settle(world, (await open(world, { keepDeadMs: 0 }))[0], 'fail');
     await queue.deadLetters.retryAll();
     world.resume(leader);
@@ -220,6 +237,56 @@ describe('a retried dependent does not start', () => {
     await queue.enqueueFlow(flow.map((job) => ({ ...job, reuseId: true })));
     await queue.cancel('charge');
     expect([await resume(world, queue), fault.hasFired]).toEqual(['pack', true]);
+  });
+});
+
+describe('300 dead dependents', () => {
+  /** Dead-letters them, leaves one job held and one to release, and starts maintenance in another process. */
+  async function takeOver(world: World): Promise<[Queue, Conclave]> {
+    const [before, client] = await open(world);
+    const pairs = named(300).flatMap((id) => [
+      { ...flow[1], id: `pack-${id}` },
+      { id: `ship-${id}`, value: 0, after: [`pack-${id}`] },
+    ]);
+    await world.run(before.enqueueFlow(pairs));
+    await world.run(Promise.all(named(300).map(() => before.receive().then((job) => job.fail('no')))));
+    await world.advance(1_000);
+    world.lagWatches(client, minute);
+    await before.enqueueFlow([...flow, { id: 'mail', value: 0, after: ['charge'] }]);
+    await settle(world, before, 'ack');
+    await world.run(client.close());
+    const leader = await maintain(world);
+    return [(await open(world))[0], leader];
+  }
+
+  const txnsOf = (world: World, client: Conclave): RequestTo<'txn'>[] =>
+    world.calls(client).flatMap((call) => (call.method === 'txn' ? [call.request] : []));
+
+  const readsOf = (txns: RequestTo<'txn'>[], path: string): string[] =>
+    txns
+      .flatMap(({ then }) => then.flatMap((op) => (op.kind === 'get' ? [toText(op.range.key)] : [])))
+      .filter((key) => key.startsWith(start + path));
+
+  it('do not delay a held job, and keep their tombstones while they load #resume-sweep', async () => {
+    await using world = await World.open();
+    const txns = txnsOf(world, (await takeOver(world))[1]);
+    expect(readsOf(txns.slice(0, txns.findIndex(isRelease)), 'dead/ship-')).toHaveLength(100);
+    expect(readsOf(txns, 'dead/ship-')).toHaveLength(300);
+    expect(await keys(world, 'expiry/died/pack-')).toHaveLength(300);
+  });
+
+  it('are each read once in three resyncs of a busy queue', async () => {
+    await using world = await World.open();
+    const [queue, leader] = await takeOver(world);
+    const { length } = txnsOf(world, leader);
+    for (let i = 0; i < 3; i++) {
+      await queue.enqueue(0);
+      await world.advance(minute);
+    }
+    const txns = txnsOf(world, leader).slice(length);
+    const reads = ['dead/ship-', 'dead/pack-'].map((path) => readsOf(txns, path));
+    // The dependency that blocks the held job takes one place in the rotation.
+    expect(reads.flatMap((all) => [all.length, new Set(all).size])).toEqual([300, 300, 299, 299]);
   });
 });
 
