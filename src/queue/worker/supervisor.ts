@@ -17,6 +17,7 @@ import { isAwaitingCredentials } from '../../store/request/rejections.js';
 import { isUnreachableOrUnknown, retry } from '../../store/request/retry.js';
 import { queueTokens } from '../limits/queue-limits.js';
 import type { QueueMaintenance } from '../maintenance/maintenance.js';
+import { resolveDependencies } from '../maintenance/resolve-dependencies.js';
 import type { QueueContext } from '../model/context.js';
 import { observeQueue, remaining } from '../read/observe.js';
 import type { Delivery } from './delivery.js';
@@ -127,8 +128,13 @@ export class WorkerSupervisor {
     const options = { signal: this.stop.signal, onRetry: (error: unknown) => this.report(error) };
     await this.#fireDueSchedules(); // only once, or a frequent schedule would keep the worker running
     try {
-      for await (const { state } of observeQueue(this.#context, options))
-        if (remaining(state) === 0) this.stop.abort();
+      for await (const { state } of observeQueue(this.#context, options)) {
+        if (remaining(state) > 0) continue;
+        this.stop.abort();
+        // The process may exit next, and a dead dependent needs a note of the last completion.
+        const noting = this.#context.maintenance.catchUp?.loops.get(resolveDependencies)?.untilCaughtUp();
+        if (noting && state.dead > 0) await raceSignal(noting, this.#draining.signal);
+      }
     } catch (error) {
       this.#draining.abort(error);
     }

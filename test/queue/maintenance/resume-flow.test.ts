@@ -154,6 +154,19 @@ describe('a flow whose outcomes have expired resumes', () => {
     expect(await resume(world, queue)).toBe('pack,ship');
   });
 
+  it('after a script with untilEmpty made the late completion and exited', async () => {
+    await using world = await World.open();
+    const [queue, client] = await open(world, { attempts: 1 });
+    await queue.enqueueFlow(flow);
+    world.latency(client, { requestMs: 2, replyMs: 2 });
+    const work = queue.work(
+      ({ id }) => (id === 'pack' ? Promise.reject(new Error('no')) : world.sleep(client, 1_000)),
+      { concurrency: 2, untilEmpty: true, onError: () => {} },
+    );
+    await world.run(work.then(() => client.close()));
+    expect(await resume(world, (await open(world))[0])).toBe('pack,ship');
+  });
+
   it('with the longest list of dependencies, and one write for each', async () => {
     await using world = await World.open({ trace: false });
     const [queue] = await open(world);
