@@ -93,16 +93,48 @@ it('a delivery from receive frees its group at its timeout', async () => {
 });
 
 describe('during the cleanup', () => {
-  it('the handler can commit, but cannot complete its job', async () => {
+  it('the handler can neither continue nor complete its job', async () => {
     await using world = await World.open();
-    world.allowKeys('app/');
     const { seen, other } = await timeOut(world, 2_000, { group: 'g', queue: { attempts: 1 } });
 
-    await seen.job!.commit([put('app/state', 'rolled back')]);
+    expect(seen.job!.isHeld()).toBe(false);
+    await expect(seen.job!.commit([put('app/state', 'paid')])).rejects.toMatchObject({ code: 'HOLD_LOST' });
+    await expect(seen.job!.step('charge', () => 1)).rejects.toMatchObject({ code: 'HOLD_LOST' });
     await expect(seen.job!.ack()).rejects.toMatchObject({ code: 'CONFLICT' });
 
     expect(seen.job!.isLastAttempt).toBe(true);
     expect(await world.run(other.waitFor('a'))).toMatchObject({ state: 'dead' });
+  });
+
+  it('release ends the wait', async () => {
+    await using world = await World.open();
+    const { seen } = await timeOut(world, 2_000, { group: 'g' });
+
+    await world.run(seen.job!.release());
+    await world.advance(2_000);
+
+    expect(seen.nextAfterMs).toBe(100);
+  });
+
+  describe.each<Scenario>([{ group: 'g' }, { queue: { maxRunning: 1 } }])('under %j', (scenario) => {
+    it.each([
+      ['close', 0, 100],
+      ['close', 1_000, 1_100],
+      ['shutdown', 1_000, 6_100],
+    ] as const)(
+      '%s stores the failure if its drain of %i ms ends',
+      async (method, drainTimeoutMs, waitMs) => {
+        await using world = await World.open();
+        const { client, seen } = await timeOut(world, 30_000, scenario);
+        world.latency(client, { requestMs: 1, replyMs: 1 });
+
+        await world.run(client[method]({ drainTimeoutMs }));
+        world.crash(client);
+        await world.advance(30_000);
+
+        expect(seen.nextAfterMs).toBeCloseTo(waitMs, -1.5); // a few round trips
+      },
+    );
   });
 
   it('a cancel prevents the retry', async () => {

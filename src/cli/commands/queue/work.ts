@@ -31,11 +31,11 @@ A job can run twice, because a worker can be lost after it has done the work. CO
 delivery of a job. The system that CMD writes to should store the highest token it has seen and reject lower ones.
 
 If the job is canceled, CMD receives SIGTERM and has no deadline to exit. If the claim on the job is lost, CMD receives
-SIGTERM, then SIGKILL as soon as another worker could claim the job.
+SIGTERM, then SIGKILL as soon as another worker could claim the job. If the job times out, CMD receives SIGKILL.
 
 On the first SIGINT, SIGTERM or SIGHUP, conclave stops claiming jobs and waits for running jobs to finish. (Ctrl-C also
-reaches CMD.) From then on, a failed attempt is not counted, and its job returns to the queue. The second signal sends
-SIGTERM to CMD. The third signal exits immediately.`,
+reaches CMD.) From then on, a failed attempt is not counted, and its job returns to the queue, even on its last attempt.
+The second signal sends SIGTERM to CMD. The third signal exits immediately.`,
   examples: [
     'conclave queue work mails --concurrency 4 -- ./send.sh',
     'conclave queue work mails --until-empty -- ./send.sh',
