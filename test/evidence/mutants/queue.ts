@@ -95,8 +95,8 @@ export const queueMutants: readonly Mutant[] = [
   {
     name: 'queue: the note of an earlier run outlasts a dead letter',
     file: 'src/queue/worker/settle.ts',
-    find: '.count > 0',
-    replace: '.count < 0',
+    find: '({ count }) => count > 0',
+    replace: '() => false',
     test: 'keep-dead-rerun',
   },
   {

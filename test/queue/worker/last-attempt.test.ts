@@ -105,12 +105,12 @@ describe('a final-failure hook', () => {
 
 describe.each(['work', 'workBatches', 'receive'])('a last attempt under %s during a shutdown', (method) => {
   const declined = new Error('declined');
-  type Attempt = (job: Delivery, hook: () => void, shutDown: () => void) => unknown;
+  type Attempt = (job: Delivery, hook: () => unknown, shutDown: () => unknown) => unknown;
 
   it.each<[string, Attempt, string[], number]>([
     [
       'stops early',
-      (job, hook, shutDown) => (shutDown(), hook(), job.stopping.throwIfAborted()),
+      (job, hook, shutDown) => (shutDown(), hook(), Promise.reject(job.stopping.reason)),
       ['not last', 'attempt 1 is last'],
       1,
     ],
@@ -142,7 +142,7 @@ describe.each(['work', 'workBatches', 'receive'])('a last attempt under %s durin
     const hook = (job: Delivery) =>
       seen.push(job.isLastAttempt ? `attempt ${job.attempt} is last` : 'not last');
     const shutDown = () => void client.shutdown({ onDrain: () => world.sleep(client, 100) });
-    const handler = async (job: Delivery) => void (await attempt(job, () => hook(job), shutDown));
+    const handler = async (job: Delivery) => attempt(job, () => hook(job), shutDown);
 
     if (method === 'work') void queue.work(handler, { onError() {} });
     else if (method === 'workBatches') void queue.workBatches(([job]) => handler(job!), { onError() {} });

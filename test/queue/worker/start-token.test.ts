@@ -8,7 +8,7 @@ it('a refund cancels the wait for a token, but does not hide an error that came 
   await using world = await World.open();
   const context = Queue.contextOf((await world.client()).queue('q'));
   const reserveAndRefund = (reserve: TokenSupply['reserve']): Promise<boolean> => {
-    const token = new StartToken(context, { reserve } as TokenSupply);
+    const token = new StartToken(context, { reserve, tryReserve: () => undefined } as TokenSupply);
     const reserving = token.reserve(() => {});
     token.refund();
     return reserving;

@@ -63,7 +63,7 @@ describe.each<[string, Start]>([
       world.latency(client, { requestMs: ms, replyMs: ms });
       let runs = 0;
 
-      await world.run(start(client.queue('q'), async () => void runs++, { ...untilEmpty, concurrency: 50 }));
+      await world.run(start(client.queue('q'), (job) => job.ack(runs++), { ...untilEmpty, concurrency: 50 }));
 
       expect(runs).toBe(expected);
     });
@@ -77,7 +77,7 @@ describe.each<[string, Start]>([
     world.partition(client, { refuses: true });
     let runs = 0;
 
-    const working = start(client.queue('q'), async () => void runs++, untilEmpty);
+    const working = start(client.queue('q'), (job) => job.ack(runs++), untilEmpty);
     await world.advance(30_000);
     world.heal(client);
     await world.run(working);
@@ -104,7 +104,7 @@ describe.each<[string, Start]>([
     world.jumpWall(skewed, 2 * hourMs);
     let runs = 0;
 
-    await world.run(start(skewed.queue('q'), async () => void runs++, untilEmpty));
+    await world.run(start(skewed.queue('q'), (job) => job.ack(runs++), untilEmpty));
 
     expect(runs).toBe(0);
   });
