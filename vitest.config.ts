@@ -25,7 +25,7 @@ const serial = clusterTests(
 const slow = [
   'test/{contract,dashboard,evidence/simulation,operations,project/released,size}/**/*.test.ts',
   'test/**/{fleet,scale,contention,idle,many-idle-workers,maintenance-load,standby}.test.ts',
-  'test/{queue,store}/**/{interleavings,txn-limit,expiry,poison-job,group-limits}.test.ts',
+  'test/{queue,store}/**/{interleavings,txn-limit,expiry,poison-job,group-limits,resume-flow}.test.ts',
 ];
 
 /** The tests that only `npm run verify` runs, by part. `.ci/run` runs all others. */

@@ -105,7 +105,10 @@ export async function resolveDependencies(loop: TaskLoop): Promise<TaskPass> {
       graph.check(job);
       loop.retry();
     }
-    if (graph.leftovers.size > 0) return loop.wakeAt(0); // They may need tombstones, so the sweep waits.
+    if (graph.leftovers.size > 0) {
+      loop.wakeAt(0);
+      return; // They may need tombstones, so the sweep waits.
+    }
     if (!graph.mayHaveTombstones || sweptAt === loop.verifiedAt) return;
     sweptAt = loop.verifiedAt; // The dependents of a newer tombstone may not be in the graph yet.
     const isUnneeded = (kv: KeyValue): boolean =>

@@ -151,8 +151,8 @@ export const queueMutants: readonly Mutant[] = [
   {
     name: 'queue: the sweep deletes the tombstones of dead dependents that are not loaded yet',
     file: 'src/queue/maintenance/resolve-dependencies.ts',
-    find: 'return loop.wakeAt(0)',
-    replace: 'loop.wakeAt(0)',
+    find: 'loop.wakeAt(0); return;',
+    replace: 'loop.wakeAt(0);',
     test: 'resume-sweep',
   },
   {

@@ -130,18 +130,17 @@ it('an expression above the limit times out in an outage, because it may be stor
 
 describe('a time zone', () => {
   it.each([
-    ['BST', 'Asia/Dhaka', '2023-11-15T03:00:00.000Z'],
-    ['CST', 'America/Chicago', '2023-11-15T15:00:00.000Z'],
-  ])('%s causes one warning that names %s, and fires there', async (timeZone, resolved, at) => {
+    ['BST', 'Asia/Dhaka', '14 4 * * *'],
+    ['CST', 'America/Chicago', '14 16 * * *'],
+  ])('%s causes one warning that names %s, and fires there', async (timeZone, resolved, cron) => {
     const warnings = collectWarnings();
-    const cron = '0 9 * * *';
 
     await queue.scheduleAll('set', [{ name: 'a', when: { cron, timeZone } }]);
     await queue.schedule('b', { cron, timeZone: timeZone.toLowerCase() });
-    await world.advance(17 * 3_600_000);
+    await world.advance(60_000);
 
     expect(warnings).toEqual([expect.stringMatching(`"${timeZone}".*"${resolved}"`)]);
-    expect((await queue.schedules())[0]).toMatchObject({ timeZone, last: new Date(at) });
+    expect((await queue.schedules())[0]).toMatchObject({ timeZone, last: new Date('2023-11-14T22:14Z') });
   });
 
   it.each(['UTC', 'gmt', 'Europe/London', 'EST5EDT', 'Cuba'])('%s causes no warning', async (timeZone) => {
