@@ -33,7 +33,8 @@ function prepare({ title: name }: EnduranceTest): (isLong: boolean) => Promise<C
     const fail = (reason: string): void => resolve({ name, state: 'failed', figures: reason });
     child.on('message', (check: Check) => resolve(check));
     child.on('error', (error) => fail(error.message));
-    child.on('exit', (code, signal) => fail(`its process exited with ${code ?? signal}`));
+    // The `exit` event can precede the last message.
+    child.on('close', (code, signal) => fail(`its process exited with ${code ?? signal}`));
   });
   return async (isLong) => {
     const minutes = isLong ? limitMinutes.long : limitMinutes.short;

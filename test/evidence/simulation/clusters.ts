@@ -26,11 +26,16 @@ export function runScenarios(isLong: boolean, only: readonly number[] = []): Pro
     const limit = setTimeout(() => child.kill('SIGKILL'), 60_000 * minutes);
     child.on('message', (message: readonly Check[]) => (checks = message));
     child.on('error', reject);
-    child.on('exit', (code, signal) => {
+    const finish = (): void => {
       clearTimeout(limit);
       if (checks?.some(({ state }) => state === 'failed') ?? true) process.stdout.write(Buffer.concat(log));
       if (checks) resolve(output.isVerbose ? checks : checks.map(printCheck));
-      else reject(new Error(`the scenario process exited with ${code ?? signal}`));
+      else reject(new Error(`the scenario process exited with ${child.exitCode ?? child.signalCode}`));
+    };
+    // The `exit` event can precede the last message, and `close` would wait for descendants that share the pipes.
+    child.on('exit', () => {
+      if (child.connected) child.once('disconnect', finish);
+      else finish();
     });
   });
 }
