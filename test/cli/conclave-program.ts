@@ -2,6 +2,8 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
+import { killWindowsTree } from '../../src/base/kill-windows-tree.js';
+import { hasGroups, killGroup } from '../../src/queue/worker/processes/kill-group.js';
 import { root } from '../project/program.js';
 
 export interface ExitResult {
@@ -31,7 +33,7 @@ export class ConclaveProgram implements AsyncDisposable {
   ) {
     this.child = spawn(process.execPath, [join(root, script), ...args], {
       env: { ...process.env, CONCLAVE_ENDPOINTS: undefined, ...env },
-      detached: true,
+      detached: hasGroups,
     });
     this.child.stdout?.setEncoding('utf8').on('data', (text: string) => (this.stdout += text));
     this.child.stderr?.setEncoding('utf8').on('data', (text: string) => (this.stderr += text));
@@ -57,11 +59,8 @@ export class ConclaveProgram implements AsyncDisposable {
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    try {
-      process.kill(-this.child.pid!, 'SIGKILL');
-    } catch {
-      // All processes of the group have already exited.
-    }
+    if (hasGroups) killGroup(this.child.pid!);
+    else await killWindowsTree(this.child);
     await this.ended;
   }
 }

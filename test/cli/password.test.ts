@@ -7,7 +7,7 @@ class FakeTerminal extends PassThrough implements TerminalInput {
   shown = '';
 
   setRawMode(isRaw: boolean): void {
-    this.modes.push(isRaw);
+    if (!this.destroyed) this.modes.push(isRaw);
   }
 
   prompt(): Promise<string> {

@@ -9,18 +9,27 @@ import { exitStatus, Failure } from '../failure.js';
 const unsafe = /["%!^&|<>\p{Cc}]/u;
 
 /**
- * Finds the batch file that a command names on Windows, such as `npm.cmd` for `npm`.
+ * Finds the batch file that a command names on Windows, such as `npm.cmd` for `npm`. As in cmd.exe, the earliest
+ * folder with a match wins.
  *
- * @param path the value of PATH. Unlike cmd.exe, the search does not add the working directory to it.
- * @returns undefined if there is no such file, or if there is an executable that Node can start directly
+ * @param path the value of PATH. Unlike in cmd.exe, a batch file in the working directory is not a match.
+ * @returns undefined if there is no match, or if it is an executable, which Node can start directly
  */
 export function findBatchFile(program: string, path: string): string | undefined {
   const folders = path.replaceAll('"', '').split(';').filter(Boolean);
   const names = /[\\/:]/.test(program) ? [program] : folders.map((folder) => win32.join(folder, program));
-  const find = (bases: string[], extensions: string[]): string | undefined =>
-    bases.flatMap((base) => extensions.map((each) => win32.resolve(base + each))).find(existsSync);
-  if (/\.(bat|cmd)$/i.test(program)) return find(names, ['']);
-  return find([program, ...names], ['.com', '.exe']) ? undefined : find(names, ['.bat', '.cmd']);
+  const extensions = /\.(com|exe|bat|cmd)$/i.test(program) ? [''] : ['.com', '.exe', '.bat', '.cmd'];
+  const candidates = [
+    // Node and cmd.exe both prefer an executable in the working directory.
+    ...extensions.map((each) => program + each).filter((file) => !isBatchFile(file)),
+    ...names.flatMap((name) => extensions.map((each) => name + each)),
+  ];
+  const found = candidates.map((file) => win32.resolve(file)).find(existsSync);
+  return found !== undefined && isBatchFile(found) ? found : undefined;
+}
+
+function isBatchFile(file: string): boolean {
+  return /\.(bat|cmd)$/i.test(file);
 }
 
 /**

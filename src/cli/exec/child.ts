@@ -1,4 +1,5 @@
 import type { ChildProcess } from 'node:child_process';
+import { constants } from 'node:os';
 import { whenAborted } from '../../base/cancellation.js';
 import { type Hold, ReleaseRequest, SessionLostError } from '../../index.js';
 import { CommandProcesses } from './command-processes.js';
@@ -85,6 +86,14 @@ export async function runChild(
     for (const remove of listeners) remove();
     clearTimeout(killer);
   }
+}
+
+/** Describes a result of `runChild`. Except on Windows, 128 + N means signal N, as in a shell. */
+export function describeExit(status: number): string {
+  const signal = status - exitStatus.signalled;
+  return process.platform !== 'win32' && Object.values(constants.signals).includes(signal)
+    ? `the command was terminated by signal ${signal}`
+    : `the command exited with status ${status}`;
 }
 
 /** Sends SIGTERM, then SIGKILL after `graceMs`. Sends SIGKILL immediately if `graceMs` is 0. */

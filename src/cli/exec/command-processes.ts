@@ -1,7 +1,7 @@
-import { type ChildProcess, spawn, type SpawnOptions, spawnSync } from 'node:child_process';
+import { type ChildProcess, spawn, type SpawnOptions } from 'node:child_process';
 import { closeSync, openSync, readdirSync, readFileSync } from 'node:fs';
-import { win32 } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
+import { killWindowsTree, windowsTool } from '../../base/kill-windows-tree.js';
 import { batchArguments, findBatchFile } from './batch-file.js';
 import { warn } from '../io/printing.js';
 
@@ -25,26 +25,28 @@ const pollIntervalMs = 50;
  *
  * The processes get their own process group, except on a terminal, where such a group could not read input or
  * receive Ctrl-C and Ctrl-Z. On a terminal, only the command itself is signaled.
+ *
+ * Windows has neither process groups nor signals, so every termination signal kills the whole process tree.
  */
 export class CommandProcesses implements Disposable {
   /** The process of the command itself. */
   readonly child: ChildProcess;
   readonly #group: number | undefined;
   readonly #guard: ChildProcess | undefined;
-  readonly #batchFile: string | undefined;
+  readonly #isWindows = process.platform === 'win32';
+  #killingTree: Promise<void> | undefined;
   #isTerminating = false;
 
   constructor(program: string, args: readonly string[], options: SpawnOptions) {
-    const isWindows = process.platform === 'win32';
-    this.#batchFile = isWindows ? findBatchFile(program, process.env['PATH'] ?? '') : undefined;
-    const detached = !isWindows && !hasTerminal();
+    const batchFile = this.#isWindows ? findBatchFile(program, process.env['PATH'] ?? '') : undefined;
+    const detached = !this.#isWindows && !hasTerminal();
     // Start the guard first. That takes a few milliseconds, during which the command would run unguarded.
     this.#guard = detached ? startGuard() : undefined;
     try {
       this.child =
-        this.#batchFile === undefined
+        batchFile === undefined
           ? spawn(program, args, { ...options, detached })
-          : spawn(windowsTool('cmd.exe'), batchArguments(this.#batchFile, args), {
+          : spawn(windowsTool('cmd.exe'), batchArguments(batchFile, args), {
               ...options,
               windowsVerbatimArguments: true,
             });
@@ -70,11 +72,12 @@ export class CommandProcesses implements Disposable {
 
   /**
    * Kills the command after a force-release. Descendants are killed slightly later, because one of them may
-   * have issued the force-release.
+   * have issued the force-release. On Windows, the command is killed with them, because they cannot be found
+   * without it.
    */
   killAfterTakeover(): void {
-    this.#sendToCommand('SIGKILL');
-    if (this.#group === undefined) return;
+    if (!this.#isWindows) this.#sendToCommand('SIGKILL');
+    if (!this.#isWindows && this.#group === undefined) return;
     this.#isTerminating = true;
     setTimeout(() => this.kill('SIGKILL'), takeoverGraceMs);
   }
@@ -87,8 +90,14 @@ export class CommandProcesses implements Disposable {
   #sendToCommand(name: NodeJS.Signals): void {
     const { pid, exitCode, signalCode } = this.child;
     if (pid === undefined || (exitCode ?? signalCode) !== null) return;
-    if (this.#batchFile !== undefined && terminationSignals.includes(name)) killWindowsTree(pid);
+    if (this.#isWindows && terminationSignals.includes(name)) this.#killingTree ??= this.#killTree();
     else send(pid, name);
+  }
+
+  async #killTree(): Promise<void> {
+    const failure = await killWindowsTree(this.child);
+    if (failure !== undefined)
+      warn(`the command's subprocesses may still be running, so check for them and stop them: ${failure}`);
   }
 
   /**
@@ -97,7 +106,7 @@ export class CommandProcesses implements Disposable {
    * left behind, such as a server, keep running.
    */
   async waitForDescendants(): Promise<void> {
-    if (this.#group === undefined) return;
+    if (this.#group === undefined) return this.#killingTree;
     if (this.child.signalCode !== null && !this.#isTerminating) this.kill('SIGTERM');
     while (this.#isTerminating && isRunning(this.#group)) await delay(pollIntervalMs);
   }
@@ -132,18 +141,6 @@ function startGuard(): ChildProcess {
   shell.stdin.on('error', () => {});
   shell.unref();
   return shell;
-}
-
-/** Returns an absolute path, because Windows would otherwise search the working directory first. */
-function windowsTool(name: string): string {
-  return win32.join(process.env['SystemRoot'] ?? 'C:\\Windows', 'System32', name);
-}
-
-/** Killing only cmd.exe would leave the program that its batch file started running without the hold. */
-function killWindowsTree(pid: number): void {
-  const { status, error } = spawnSync(windowsTool('taskkill.exe'), ['/pid', String(pid), '/t', '/f']);
-  if (status !== 0)
-    warn(`failed to stop the command with taskkill: ${error?.message ?? `exit status ${status}`}`);
 }
 
 /** @param target a process ID, or a negated process group ID */

@@ -1,11 +1,11 @@
 import { openSync } from 'node:fs';
+import type { Readable } from 'node:stream';
 import { ReadStream } from 'node:tty';
 import { exitStatus, Failure } from '../failure.js';
 
 /** The terminal features that the password prompt needs. */
-export interface TerminalInput extends NodeJS.ReadableStream {
+export interface TerminalInput extends Readable {
   setRawMode(isRaw: boolean): unknown;
-  destroy(): unknown;
 }
 
 /**
@@ -27,7 +27,10 @@ export async function promptForPassword(prompt: string): Promise<string> {
 
 function openTerminal(): TerminalInput | undefined {
   try {
-    return new ReadStream(openSync('/dev/tty', 'r'));
+    // Changing the mode of a Windows console requires write access.
+    return new ReadStream(
+      process.platform === 'win32' ? openSync('//./CONIN$', 'r+') : openSync('/dev/tty', 'r'),
+    );
   } catch {
     return undefined;
   }
@@ -43,7 +46,9 @@ export async function readHidden(
   terminal.setRawMode(true);
   const typed = new TypedLine();
   try {
-    for await (const chunk of terminal) if (typed.add(String(chunk))) return typed.text;
+    // The mode of a destroyed stream cannot be restored.
+    for await (const chunk of terminal.iterator({ destroyOnReturn: false }))
+      if (typed.add(String(chunk))) return typed.text;
     throw cancelled();
   } finally {
     terminal.setRawMode(false);

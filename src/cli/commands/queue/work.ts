@@ -5,7 +5,7 @@ import { observeQueue } from '../../../queue/read/observe.js';
 import { parseCount, parseDuration, parseRate } from '../../args/option-values.js';
 import { defined } from '../../args/option.js';
 import { type Command, command } from '../../command.js';
-import { runChild } from '../../exec/child.js';
+import { describeExit, runChild } from '../../exec/child.js';
 import { holdOptions } from '../../exec/hold.js';
 import { exitStatus, Failure, oneLine } from '../../failure.js';
 import { warn } from '../../io/printing.js';
@@ -202,14 +202,8 @@ class Work {
   async #settle(delivery: Delivery, status: number): Promise<void> {
     const isShuttingDown = this.#draining.signal.aborted && !delivery.isCancelled;
     if (status === exitStatus.ok) await delivery.ack();
-    else if (status === exitStatus.badData) await delivery.fail(describe(status));
+    else if (status === exitStatus.badData) await delivery.fail(describeExit(status));
     else if (isShuttingDown) await delivery.release();
-    else await delivery.retry({ error: describe(status) });
+    else await delivery.retry({ error: describeExit(status) });
   }
-}
-
-function describe(status: number): string {
-  return status > exitStatus.signalled
-    ? `the command was terminated by signal ${status - exitStatus.signalled}`
-    : `the command exited with status ${status}`;
 }

@@ -4,6 +4,7 @@ import { Writable } from 'node:stream';
 import { whenAborted } from '../../../base/cancellation.js';
 import { clockOffsetOf } from '../../../base/clock-offset.js';
 import { WaitTimeoutError } from '../../../base/errors.js';
+import { killWindowsTree } from '../../../base/kill-windows-tree.js';
 import { type Runtime, sharedClockMs, type Timer } from '../../../base/runtime.js';
 import { settledWithin } from '../../../base/wait.js';
 import { failureText } from '../../model/attempts.js';
@@ -207,8 +208,10 @@ export class HandlerProcess {
 
   /** Kills the process group only once, because the system may reuse the pid afterward. */
   #kill(): void {
-    if (this.#state !== 'killed' && this.#child.pid !== undefined) killGroup(this.#child.pid);
+    if (this.#state === 'killed') return;
     this.#state = 'killed';
+    if (!hasGroups) void killWindowsTree(this.#child);
+    else if (this.#child.pid !== undefined) killGroup(this.#child.pid);
   }
 
   /**

@@ -1,0 +1,33 @@
+import { type ChildProcess, execFile } from 'node:child_process';
+import { win32 } from 'node:path';
+import { promisify } from 'node:util';
+
+/** Only bounds a `taskkill` that hangs, as it does if the WMI service is unresponsive. */
+const taskkillTimeoutMs = 5_000;
+
+/** Returns an absolute path, because Windows would otherwise search the working directory first. */
+export function windowsTool(name: string): string {
+  return win32.join(process.env['SystemRoot'] ?? 'C:\\Windows', 'System32', name);
+}
+
+/**
+ * Kills a child and its descendants on Windows, which has no process groups. `taskkill` finds the descendants
+ * through their parents, so the child must not be killed first. If `taskkill` fails, only the child is killed.
+ *
+ * @returns the reason why `taskkill` failed, if it did
+ */
+export async function killWindowsTree(child: ChildProcess): Promise<string | undefined> {
+  // After an exit, the pid may already belong to another process.
+  if (child.pid === undefined || (child.exitCode ?? child.signalCode) !== null) return undefined;
+  const args = ['/pid', String(child.pid), '/t', '/f'];
+  try {
+    await promisify(execFile)(windowsTool('taskkill.exe'), args, {
+      timeout: taskkillTimeoutMs,
+      windowsHide: true,
+    });
+    return undefined;
+  } catch (error) {
+    child.kill('SIGKILL');
+    return (error as Error).message.trim();
+  }
+}
