@@ -32,6 +32,7 @@ const slow = [
 const verify = {
   'etcd-versions': clusterTests('store/{newer,configured}-etcd', 'operations/{upgrade,stopping-member}'),
   runtimes: clusterTests('project/runtimes/*', 'project/{bundlers,tsx,hot-reload,git-install,publishing}'),
+  windows: clusterTests('windows/wine'),
   interop: clusterTests('**/go', 'dev-server/{clients,languages}'),
   migration: clusterTests('migration/*'),
   proxies: clusterTests('operations/proxies'),
@@ -73,6 +74,7 @@ const smoke = 'test/**/*.smoke.cluster.test.ts';
 const cluster = 'test/**/*.cluster.test.ts';
 const realtime = 'test/**/*.realtime.test.ts';
 const isolated = 'test/**/*.isolated.test.ts';
+const windowsOnly = 'test/**/*.windows.test.ts';
 const site = 'test/site/*.test.ts';
 const forbidRealTime = 'test/support/setup/forbid-real-time.ts';
 /** Loading the library costs more than most files' tests, so files share a process. */
@@ -86,7 +88,7 @@ const compiledLibrary: Plugin = {
     if (importer === undefined || !specifier.startsWith('.')) return undefined;
     const path = relative(resolve('src'), resolve(dirname(importer), specifier));
     // The tests of NestJS 11 mock the packages that this folder imports.
-    if (path.startsWith('..') || path.startsWith('integrations/nestjs')) return undefined;
+    if (path.startsWith('..') || path.startsWith(join('integrations', 'nestjs'))) return undefined;
     const compiled = join(resolve('.modules'), path);
     return existsSync(compiled) ? compiled : undefined;
   },
@@ -123,7 +125,7 @@ function unitProject(name: string, { exclude = [], ...options }: Options): TestP
   return project(name, 0, {
     ...options,
     ...sharedProcess,
-    exclude: [...exclude, ...verifyOnly, cluster, realtime, isolated, site],
+    exclude: [...exclude, ...verifyOnly, cluster, realtime, isolated, windowsOnly, site],
     setupFiles: [forbidRealTime, ...sharedProcess.setupFiles],
   });
 }
@@ -143,7 +145,12 @@ const config: ViteUserConfig = {
       // vi.mock and vi.resetModules only reach modules that vitest loads itself.
       { ...project('isolated', 0, { include: [isolated], setupFiles: forbidRealTime }), plugins: [] },
       // These tests mostly wait, so four workers fit on two cores.
-      project('smoke', 1, { include: [smoke], maxWorkers: 4, env: fastStartup, ...sharedProcess }),
+      project('smoke', 1, {
+        include: process.platform === 'win32' ? [smoke, windowsOnly] : [smoke],
+        maxWorkers: 4,
+        env: fastStartup,
+        ...sharedProcess,
+      }),
       project('realtime', 1, { include: [realtime], exclude: verifyOnly, maxWorkers: 4, env: fastStartup }),
       clusterProject('etcd', 1, {
         include: [cluster],
@@ -160,6 +167,7 @@ const config: ViteUserConfig = {
       }),
       clusterProject('chaos-rig', 4, { include: verify['chaos-rig'], maxWorkers: 1 }),
       clusterProject('runtimes', 5, { include: verify.runtimes }),
+      clusterProject('windows', 5, { include: verify.windows }),
       clusterProject('interop', 5, { include: verify.interop }),
       // The libraries' default time zones differ only outside UTC.
       clusterProject('migration', 5, { include: verify.migration, env: { TZ: 'Asia/Tokyo' } }),

@@ -2,7 +2,7 @@
 import { execFileSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync } from 'node:fs';
-import { join } from 'node:path';
+import { join, relative } from 'node:path';
 
 /**
  * Unpacks a release inside the project, so that it finds its dependencies.
@@ -18,7 +18,8 @@ export function unpackRelease(root, commit) {
   if (existsSync(folder)) return join(folder, 'package');
   mkdirSync(join(root, '.cache'), { recursive: true });
   const fresh = mkdtempSync(join(root, '.cache/unpacking-'));
-  execFileSync('tar', ['-xzf', archive, '-C', fresh]);
+  // GNU tar, which Git for Windows installs, takes the drive letter of an absolute path for a host name.
+  execFileSync('tar', ['-xzf', relative(fresh, archive)], { cwd: fresh });
   try {
     renameSync(fresh, folder);
   } catch (error) {

@@ -30,6 +30,7 @@ const parts = new Map([
   ['migration', { setup: [etcd, 'node scripts/ensure-redis.js'] }],
   ['proxies', { setup: [etcd, newerEtcd, 'node scripts/ensure-proxies.js'] }],
   ['runtimes', { setup: [etcd] }],
+  ['windows', { setup: [etcd, 'node scripts/ensure-wine.js'] }],
   ['deploy', { setup: [etcd, newerEtcd, chaosTools, promtool] }],
   ['drill', { setup: [etcd, newerEtcd, promtool] }],
   ['bench', { setup: [etcd, newerEtcd, 'node scripts/ensure-postgres.js'] }],

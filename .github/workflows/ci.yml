@@ -35,6 +35,7 @@ jobs:
           - migration
           - proxies
           - runtimes
+          - windows
           - deploy
           - drill
           - bench
@@ -48,9 +49,26 @@ jobs:
         with:
           node-version: 20.19
       - uses: mamba-org/setup-micromamba@v2 # installs the other Node versions
-        if: matrix.part == 'runtimes'
+        if: matrix.part == 'runtimes' || matrix.part == 'windows'
       # Runs as root, because parts install programs and partition networks.
       - run: sudo env "PATH=$PATH" CI=true sh -c 'npm ci && npm run verify -- ${{ matrix.part }}'
+
+  readme:
+    runs-on: ${{ matrix.os }}
+    timeout-minutes: 40
+    strategy:
+      fail-fast: false
+      matrix:
+        os: [windows-latest, macos-latest]
+    env:
+      CI: 'false' # as on a developer's machine, where the tests do not require etcd
+    steps:
+      - uses: actions/checkout@v5
+      - uses: actions/setup-node@v5
+        with:
+          node-version: 22
+      - run: npm ci && npm run demo
+      - run: npm ci && npm test
 
   unit:
     runs-on: ubuntu-latest

@@ -1,5 +1,5 @@
 import { build, type Format } from 'esbuild';
-import { cpSync, mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
+import { cpSync, mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { type Server, startServer } from '../support/rig/server.js';
@@ -62,8 +62,8 @@ it('a process survives an administrative call when the installed etcd3 throws wh
   );
   for (const name of ['dist', 'package.json'])
     cpSync(join(root, name), installed(`conclave/${name}`), { recursive: true });
-  for (const name of ['async-mutex', 'cockatiel', 'croner', 'p-retry'])
-    symlinkSync(join(root, 'node_modules', name), installed(name));
+  for (const name of ['async-mutex', 'cockatiel', 'croner', 'p-retry', 'is-network-error'])
+    cpSync(join(root, 'node_modules', name), installed(name), { recursive: true });
   writeFileSync(join(traced, 'main.mjs'), program);
 
   const printed = await consumer.node('traced/main.mjs', server.endpoints[0]!);

@@ -5,7 +5,7 @@ import { fileURLToPath } from 'node:url';
 
 /** The folder that contains `package.json`, without a trailing slash. The simulation runs from `.evidence` in it. */
 export const root: string = fileURLToPath(new URL('../..', import.meta.url)).replace(
-  /\/(\.evidence\/)?$/,
+  /[\\/](\.evidence[\\/])?$/,
   '',
 );
 
@@ -28,7 +28,10 @@ export interface ProgramOptions {
   readonly env?: Readonly<Record<string, string>>;
   /** @default 30_000 */
   readonly timeoutMs?: number;
-  /** Sends SIGTERM once the output so far satisfies this condition. The program must then exit with status 0. */
+  /**
+   * Sends SIGTERM once the output so far satisfies this condition. The program must then exit with status 0.
+   * On Windows, the program must be Node with a module as its only argument.
+   */
   readonly stopWhen?: ((stdout: string) => boolean) | undefined;
 }
 
@@ -46,17 +49,21 @@ export function run(program: string, args: readonly string[], options: ProgramOp
     timeout: timeoutMs,
     killSignal: 'SIGKILL',
   } as const;
+  const emulatesSignal = stopWhen !== undefined && process.platform === 'win32';
+  const launcher = emulatesSignal ? [join(root, 'test/support/fixtures/sigterm-from-stdin.js')] : [];
   return new Promise((resolve, reject) => {
-    const child = execFile(program, args, settings, (error, stdout, stderr) => {
+    const child = execFile(program, [...launcher, ...args], settings, (error, stdout, stderr) => {
       if (error === null) resolve(stdout);
       else reject(new Error(`${program} ${args.join(' ')}: ${ending(error, timeoutMs)}\n${stdout}${stderr}`));
     });
-    child.stdin?.end();
+    if (!emulatesSignal) child.stdin?.end();
     if (stopWhen === undefined) return;
     let printed = '';
     child.stdout?.on('data', (text: string) => {
       printed += text;
-      if (!child.killed && stopWhen(printed)) child.kill('SIGTERM');
+      if (child.killed || !stopWhen(printed)) return;
+      if (emulatesSignal) child.stdin?.end();
+      else child.kill('SIGTERM');
     });
   });
 }

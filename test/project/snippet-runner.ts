@@ -1,6 +1,6 @@
 import { rmSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
-import { join } from 'node:path';
+import { delimiter, join } from 'node:path';
 import type TypeScript from 'typescript';
 import { manual } from './documents.js';
 import { programFolder, type ProgramOptions, root, run } from './program.js';
@@ -34,7 +34,10 @@ export function asJavaScript({ language, code }: Snippet): string {
 export async function runSnippet(snippet: Snippet, endpoint = '127.0.0.1:2379'): Promise<void> {
   const folder = programFolder();
   try {
-    const env = { PATH: `${folder}:${process.env['PATH'] ?? ''}`, CONCLAVE_ENDPOINTS: `http://${endpoint}` };
+    const env = {
+      PATH: [folder, process.env['PATH']].join(delimiter),
+      CONCLAVE_ENDPOINTS: `http://${endpoint}`,
+    };
     const code = snippet.code.replaceAll('127.0.0.1:2379', endpoint);
     await runSnippetIn({ ...snippet, code }, { cwd: folder, env });
   } finally {

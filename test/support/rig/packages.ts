@@ -45,12 +45,16 @@ export function fromMaven(group: string, artifact: string, version: string): Pro
   });
 }
 
-/** @returns the folder of a conda environment, whose programs are in `bin` */
-export function fromCondaForge(spec: string): Promise<string> {
+/** @returns the folder of a conda environment. On Linux, its programs are in `bin`. */
+export function fromCondaForge(spec: string, platform?: 'win-64'): Promise<string> {
   const create = ['create', '--yes', '--quiet', '--override-channels', '--channel', 'conda-forge', spec];
-  return installOnce(['conda-forge', spec], (cwd) => {
+  const target = platform ? [`--platform=${platform}`] : [];
+  return installOnce(['conda-forge', spec, ...target], (cwd) => {
     rmSync(cwd, { recursive: true }); // micromamba rejects a folder that it has not created
-    return run('micromamba', [...create, '--prefix', cwd], { cwd: cache, timeoutMs: installTimeoutMs });
+    return run('micromamba', [...create, ...target, '--prefix', cwd], {
+      cwd: cache,
+      timeoutMs: installTimeoutMs,
+    });
   });
 }
 
