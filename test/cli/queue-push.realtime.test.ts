@@ -4,7 +4,7 @@ import { queuePush } from '../../src/cli/commands/queue/push.js';
 import { connect, get, prefix } from '../../src/index.js';
 import { devServer } from '../../src/testing/index.js';
 
-it('queue push limits the length of a line of text, but not of JSON', async () => {
+it('queue push accepts a longer line of JSON than of text', async () => {
   const server = await devServer();
   onTestFinished(() => server.close());
   onTestFinished(() => void vi.restoreAllMocks());
@@ -18,6 +18,20 @@ it('queue push limits the length of a line of text, but not of JSON', async () =
   await push('a'.repeat(899_998), 'text');
   await push(escaped, 'json');
   await expect(push(escaped, 'text')).rejects.toThrow(/line 1 .* 900000/);
+});
+
+it('queue push stores lines with NUL bytes, and warns once', async () => {
+  const server = await devServer();
+  onTestFinished(() => server.close());
+  onTestFinished(() => void vi.restoreAllMocks());
+  vi.spyOn(process, 'stdin', 'get').mockReturnValue(Readable.from([Buffer.from('a\nb\0\nc\0\n')]) as never);
+  const stdout = vi.spyOn(process.stdout, 'write').mockReturnValue(true);
+  const stderr = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
+
+  await queuePush.run(['q', '-', '--endpoints', server.address]);
+
+  expect(stdout.mock.calls.join('')).toMatch(/^3 /);
+  expect(stderr.mock.calls).toEqual([[expect.stringMatching(/line 2 .*NUL/)]]);
 });
 
 it('queue push reports the jobs that it stored before a failure', async () => {

@@ -56,7 +56,8 @@ Running applications that watch the value receive the update. VALUE must be JSON
   statuses: { 65: 'VALUE is not valid JSON', ...writing.statuses },
   failures: writing.failures,
   async prepare({ operands: [place, text], options }) {
-    const [json, source] = text === '-' ? [await readStdinText(), 'stdin'] : [text, 'VALUE'];
+    const [json, source] =
+      text === '-' ? [await readStdinText({ isStoredValue: true }), 'stdin'] : [text, 'VALUE'];
     return { place, value: parseJson(json, source, exitStatus.badData), options };
   },
   async run(conclave, { place, value, options }, { print }) {

@@ -65,8 +65,15 @@ the ID of each job. On failure, reports on stderr how many jobs were enqueued.`,
     if (text === '-' && others.id !== undefined)
       throw usageError('--id applies to a single job and cannot be used when VALUE is -');
     let skipJsonWarning = as !== undefined;
+    let skipNulWarning = false;
     const read = (line: string, what: string): unknown => {
       if (as === 'json') return parseJson(line, what);
+      if (!skipNulWarning && line.includes('\0')) {
+        skipNulWarning = true;
+        warn(
+          `${what} contains a NUL byte, which is stored in the job. If part of the input is UTF-16, as Windows PowerShell's >> writes it, convert that part to UTF-8. If NUL separates the values, use newlines instead`,
+        );
+      }
       if (!skipJsonWarning && looksLikeJson(line)) {
         skipJsonWarning = true;
         const advice =
