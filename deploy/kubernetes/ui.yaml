@@ -32,6 +32,7 @@ spec:
       containers:
         - name: ui
           image: shop # Your image, with conclave in the node_modules of its working directory.
+          # For IPv6 pods, replace 0.0.0.0 with '::', including the quotes.
           command: [node, node_modules/conclave/dist/cli/main.js, ui, --listen, 0.0.0.0]
           env:
             - name: CONCLAVE_ENDPOINTS

@@ -27,7 +27,7 @@ it.`,
   options: {
     listen: {
       value: 'HOST',
-      description: 'address to listen on; 0.0.0.0 for all interfaces',
+      description: 'address to listen on; 0.0.0.0 for all IPv4 interfaces, :: for IPv6 too',
       parse: parseHost,
       default: '127.0.0.1',
     },
