@@ -38,6 +38,7 @@ const layers = {
     'base/json.ts',
     'base/keys.ts',
     'base/lookalikes.ts',
+    'base/process-signals.ts',
     'base/quota.ts',
     'queue/manage/bulk-scan.ts',
     'queue/model/keys.ts',

@@ -2,6 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { commands, findCommand } from './commands.js';
 import { didYouMean } from '../base/did-you-mean.js';
+import { exitAsPid1On } from '../base/process-signals.js';
 import { exitStatus, failureOf, usageError } from './failure.js';
 import { helpOf, overviewOf } from './args/help.js';
 import { warn } from './io/printing.js';
@@ -60,6 +61,7 @@ process.stdout.on('error', (error: NodeJS.ErrnoException) => {
   if (error.code !== 'EPIPE') throw error;
 });
 
+exitAsPid1On(['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT', 'SIGUSR2']);
 reportLibraryRetries();
 
 // Let the process exit naturally once everything is closed. This flushes the output and exposes leaked

@@ -1,4 +1,5 @@
 import { constants } from 'node:os';
+import { isDiagnosticSignal } from '../base/process-signals.js';
 import { exitStatus, Failure } from './failure.js';
 
 /** The signals commonly used to stop or notify a process. SIGKILL and SIGSTOP cannot be caught. */
@@ -26,13 +27,20 @@ export class Signals {
     this.#receiver = receiver;
   }
 
+  /** Delivers all further signals to `stop`, except a request for a heap snapshot or a diagnostic report. */
+  onStop(stop: Receiver): void {
+    this.forwardTo((name) => {
+      if (!isDiagnosticSignal(name)) stop(name);
+    });
+  }
+
   /**
    * Makes the next signal exit the process immediately. Used during cleanup, which blocks while etcd is
    * unavailable.
    */
   exitOnNextSignal(): void {
     const since = (this.#cleaningSince ??= performance.now());
-    this.forwardTo((name) => {
+    this.onStop((name) => {
       if (comesFromTerminal(name) && performance.now() - since < lateMs) return;
       process.exit(statusOfSignal(name));
     });
@@ -44,7 +52,7 @@ export class Signals {
    */
   interruption(): AbortSignal {
     const controller = new AbortController();
-    this.forwardTo((name) => controller.abort(new Interrupted(name)));
+    this.onStop((name) => controller.abort(new Interrupted(name)));
     return controller.signal;
   }
 
@@ -52,7 +60,7 @@ export class Signals {
   async untilStopped(print: (signal: AbortSignal) => Promise<void>): Promise<void> {
     const controller = new AbortController();
     const stop = (): void => controller.abort();
-    this.forwardTo(stop);
+    this.onStop(stop);
     process.stdout.once('error', stop);
     try {
       await print(controller.signal);

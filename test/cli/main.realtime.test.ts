@@ -1,7 +1,9 @@
-import { describe, expect, it } from 'vitest';
+import { once } from 'node:events';
+import { type AddressInfo, createServer } from 'node:net';
+import { describe, expect, it, onTestFinished } from 'vitest';
 import { refusingEndpoint } from '../support/rig/ports.js';
 import { mentioning } from '../support/mentioning.js';
-import { conclave } from './conclave-program.js';
+import { conclave, ConclaveProgram } from './conclave-program.js';
 
 // Nothing listens on this endpoint, because usage errors are detected before the CLI connects.
 const env = { CONCLAVE_ENDPOINTS: await refusingEndpoint() };
@@ -49,6 +51,19 @@ it.each([
   const { status, stdout, stderr } = await conclave(args, env);
   expect([status, stderr]).toEqual([0, '']);
   expect(stdout).toContain(usage);
+});
+
+it('handles a signal while it connects if it is PID 1, which has no default action', async () => {
+  const silent = createServer((socket) => socket.on('error', () => {}).resume()).listen(0, '127.0.0.1');
+  onTestFinished(() => void silent.close());
+  await once(silent, 'listening');
+  await using worker = new ConclaveProgram(['queue', 'work', 'q', '--', 'true'], {
+    CONCLAVE_ENDPOINTS: `127.0.0.1:${(silent.address() as AddressInfo).port}`,
+    NODE_OPTIONS: "--import=data:text/javascript,Object.defineProperty(process,'pid',{value:1})",
+  });
+  await once(silent, 'connection');
+  worker.child.kill('SIGTERM');
+  expect((await worker.ended).status).toBe(143);
 });
 
 it('prints its version', async () => {

@@ -3,6 +3,7 @@ import { Signals } from '../../src/cli/signals.js';
 
 const { isTTY } = process.stdin;
 const listeners = new Map<string | symbol, () => void>();
+let signals: Signals;
 let statuses: unknown[];
 
 beforeEach(() => {
@@ -14,7 +15,8 @@ beforeEach(() => {
     listeners.set(name, listener);
     return process;
   });
-  new Signals().exitOnNextSignal();
+  signals = new Signals();
+  signals.exitOnNextSignal();
   on.mockRestore();
 });
 
@@ -31,6 +33,22 @@ it('the Ctrl-C that stopped the command does not interrupt the release, but a la
   vi.advanceTimersByTime(1);
   listeners.get('SIGINT')!();
   expect(statuses).toEqual([130]);
+});
+
+it('a request for a diagnostic report stops nothing, but is forwarded to a command', () => {
+  vi.spyOn(process, 'report', 'get').mockReturnValue({ reportOnSignal: true, signal: 'SIGUSR2' } as never);
+  const request = listeners.get('SIGUSR2')!;
+  request();
+  expect(statuses).toEqual([]);
+
+  const interruption = signals.interruption();
+  request();
+  expect(interruption.aborted).toBe(false);
+
+  const receiver = vi.fn();
+  signals.forwardTo(receiver);
+  request();
+  expect(receiver).toHaveBeenCalledWith('SIGUSR2');
 });
 
 it('a signal that does not come from the keyboard interrupts the cleanup immediately', () => {

@@ -3,15 +3,21 @@ import { inspect } from 'node:util';
 import { outsideCallbacks } from '../../base/callback-context.js';
 import { whenAborted } from '../../base/cancellation.js';
 import { flushTelemetry } from '../../base/flush.js';
+import { isDiagnosticSignal, warnIfInThread } from '../../base/process-signals.js';
 import type { Reporter } from '../../base/reporter.js';
 import { sleep, systemRuntime } from '../../base/runtime.js';
 import { checkOptions, Wait } from '../../base/wait.js';
+import { warnOnce } from '../../base/warnings.js';
 import { type ClientContext, defaultDrainTimeoutMs } from '../../core/context/client-context.js';
 import { surviveClosedErrors } from './exit.js';
 import { abortTimeoutMs, checkShutdownOptions, type ShutdownOptions, shutdownOptions } from './shutdown.js';
 
 export interface SignalShutdownOptions extends ShutdownOptions {
-  /** The signals that start the shutdown. @default SIGTERM, SIGINT and SIGUSR2, which nodemon sends */
+  /**
+   * The signals that start the shutdown.
+   *
+   * @default SIGTERM, SIGINT and nodemon's SIGUSR2, unless Node uses SIGUSR2 for heap snapshots or reports
+   */
   readonly signals?: readonly `SIG${string}`[] | undefined;
   /**
    * Called after the client has closed, to close what running work needed, such as a database pool. The
@@ -60,9 +66,15 @@ export function shutdownOnSignals(
   };
   registrations.add(registration);
   updateListeners();
+  warnIfInThread(
+    'shutdownOnSignals',
+    'await conclave.shutdown(). To silence this warning, call shutdownOnSignals only if isMainThread',
+  );
+  warnIfSigusr2IsShared();
   whenAborted(closed, () => {
+    if (signaledAt !== undefined) return;
     registrations.delete(registration);
-    if (signaledAt === undefined) updateListeners();
+    updateListeners();
   });
 }
 
@@ -94,13 +106,29 @@ function updateListeners(): void {
   }
 }
 
+/** Returns whether a client has passed the signal in its `signals` option. */
+function isListed(signal: NodeJS.Signals): boolean {
+  return [...registrations].some(({ signals }) => signals !== defaultSignals && signals.includes(signal));
+}
+
+function warnIfSigusr2IsShared(): void {
+  if (!listening.has('SIGUSR2') || process.listenerCount('SIGUSR2') === 1) return;
+  if (isListed('SIGUSR2') || isDiagnosticSignal('SIGUSR2')) return;
+  warnOnce(
+    'shutdownOnSignals: SIGUSR2 shuts this process down, but other code also listens to it, perhaps to rotate ' +
+      "logs. Pass signals: ['SIGTERM', 'SIGINT'] to keep running, or add 'SIGUSR2' to that list for nodemon.",
+  );
+}
+
 function onSignal(signal: NodeJS.Signals): void {
+  if (isDiagnosticSignal(signal) && !isListed(signal)) return;
   const now = systemRuntime.now();
   if (signaledAt !== undefined) {
     if (now - signaledAt >= duplicateMs) process.exit(128 + constants.signals[signal]);
     return;
   }
   signaledAt = now;
+  if (signal === 'SIGUSR2') warnIfSigusr2IsShared(); // the other listener may be newer than this one
   surviveClosedErrors();
   void shutDownAndExit({ isShared: process.listenerCount(signal) > 1 });
 }

@@ -13,6 +13,7 @@ import {
   type ConclaveModuleAsyncOptions,
   type ConclaveModuleOptions,
 } from './options.js';
+import { exitOnEarlySignal } from './signals.js';
 import { HandlerSupervisor } from './supervisor.js';
 
 const optionsToken = Symbol('ConclaveModuleOptions');
@@ -109,10 +110,14 @@ function warnOfIgnored(second: unknown): void {
   );
 }
 
-function connectOnce({ connection }: CheckedOptions, modules: ModulesContainer): Promise<Conclave> {
+function connectOnce(
+  { connection, handleSignals }: CheckedOptions,
+  modules: ModulesContainer,
+): Promise<Conclave> {
   if ([...modules.values()].filter(({ providers }) => providers.has(optionsToken)).length > 1)
     throw new Error(
       'ConclaveModule is registered twice, which would start each handler twice. It is global, so import it only in the root module.',
     );
+  if (handleSignals) exitOnEarlySignal();
   return connect(connection);
 }

@@ -1,5 +1,6 @@
 import { constants } from 'node:os';
 import { whenAborted } from '../../base/cancellation.js';
+import { exitAsPid1On, exitIfUnhandled, warnIfInThread } from '../../base/process-signals.js';
 import { systemRuntime } from '../../base/runtime.js';
 import { surviveClosedErrors, warnOfExitBefore } from '../../client/shutdown/exit.js';
 import { duplicateMs, defaultSignals as signals } from '../../client/shutdown/signals.js';
@@ -9,6 +10,11 @@ import { duplicateMs, defaultSignals as signals } from '../../client/shutdown/si
  * listener each, every application would see the others' listeners and leave the signal to them.
  */
 const shutdowns = new Map<AbortSignal, () => Promise<void>>();
+
+/** Keeps PID 1 from losing a signal that arrives before `beforeFatalSignal` is called. */
+export function exitOnEarlySignal(): void {
+  if (shutdowns.size === 0) exitAsPid1On(signals);
+}
 
 /**
  * Runs `shutDown` before the process exits on a signal that has no other listener. Another signal, at least a
@@ -20,8 +26,10 @@ const shutdowns = new Map<AbortSignal, () => Promise<void>>();
  * @param closed unregisters `shutDown` when it aborts
  */
 export function beforeFatalSignal(shutDown: () => Promise<void>, closed: AbortSignal): void {
+  warnIfInThread('ConclaveModule', 'await app.close(). To silence this warning, pass handleSignals: false');
   // Prepend the listener, so that it can count `once` listeners before they are removed.
   if (shutdowns.size === 0) for (const signal of signals) process.prependListener(signal, onSignal);
+  for (const signal of signals) process.off(signal, exitIfUnhandled);
   shutdowns.set(closed, shutDown);
   whenAborted(closed, () => {
     shutdowns.delete(closed);
@@ -37,6 +45,7 @@ function onSignal(signal: NodeJS.Signals): void {
   }
   // In this order, because a duplicate would terminate the process while the signal has no listener.
   const stopIgnoring = ignoreDuplicates(signal);
+  exitAsPid1On(signals);
   stopListening();
   surviveClosedErrors();
   void Promise.allSettled([...shutdowns.values()].map((shutDown) => shutDown())).then(() => {

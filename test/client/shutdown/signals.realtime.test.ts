@@ -43,10 +43,10 @@ async function runAndTerminate(source: string, extension?: string) {
   return await program.ended;
 }
 
-async function startFile(source: string, extension = 'mjs') {
+async function startFile(source: string, extension = 'mjs', flags: readonly string[] = []) {
   const file = join(cwd, `${programs++}.${extension}`);
   writeFileSync(file, source);
-  const child = spawn(process.execPath, [file], { stdio: ['ignore', 'pipe', 'pipe'] });
+  const child = spawn(process.execPath, [...flags, file], { cwd, stdio: ['ignore', 'pipe', 'pipe'] });
   const output = { stdout: '', stderr: '' };
   for (const name of ['stdout', 'stderr'] as const)
     child[name].setEncoding('utf8').on('data', (text: string) => (output[name] += text));
@@ -104,6 +104,17 @@ describe('shutdownOnSignals', { timeout: 60_000 }, () => {
       conclave.shutdownOnSignals({ drainTimeoutMs: 100 })`);
     program.child.kill('SIGTERM');
     expect(await program.ended).toMatchObject({ exit: 0 });
+  });
+
+  it('leaves SIGUSR2 to --heapsnapshot-signal', async () => {
+    // Calls only the first listener, which is Conclave's, because writing a snapshot takes seconds.
+    const code = `
+      conclave.shutdownOnSignals();
+      process.listeners('SIGUSR2')[0]('SIGUSR2');
+      console.log(conclave.stopping.aborted, 'ready');`;
+    using program = await startFile(prelude + code, 'mjs', ['--heapsnapshot-signal=SIGUSR2']);
+    program.child.kill('SIGTERM');
+    expect(await program.ended).toEqual({ exit: 0, stdout: 'false ready\n', stderr: '' });
   });
 
   it('ignores a duplicate of the signal', async () => {
@@ -320,6 +331,14 @@ describe('a signal in a NestJS application', { timeout: 60_000 }, () => {
     const { exit, stdout, stderr } = await runAndTerminate(telemetry + source);
     expect([exit, stderr]).toEqual(['SIGTERM', '']);
     expect(stdout).toContain('process job');
+  });
+
+  it('exits as PID 1 on a second signal, after the first has started the drain', async () => {
+    const code = `await job(conclave, 'job', 600_000);
+      conclave.stopping.addEventListener('abort', () => process.kill(pid, 'SIGINT'));
+      console.log('ready');`;
+    const asPid1 = `const { pid } = process; Object.defineProperty(process, 'pid', { value: 1 });`;
+    expect(await runAndTerminate(asPid1 + application(code))).toMatchObject({ exit: 130 });
   });
 
   it.each([

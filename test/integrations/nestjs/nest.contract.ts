@@ -133,6 +133,23 @@ function moduleContract(): void {
     await world.advance(60_000);
   });
 
+  it('handles signals as PID 1 even before the modules are initialized', async () => {
+    const { pid } = process;
+    const before = process.listenerCount('SIGTERM');
+    const added = vi.fn(() => process.listenerCount('SIGTERM') - before);
+    const providers = [{ provide: 'early', inject: [Conclave], useFactory: added }];
+    Object.defineProperty(process, 'pid', { value: 1 });
+    try {
+      await fleet.start({ providers }, { handleSignals: false });
+      expect(added).toHaveLastReturnedWith(0);
+      await fleet.start({ providers }, { handleSignals: true });
+      expect(added).toHaveLastReturnedWith(1);
+      expect(added()).toBe(1);
+    } finally {
+      Object.defineProperty(process, 'pid', { value: pid });
+    }
+  });
+
   it('installs one shared signal handler, or none with handleSignals: false', async () => {
     const before = process.listenerCount('SIGTERM');
     await fleet.start({}, { handleSignals: false });

@@ -1,0 +1,90 @@
+import { constants } from 'node:os';
+import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
+import { Reporter } from '../../../src/base/reporter.js';
+import type { SignalShutdownOptions } from '../../../src/index.js';
+import { mentioning } from '../../support/mentioning.js';
+import { collectWarnings } from '../../support/warnings.js';
+
+const thread = vi.hoisted(() => ({ isMainThread: true }));
+vi.mock('node:worker_threads', () => thread);
+// Windows has no SIGUSR2.
+vi.mock('node:os', () => ({ constants: { signals: { SIGINT: 2, SIGUSR2: 12, SIGTERM: 15 } } }));
+
+const never = (): Promise<void> => new Promise(() => {});
+const { signal: closed } = new AbortController();
+const send = (): boolean => process.emit('SIGUSR2', 'SIGUSR2');
+const listen = (): unknown => process.on('SIGUSR2', () => {});
+
+beforeEach(() => {
+  vi.resetModules();
+  vi.useFakeTimers();
+});
+
+afterEach(() => {
+  thread.isMainThread = true;
+  for (const name of [...Object.keys(constants.signals), 'uncaughtExceptionMonitor'])
+    process.removeAllListeners(name);
+  vi.useRealTimers();
+  vi.restoreAllMocks();
+});
+
+/** Returns the client's shutdown function. It never finishes, so that the process does not exit. */
+async function register(options: SignalShutdownOptions = {}) {
+  const { shutdownOnSignals } = await import('../../../src/client/shutdown/signals.js');
+  const shutdown = vi.fn(never);
+  shutdownOnSignals(shutdown, { closed, reporter: new Reporter() } as never, options);
+  return shutdown;
+}
+
+describe('SIGUSR2', () => {
+  it.each([
+    ['SIGUSR2', {}, 0],
+    ['SIGUSR2', { signals: ['SIGUSR2'] }, 1],
+    ['SIGQUIT', {}, 1],
+  ] as const)('with reports on %s and the options %j starts %i shutdowns', async (signal, options, count) => {
+    const shutdown = await register(options);
+    vi.spyOn(process, 'report', 'get').mockReturnValue({ reportOnSignal: true, signal } as never);
+    send();
+    expect(shutdown).toHaveBeenCalledTimes(count);
+  });
+
+  it.each(['earlier', 'later'])(
+    'shuts down despite a listener that was added %s, and warns once',
+    async (when) => {
+      const warnings = collectWarnings();
+      if (when === 'earlier') listen();
+      const shutdown = await register();
+      expect(warnings).toHaveLength(when === 'earlier' ? 1 : 0);
+      if (when === 'later') listen();
+      send();
+      expect(shutdown).toHaveBeenCalledOnce();
+      expect(warnings).toEqual([expect.stringMatching(mentioning('SIGUSR2', 'signals'))]);
+    },
+  );
+
+  it.each(['SIGUSR2', 'SIGTERM'] as const)('causes no warning with signals: [%s]', async (signal) => {
+    const warnings = collectWarnings();
+    listen();
+    await register({ signals: [signal] });
+    send();
+    expect(warnings).toEqual([]);
+  });
+});
+
+describe('in a worker thread', () => {
+  beforeEach(() => void (thread.isMainThread = false));
+
+  it('shutdownOnSignals warns once', async () => {
+    const warnings = collectWarnings();
+    await register();
+    await register();
+    expect(warnings).toEqual([expect.stringMatching(mentioning('worker thread', 'isMainThread'))]);
+  });
+
+  it('the NestJS module warns', async () => {
+    const warnings = collectWarnings();
+    const { beforeFatalSignal } = await import('../../../src/integrations/nestjs/signals.js');
+    beforeFatalSignal(never, closed);
+    expect(warnings).toEqual([expect.stringMatching(mentioning('worker thread', 'handleSignals'))]);
+  });
+});
