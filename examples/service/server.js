@@ -41,6 +41,10 @@ const tls = async () => ({
   key: await readSecret(CONCLAVE_KEY_FILE),
 });
 
+// PID 1 of a container ignores a signal that has no handler, so handle SIGTERM during startup too.
+const exit = () => process.exit(143);
+process.on('SIGTERM', exit);
+
 const conclave = await connect({
   endpoints: CONCLAVE_ENDPOINTS,
   namespace: 'shipping',
@@ -187,6 +191,7 @@ async function stopServing() {
 }
 
 conclave.shutdownOnSignals({ drainTimeoutMs: 20_000, onDrain: stopServing });
+process.off('SIGTERM', exit);
 
 // Every replica declares the schedule, and each occurrence becomes one job.
 await pickups.schedule('pickup', { cron: '0 16 * * 1-5', timeZone: 'Europe/Berlin' }, null);

@@ -304,6 +304,10 @@ describe('while etcd is intermittently unavailable', () => {
     const others = new RecipePrograms({ endpoint: own.endpoints[0]! });
     onTestFinished(() => others[Symbol.asyncDispose](), 30_000); // also runs if the test times out
     own.stop(0);
+    const { program: starting } = await others.serve('kubernetes-probes');
+    starting.child.kill('SIGTERM');
+    expect((await starting.ended).status, 'PID 1 needs a handler').toBe(143);
+
     const { program: pod, url } = await others.serve('kubernetes-probes', {
       'sleep(5_000)': delayEndedByStdin,
     });
