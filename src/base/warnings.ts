@@ -26,10 +26,14 @@ export function emitWarning(message: string, cause?: WarningCause): void {
  *
  * @param key identifies the mistake. It must not contain values that differ from call to call.
  */
-export function warnOnce(message: string, key: string = message): void {
+export function warnOnce(
+  message: string,
+  key: string = message,
+  emit: (message: string) => void = emitWarning,
+): void {
   if (emitted.has(key) || emitted.size >= maxRemembered) return;
   emitted.add(key);
-  emitWarning(message);
+  emit(message);
 }
 
 /** Inspecting a thrown value can run its getters, which may throw. */

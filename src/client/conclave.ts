@@ -1,6 +1,7 @@
 import { hostname } from 'node:os';
 import { detached } from '../base/callback-context.js';
 import { checkNamespace, type Place, sessionKey } from '../base/keys.js';
+import { warnOfStrayCharacters } from '../base/namespace-warning.js';
 import type { Reporter } from '../base/reporter.js';
 import { keepProcessAlive, type Runtime } from '../base/runtime.js';
 import { checkNumber } from '../base/numbers.js';
@@ -150,6 +151,7 @@ export class Conclave extends Primitives implements AsyncDisposable {
     super(client);
     this.store = client.store;
     this.#closeStore = closeStore;
+    warnOfStrayCharacters(client.namespace, client.reporter);
   }
 
   /** The prefix of every key that this Conclave creates. */

@@ -1,0 +1,16 @@
+import type { Reporter } from './reporter.js';
+import { warnOnce } from './warnings.js';
+
+/** What env files and shells leave in a value: a line ending, a byte order mark, or surrounding spaces or quotes. */
+const strayCharacters = /[\p{Cc}\uFEFF]|^[\s"']|[\s"']$/u;
+
+/** Warns once per namespace. Removing the characters instead would strand the data that is stored under them. */
+export function warnOfStrayCharacters(namespace: string, reporter: Reporter): void {
+  if (!strayCharacters.test(namespace)) return;
+  const escape = (invisible: string): string => `\\u${invisible.charCodeAt(0).toString(16).padStart(4, '0')}`;
+  const message =
+    `The namespace ${JSON.stringify(namespace).replace(/\p{Cc}|[^\S ]/gu, escape)} has control characters, a byte order mark, ` +
+    'or surrounding spaces or quotes, so it shares no locks or queues with the namespace without them. ' +
+    'Check the line endings and quotes of your env file. Correcting the namespace does not move its data, so drain its queues first.';
+  warnOnce(message, message, (text) => reporter.warn(text));
+}

@@ -1,0 +1,44 @@
+import { expect, it, vi } from 'vitest';
+import { connect } from '../../src/index.js';
+import { useVirtualClock } from '../support/virtual-clock.js';
+import { collectWarnings } from '../support/warnings.js';
+
+useVirtualClock();
+
+it.each([
+  ['env\r', '"env\\r"'],
+  ['env\r/eu', '"env\\r/eu"'],
+  ['env\u007F', '"env\\u007f"'],
+  ['eu/\uFEFFenv', '"eu/\\ufeffenv"'],
+  ['env\u00A0', '"env\\u00a0"'],
+  [' env', '" env"'],
+  ['"env"', '"\\"env\\""'],
+  ["'env'", `"'env'"`],
+])('warns once about the namespace %j, and uses it unchanged', async (namespace, shown) => {
+  const warnings = collectWarnings();
+
+  await using first = await connect({ endpoints: 'memory:', namespace });
+  await using second = await connect({ endpoints: 'memory:', namespace });
+
+  for (const client of [first, second])
+    expect((await client.mutex('m').acquire()).key).toContain(`${namespace}/lock/`);
+  expect(warnings).toEqual([expect.stringContaining(shown)]);
+});
+
+it('warns about the argument of inNamespace through the logger', async () => {
+  const logger = { debug: vi.fn(), info: vi.fn(), warn: vi.fn(), error: vi.fn() };
+  await using conclave = await connect({ endpoints: 'memory:', logger });
+
+  conclave.inNamespace('stray-tenant\n');
+
+  expect(JSON.stringify(logger.warn.mock.calls)).toContain('stray-tenant');
+});
+
+it.each(['shop/eu', "ann's shop", 'läden'])('does not warn about the namespace %j', async (namespace) => {
+  const warnings = collectWarnings();
+
+  await using conclave = await connect({ endpoints: 'memory:', namespace });
+  await conclave.mutex('"name"\r').acquire();
+
+  expect(warnings).toEqual([]);
+});
