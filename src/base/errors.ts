@@ -296,6 +296,38 @@ export class FutureRevisionError extends ConclaveError {
   readonly code = 'FUTURE_REVISION';
 }
 
+/**
+ * Restores the names of error classes, which a minifier shortens while it keeps the keys of an object. A literal
+ * `name` field would also be inherited by the application's subclasses.
+ *
+ * @internal
+ */
+export function keepNames(classes: Readonly<Record<string, object>>): void {
+  for (const [value, each] of Object.entries(classes)) Object.defineProperty(each, 'name', { value });
+}
+
+keepNames({
+  WaitTimeoutError,
+  HoldLostError,
+  SessionLostError,
+  UnavailableError,
+  OutcomeUnknownError,
+  CompactedError,
+  AuthError,
+  ResourceExhaustedError,
+  ConflictError,
+  BrokenBarrierError,
+  AlreadyHeldError,
+  FencedOutError,
+  InvalidValueError,
+  UnsupportedError,
+  ClosedError,
+  NotFoundError,
+  AlreadyExistsError,
+  InvalidRequestError,
+  FutureRevisionError,
+});
+
 /** The union of all Conclave errors, discriminated by `code`. */
 export type AnyConclaveError =
   | WaitTimeoutError

@@ -1,5 +1,5 @@
 import { toText } from '../base/bytes.js';
-import { ConflictError, InvalidValueError, type StoredAt } from '../base/errors.js';
+import { ConflictError, InvalidValueError, keepNames, type StoredAt } from '../base/errors.js';
 import { checkFormat, toJsonText } from '../base/json.js';
 import { jsonLossOf } from '../base/json-loss.js';
 import type { KeyValue } from '../store/model/results.js';
@@ -45,6 +45,7 @@ export class UnstorableResultError extends InvalidValueError {
     super(text, [{ message: reason }], { storedAt });
   }
 }
+keepNames({ UnstorableResultError });
 
 /** Encodes a result, or a completion marker if JSON cannot preserve the result or it is too large. */
 export function encodeResult(result: unknown, completion: Completion): string {

@@ -1,6 +1,6 @@
 import { toText } from '../../base/bytes.js';
 import { weakMemo } from '../../base/collections.js';
-import { ConflictError, isConclaveError } from '../../base/errors.js';
+import { ConflictError, isConclaveError, keepNames } from '../../base/errors.js';
 import { sleep } from '../../base/runtime.js';
 import { withOwnSignal } from '../../base/wait.js';
 import type { ClientContext } from '../../core/context/client-context.js';
@@ -26,6 +26,7 @@ const minIntervalMs = 100;
 
 /** Thrown when a client specifies a different number of shards than the leader. */
 export class ShardCountMismatchError extends ConflictError {}
+keepNames({ ShardCountMismatchError });
 
 /**
  * Returns the rule that makes the oldest candidate the planner, and rejects a candidate whose number of
