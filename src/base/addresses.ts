@@ -1,5 +1,5 @@
 import { unescape } from 'node:querystring';
-import { fileURLToPath } from 'node:url';
+import { fileURLToPath, URL as NodeUrl } from 'node:url';
 
 const surroundingQuotes = /^[\s"']+|[\s"']+$/g;
 const schemes = /^(https?:\/\/|unixs?:)/i;
@@ -23,9 +23,14 @@ export function normalizeAddresses(given: string | readonly string[], hasTls = f
   });
 }
 
+/** Accepts both classes, because jsdom and happy-dom replace the global one, while `pathToFileURL` returns Node's. */
+export function isUrl(value: unknown): value is URL {
+  return value instanceof URL || value instanceof NodeUrl;
+}
+
 /** Converts a `URL` to an address. A `URL` omits the default port of its scheme and escapes its path. */
 export function addressText<Other>(given: URL | Other): string | Other {
-  if (!(given instanceof URL)) return given;
+  if (!isUrl(given)) return given;
   const { protocol, host, port, href } = given;
   if (protocol !== 'http:' && protocol !== 'https:') return unescape(href);
   const origin = `${protocol}//${host}`;
@@ -36,7 +41,7 @@ export function addressText<Other>(given: URL | Other): string | Other {
 
 /** Converts a `file:` URL to a path. @throws TypeError for a URL with another scheme */
 export function pathText<Other>(given: URL | Other): string | Other {
-  return given instanceof URL ? fileURLToPath(given) : given;
+  return isUrl(given) ? fileURLToPath(given) : given;
 }
 
 function splitAddresses(text: string): readonly string[] {

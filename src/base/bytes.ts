@@ -1,3 +1,5 @@
+import { isUint8Array } from 'node:util/types';
+
 /** A key or value. As in etcd, both are byte strings. Strings are encoded as UTF-8. */
 export type Bytes = string | Uint8Array;
 
@@ -23,7 +25,8 @@ let usedBytes = 0;
  * @throws TypeError unless the value is a `Uint8Array` or a string without lone surrogates
  */
 export function toBytes(value: Bytes, what = 'value', minLength = 0): Uint8Array {
-  if (typeof value !== 'string' && !(value instanceof Uint8Array))
+  // Under jsdom, a Buffer is not an instance of the global Uint8Array.
+  if (typeof value !== 'string' && !isUint8Array(value))
     throw new TypeError(`${what} must be a string or Uint8Array`);
   if (value.length < minLength) throw new TypeError(`${what} must not be empty`);
   if (typeof value !== 'string') {

@@ -23,7 +23,7 @@ export class Cancellation {
   get signal(): AbortSignal {
     if (!this.#controller) {
       this.#controller = new PublicAbortController();
-      setMaxListeners(0, this.#controller.signal); // many listeners are expected and do not indicate a leak
+      allowManyListeners(this.#controller.signal); // many listeners are expected and do not indicate a leak
       if (this.aborted) this.#controller.abort(this.reason);
     }
     return this.#controller.signal;
@@ -107,6 +107,15 @@ export function abortOn(target: Cancellation | AbortController, causes: readonly
 export function keepListening(signal: AbortSignal): AbortSignal {
   whenAborted(signal, () => {});
   return signal;
+}
+
+/** Turns off Node's warning about more than ten listeners. */
+export function allowManyListeners(...signals: readonly AbortSignal[]): void {
+  try {
+    setMaxListeners(0, ...signals);
+  } catch {
+    // Node rejects the signals of jsdom and happy-dom, which have no such limit.
+  }
 }
 
 /** Resolves when `signal` aborts. */

@@ -1,4 +1,4 @@
-import { addressText, normalizeAddresses } from '../base/addresses.js';
+import { addressText, isUrl, normalizeAddresses } from '../base/addresses.js';
 import { UnsupportedError } from '../base/errors.js';
 import { defaultNamespace } from '../base/keys.js';
 import type { Reporter } from '../base/reporter.js';
@@ -109,7 +109,7 @@ export async function connect(
 
 /** @throws TypeError */
 function optionsOf(target: string | URL | ConnectOptions | null): TextOptions {
-  const options = typeof target === 'string' || target instanceof URL ? { endpoints: target } : target;
+  const options = typeof target === 'string' || isUrl(target) ? { endpoints: target } : target;
   if (typeof options !== 'object' || options === null)
     throw new TypeError('connect requires an endpoint string, a URL or an options object');
   // The internal option is not listed in the error message for an unknown option.

@@ -1,3 +1,4 @@
+import { isUint8Array } from 'node:util/types';
 import { MalformedMessage, Reader } from '../transport/etcd/wire/reader.js';
 import { Writer } from '../transport/etcd/wire/writer.js';
 
@@ -117,7 +118,7 @@ export class Message<F extends Fields = Fields> {
 
 /** Returns whether a value is equivalent to an absent field. */
 function isZero({ zero }: Field<unknown>, value: unknown): boolean {
-  if (Array.isArray(value) || value instanceof Uint8Array) return value.length === 0;
+  if (Array.isArray(value) || isUint8Array(value)) return value.length === 0;
   return value === undefined || value === zero;
 }
 

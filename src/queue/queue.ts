@@ -1,3 +1,4 @@
+import { isUrl } from '../base/addresses.js';
 import { abortableRead, type AbortOptions, signalOf } from '../base/abort-options.js';
 import type { Json, NotJson } from '../base/json.js';
 import { namedCall } from '../base/name-call.js';
@@ -351,7 +352,7 @@ export class Queue<T = unknown, Result = unknown> {
         `${this.#context.layout.title}: work: prefetch cannot be combined with ${limit}, because prefetched jobs would count as running. Remove one of them.`,
       );
     const context = { ...this.#context, maintenance: this.#maintenance };
-    if (handler instanceof URL) return workInProcesses(context, this.#consumer, handler, options);
+    if (isUrl(handler)) return workInProcesses(context, this.#consumer, handler, options);
     const checked = toHandler(handler, this.#options.types, this.#title('work'));
     return work(context, this.#consumer, checked, options);
   }

@@ -1,3 +1,4 @@
+import { isUint8Array } from 'node:util/types';
 import { createHash } from 'node:crypto';
 
 /** The number of recent lines that are kept for display. */
@@ -45,8 +46,7 @@ export class Trace {
  */
 function wordOf(word: unknown): string {
   if (typeof word !== 'object' || word === null) return String(word);
-  if (word instanceof Uint8Array)
-    return Buffer.from(word.buffer, word.byteOffset, word.length).toString('latin1');
+  if (isUint8Array(word)) return Buffer.from(word.buffer, word.byteOffset, word.length).toString('latin1');
   let text = '';
   if (Array.isArray(word)) {
     for (const each of word) text += `${wordOf(each)},`;

@@ -1,3 +1,4 @@
+import { isUint8Array } from 'node:util/types';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
@@ -46,7 +47,7 @@ function bodyOf(incoming: Incoming): string | Uint8Array | AsyncIterable<Uint8Ar
   if (!incoming.readableEnded) return incoming.iterator({ destroyOnReturn: false });
   if (incoming.body === undefined && incoming.readableDidRead) return consumedBody();
   const { body = '' } = incoming;
-  return typeof body === 'string' || body instanceof Uint8Array ? body : JSON.stringify(body);
+  return typeof body === 'string' || isUint8Array(body) ? body : JSON.stringify(body);
 }
 
 /** Returns a body that fails when it is read, so that the security checks still come first. */

@@ -1,3 +1,4 @@
+import { isUrl } from '../../base/addresses.js';
 import type { FactoryProvider, ModuleMetadata } from '@nestjs/common';
 import { type Runtime, systemRuntime } from '../../base/runtime.js';
 import { checkTimeout } from '../../base/wait.js';
@@ -63,7 +64,7 @@ export function checkModuleOptions(
   target: string | URL | ConclaveModuleOptions | null | undefined,
 ): CheckedOptions {
   const options: ConclaveModuleOptions | null | undefined =
-    typeof target === 'string' || target instanceof URL ? { endpoints: String(target) } : target;
+    typeof target === 'string' || isUrl(target) ? { endpoints: String(target) } : target;
   if (typeof options !== 'object' || options === null)
     throw new TypeError(
       `ConclaveModule requires an endpoint such as 'http://127.0.0.1:2379' or an options object, got ${String(options)}`,

@@ -1,7 +1,6 @@
-import { setMaxListeners } from 'node:events';
 import { toBytes } from '../../base/bytes.js';
 import { detached } from '../../base/callback-context.js';
-import { whenAborted } from '../../base/cancellation.js';
+import { allowManyListeners, whenAborted } from '../../base/cancellation.js';
 import { ClosedError } from '../../base/errors.js';
 import { sleep } from '../../base/runtime.js';
 import { raceSignal, type WaitOptions } from '../../base/wait.js';
@@ -65,7 +64,7 @@ export class ConfigWatcher {
     this.#client = client;
     this.#spec = spec;
     this.signal = this.#controller.signal;
-    setMaxListeners(0, this.signal); // every reader adds a listener, so many listeners are not a leak
+    allowManyListeners(this.signal); // every reader adds a listener, so many listeners are not a leak
   }
 
   /** The state that `onChange` processed last. */

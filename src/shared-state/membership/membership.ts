@@ -1,7 +1,6 @@
-import { setMaxListeners } from 'node:events';
 import type { CallMonitor } from '../../base/call-failures.js';
 import { PublicAbortController } from '../../base/callback-context.js';
-import { untilAborted } from '../../base/cancellation.js';
+import { allowManyListeners, untilAborted } from '../../base/cancellation.js';
 import { ClosedError, isConclaveError } from '../../base/errors.js';
 import type { InputOf, StandardSchema } from '../../base/schema.js';
 import { Wait, type WaitOptions } from '../../base/wait.js';
@@ -49,7 +48,7 @@ export class Membership<T = StandardSchema<string>> implements AsyncDisposable {
     this.#parts = parts;
     this.id = parts.id;
     this.signal = this.#controller.signal;
-    setMaxListeners(0, this.signal, this.#leaving.signal); // every waiting call adds a listener, so many listeners are not a leak
+    allowManyListeners(this.signal, this.#leaving.signal); // every waiting call adds a listener, so many listeners are not a leak
     this.#registration = first;
     this.#lifecycle = runMonitored(parts.client, parts, (monitor) => this.#keepRegistered(first, monitor));
     this.#lifecycle.catch((error: unknown) => this.#controller.abort(error));

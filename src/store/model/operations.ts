@@ -1,3 +1,4 @@
+import { isUint8Array } from 'node:util/types';
 import { type Bytes, toBytes } from '../../base/bytes.js';
 import { checkInt64, checkIntegerRange } from '../../base/numbers.js';
 
@@ -307,8 +308,8 @@ function checkedSort([target, order]: readonly [SortTarget, SortOrder]): readonl
 }
 
 export function toRange(target: RangeLike): KeyRange {
-  if (typeof target === 'string' || target instanceof Uint8Array) return { key: toBytes(target, 'key', 1) };
-  if (typeof target !== 'object' || !(target.key instanceof Uint8Array))
+  if (typeof target === 'string' || isUint8Array(target)) return { key: toBytes(target, 'key', 1) };
+  if (typeof target !== 'object' || !isUint8Array(target.key))
     throw new TypeError('expected a key, or a range built with prefix(), range() or fromKey()');
   const key = toBytes(target.key, 'key', 1);
   return target.end ? { key, end: toBytes(target.end, 'range end') } : { key };

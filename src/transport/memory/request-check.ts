@@ -1,3 +1,4 @@
+import { isUint8Array } from 'node:util/types';
 import type { KeyRange, Op, PutOp, TxnOp } from '../../store/model/operations.js';
 import { type KeyText, keyText } from '../../store/model/key-text.js';
 import { etcdError } from './etcd-error.js';
@@ -37,7 +38,7 @@ function sizeOf(op: Op): number {
   if (op.kind !== 'txn') return sizeOfRange(op.range);
   let size = 0;
   for (const { range, operand } of op.if)
-    size += sizeOfRange(range) + (operand instanceof Uint8Array ? operand.length : 0);
+    size += sizeOfRange(range) + (isUint8Array(operand) ? operand.length : 0);
   for (const each of op.then) size += sizeOf(each);
   for (const each of op.else) size += sizeOf(each);
   return size;
