@@ -111,7 +111,7 @@ export async function runHolding(
     if (child.length > 0) return runChild(hold, { command: child, noun: resource.noun, signals, ttlMs: ttl });
     print(hold, `key    ${hold.key}`, `token  ${hold.fencingToken}`);
     await new Promise<void>((resolve, reject) => {
-      signals.forwardTo(() => resolve());
+      signals.onStop(() => resolve());
       onReleaseRequest(hold, 'releasing', resolve);
       whenAborted(hold.signal, () => reject(hold.signal.reason));
       hold.assertHeld();

@@ -121,7 +121,7 @@ class Work {
   }
 
   async run(signals: Signals): Promise<void> {
-    signals.forwardTo((name) => this.#onSignal(name));
+    signals.onStop((name) => this.#onSignal(name));
     const { concurrency, isUntilEmpty: untilEmpty } = this.#options;
     // The worker reports the errors that would end the progress bar.
     const showing = untilEmpty && process.stderr.isTTY ? this.#showProgress().catch(() => {}) : undefined;
