@@ -24,8 +24,8 @@ interface Field {
 
 const builtIn = [TypeError, RangeError, SyntaxError, ReferenceError, URIError, EvalError, AggregateError];
 
-/** Deeper errors and arrays are cloned whole. A packed error has three levels, and V8 reads about 1,900. */
-const maxDepth = 500;
+/** Deeper errors and arrays are cloned whole. A packed error has three levels, and V8 reads about 1,300 on Windows. */
+const maxDepth = 300;
 
 /** Never throws: a value that cannot be cloned is sent as text. */
 export function packError(error: unknown): PackedError {
