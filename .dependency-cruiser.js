@@ -37,6 +37,7 @@ const layers = {
     'base/format.ts',
     'base/json.ts',
     'base/keys.ts',
+    'base/kill-windows-tree.ts',
     'base/lookalikes.ts',
     'base/process-signals.ts',
     'base/quota.ts',

@@ -145,12 +145,9 @@ const config: ViteUserConfig = {
       // vi.mock and vi.resetModules only reach modules that vitest loads itself.
       { ...project('isolated', 0, { include: [isolated], setupFiles: forbidRealTime }), plugins: [] },
       // These tests mostly wait, so four workers fit on two cores.
-      project('smoke', 1, {
-        include: process.platform === 'win32' ? [smoke, windowsOnly] : [smoke],
-        maxWorkers: 4,
-        env: fastStartup,
-        ...sharedProcess,
-      }),
+      project('smoke', 1, { include: [smoke], maxWorkers: 4, env: fastStartup, ...sharedProcess }),
+      // These run alone, because `taskkill` has a time limit.
+      project('windows-only', 2, { include: [windowsOnly] }),
       project('realtime', 1, { include: [realtime], exclude: verifyOnly, maxWorkers: 4, env: fastStartup }),
       clusterProject('etcd', 1, {
         include: [cluster],

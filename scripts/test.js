@@ -10,7 +10,7 @@ import { parseArgs } from 'node:util';
 import { ensureEtcd } from './installed-etcd.js';
 import { add, failedRun, isCi, lastLine, failureReason, printSkips, readReport, tally } from './report.js';
 
-const quick = ['unit', 'isolated', 'smoke'];
+const quick = ['unit', 'isolated', 'smoke', ...(process.platform === 'win32' ? ['windows-only'] : [])];
 const slow = ['slow', 'realtime'];
 const cluster = ['etcd', 'serial'];
 /** A run that exceeds this limit is taken to hang, and is stopped. */

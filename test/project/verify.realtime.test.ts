@@ -92,7 +92,8 @@ describe('.ci/run and npm run verify', () => {
   }
 
   it('run every test file', () => {
-    expect(missingFrom([...ciProjects, ...parts], files)).toEqual([]);
+    // The `windows` part runs `windows-only` through `npm test`.
+    expect(missingFrom([...ciProjects, ...parts, 'windows-only'], files)).toEqual([]);
   });
 
   it('both run each file that selects etcd versions', () => {

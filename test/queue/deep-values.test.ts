@@ -18,12 +18,23 @@ it('dead-letters a job that a runtime with a deeper stack has enqueued', async (
   expect(await queue.waitFor('a')).toMatchObject({ state: 'dead', error: 'invalid' });
 });
 
+/** The limit depends on the platform's stack frames. */
+function firstUncloneableDepth(): number {
+  for (let depth = 100; ; depth += 100) {
+    try {
+      structuredClone(JSON.parse(nestedJson(depth)));
+    } catch {
+      return depth;
+    }
+  }
+}
+
 it('returns the result of a step that is too deep for a structured clone', async () => {
   await using world = await World.open();
   const queue = (await world.client()).queue('q');
   await queue.enqueue(1);
   await using delivery = await queue.receive();
-  const json = nestedJson(2_500);
+  const json = nestedJson(firstUncloneableDepth());
 
   expect(JSON.stringify(await delivery.step('parse', (): unknown => JSON.parse(json)))).toBe(json);
 });

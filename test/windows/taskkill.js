@@ -1,18 +1,19 @@
-// Implements `taskkill /pid PID [/t] /f` for Wine 8, which lacks `/t`. Like the original, it finds descendants through
-// their running parents, and kills them first.
-import { execFileSync } from 'node:child_process';
+// Implements `taskkill /pid PID [/t] /f` for Wine 8, which lacks `/t`. It finds descendants only through running
+// parents, and kills them first.
+import { execSync } from 'node:child_process';
+import { readFileSync } from 'node:fs';
 
 const [root, ...flags] = process.argv.slice(2);
-const table = execFileSync('wmic', ['process', 'get', 'ParentProcessId,ProcessId'], { encoding: 'utf16le' });
-const processes = [...table.matchAll(/^(\d+) +(\d+)/gm)].map(([, parent, pid]) => ({ parent, pid }));
+const file = `C:\\processes-${process.pid}.txt`; // Wine's wmic hangs if it writes to a pipe
+execSync(`wmic process get ParentProcessId,ProcessId >${file}`, { stdio: 'ignore' });
 
-function treeOf(pid) {
-  const children = flags.includes('/t') ? processes.filter(({ parent }) => parent === pid) : [];
-  return [...children.flatMap((child) => treeOf(child.pid)), pid];
-}
+// The oldest process is listed first, so one that names an earlier user of a pid as its parent is not included.
+const tree = [];
+for (const [, parent, pid] of readFileSync(file, 'utf16le').matchAll(/^(\d+) +(\d+)/gm))
+  if (pid === root || (flags.includes('/t') && tree.includes(parent))) tree.unshift(pid);
 
-if (!processes.some(({ pid }) => pid === root)) throw new Error(`process ${root} was not found`);
-for (const pid of treeOf(root)) {
+if (tree.length === 0) throw new Error(`process ${root} was not found`);
+for (const pid of tree) {
   try {
     process.kill(Number(pid));
   } catch {

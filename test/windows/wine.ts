@@ -20,7 +20,8 @@ export class Wine {
     npm_config_update_notifier: 'false',
     WINEPREFIX: this.#prefix,
     WINEDEBUG: '-all',
-    WINEDLLOVERRIDES: 'mscoree,mshtml,winemenubuilder.exe=', // no downloads and no menu entries
+    // Disables downloads and menu entries, and prefers the installed taskkill to the built-in one.
+    WINEDLLOVERRIDES: 'mscoree,mshtml,winemenubuilder.exe=;taskkill.exe=n',
   };
 
   /** Installs Node, and the parts of Windows 10 that Wine 8 lacks. */

@@ -69,6 +69,9 @@ const commands = {
     return { before, stalledMs, after, accepted: writes.map(({ succeeded }) => succeeded), commits };
   },
 
+  /** Windows cannot send signals. */
+  emitSignal: ({ name }) => process.emit(name),
+
   async close() {
     await conclave.close();
   },

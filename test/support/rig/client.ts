@@ -57,6 +57,7 @@ export class Client implements AsyncDisposable {
     this.#guard = spawn('sh', ['-c', 'read -r line; kill -9 "$0" 2>/dev/null', String(this.#process.pid)], {
       stdio: ['pipe', 'ignore', 'ignore'],
     });
+    this.#guard.on('error', () => {}); // Windows has no `sh`, but kills a child with its parent
     process.once('exit', this.#onExit);
     this.#process.stdin?.on('error', () => {}); // the process was killed
     this.#process.stderr?.setEncoding('utf8').on('data', (text: string) => (this.#errors += text));
@@ -122,7 +123,8 @@ export class Client implements AsyncDisposable {
   }
 
   signal(name: NodeJS.Signals): void {
-    this.#process.kill(name);
+    if (process.platform === 'win32') void this.call('emitSignal', { name });
+    else this.#process.kill(name);
   }
 
   /** Resolves when the OS reports the process as stopped. */
