@@ -26,14 +26,10 @@ export function emitWarning(message: string, cause?: WarningCause): void {
  *
  * @param key identifies the mistake. It must not contain values that differ from call to call.
  */
-export function warnOnce(
-  message: string,
-  key: string = message,
-  emit: (message: string) => void = emitWarning,
-): void {
+export function warnOnce(message: string, key: string = message): void {
   if (emitted.has(key) || emitted.size >= maxRemembered) return;
   emitted.add(key);
-  emit(message);
+  emitWarning(message);
 }
 
 /** Inspecting a thrown value can run its getters, which may throw. */

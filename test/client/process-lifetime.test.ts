@@ -1,4 +1,4 @@
-import { expect, it, vi } from 'vitest';
+import { expect, it, onTestFinished, vi } from 'vitest';
 import { untilAborted } from '../../src/base/cancellation.js';
 import { type Runtime, systemRuntime, type Timer } from '../../src/base/runtime.js';
 import { type Conclave, connect } from '../../src/index.js';
@@ -38,17 +38,22 @@ async function takeTwo(conclave: Conclave, perMs: number, timeoutMs?: number): P
 }
 
 it('a take that waits for a token keeps the process alive', async () => {
-  expect(await staysAlive((c) => takeTwo(c, 60_000))).toBe(true);
+  expect(await staysAlive((c) => takeTwo(c, 3_600_000))).toBe(true);
 });
 
-it('a take under an hourly limit does so if it has a timeout', async () => {
-  expect(await staysAlive((c) => takeTwo(c, 3_600_000, 7_200_000))).toBe(true);
-});
+it.each(['JEST_WORKER_ID', 'NODE_TEST_CONTEXT'])(
+  'if %s is set, only a take with a timeout does so',
+  async (name) => {
+    vi.stubEnv(name, '1');
+    onTestFinished(() => void vi.unstubAllEnvs());
+    expect(await staysAlive((c) => takeTwo(c, 60_000))).toBe(false);
+    expect(await staysAlive((c) => takeTwo(c, 3_600_000, 7_200_000))).toBe(true);
+  },
+);
 
 it.each<[string, (conclave: Conclave) => Promise<unknown>]>([
   ['a take that got its token', (c) => takeTwo(c, 1_000)],
   ['a take that timed out', (c) => takeTwo(c, 60_000, 1_000).catch(() => {})],
-  ['a take under an hourly limit', (c) => takeTwo(c, 3_600_000)],
   ['a lock waiter', (c) => Promise.all([c.mutex('m').acquire(), c.mutex('m').acquire()])],
   ['a leader', (c) => c.election('e').lead(({ signal }) => untilAborted(signal))],
 ])('%s does not hang a test runner', async (_, call) => {

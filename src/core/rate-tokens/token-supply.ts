@@ -1,7 +1,7 @@
 import { detached } from '../../base/callback-context.js';
 import { Cancellation, whenAborted } from '../../base/cancellation.js';
 import { LinkedList } from '../../base/linked-list.js';
-import { keepProcessAlive, sleep } from '../../base/runtime.js';
+import { isAwaitedByTestRunner, keepProcessAlive, sleep } from '../../base/runtime.js';
 import { noResponse, type Wait } from '../../base/wait.js';
 import { backoffMs, defaultBackoff } from '../../store/request/retry.js';
 import type { ClientContext } from '../context/client-context.js';
@@ -20,11 +20,6 @@ const minEstimateMs = 1_000;
  * client could lose every race.
  */
 const maxConflicts = 3;
-/**
- * The longest window for which waiters keep the process alive, as nothing else does on `memory:`. Jest and
- * `node:test` wait for the process, so a call that a test abandons under an hourly limit would hang them.
- */
-const maxKeepAliveWindowMs = 60_000;
 
 interface Waiter {
   readonly count: number;
@@ -217,8 +212,8 @@ export class TokenSupply {
   /** Serves waiters in order until none is left. Never rejects. */
   async #supply(): Promise<void> {
     this.#isSupplying = true;
-    const isShort = this.#rate.perMs <= maxKeepAliveWindowMs;
-    const keepAlive = isShort ? keepProcessAlive(this.#client.runtime) : undefined;
+    // On `memory:`, nothing else keeps the process alive. A call that a test abandons must not hang its runner.
+    const keepAlive = isAwaitedByTestRunner() ? undefined : keepProcessAlive(this.#client.runtime);
     let failures = 0;
     for (let next = this.#waiters.first; next; next = this.#waiters.first) {
       if (next.tryServe()) continue;
