@@ -42,3 +42,12 @@ it.each(['shop/eu', "ann's shop", 'läden'])('does not warn about the namespace 
 
   expect(warnings).toEqual([]);
 });
+
+it('warns about at most 20 namespaces', async () => {
+  const warnings = collectWarnings();
+  await using conclave = await connect('memory:');
+
+  for (let tenant = 0; tenant < 30; tenant++) conclave.inNamespace(`env\r/${tenant}`);
+
+  expect(warnings.length).toBeLessThanOrEqual(20);
+});
