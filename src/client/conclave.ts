@@ -289,7 +289,7 @@ export class Conclave extends Primitives implements AsyncDisposable {
   }
 
   /**
-   * Runs `shutdown` when the process receives SIGTERM, SIGINT or SIGUSR2, and then exits the process. The exit
+   * Runs `shutdown` when the process receives one of `options.signals`, and then exits the process. The exit
    * code is 1 if `onDrain` or `afterClose` fails. Another signal, at least a second after the first, exits
    * immediately. Closing the client removes the signal listeners.
    *

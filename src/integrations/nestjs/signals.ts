@@ -1,6 +1,11 @@
 import { constants } from 'node:os';
 import { whenAborted } from '../../base/cancellation.js';
-import { exitAsPid1On, exitIfUnhandled, warnIfInThread } from '../../base/process-signals.js';
+import {
+  exitAsPid1On,
+  exitIfUnhandled,
+  isDiagnosticSignal,
+  warnIfInThread,
+} from '../../base/process-signals.js';
 import { systemRuntime } from '../../base/runtime.js';
 import { surviveClosedErrors, warnOfExitBefore } from '../../client/shutdown/exit.js';
 import { duplicateMs, defaultSignals as signals } from '../../client/shutdown/signals.js';
@@ -38,6 +43,7 @@ export function beforeFatalSignal(shutDown: () => Promise<void>, closed: AbortSi
 }
 
 function onSignal(signal: NodeJS.Signals): void {
+  if (isDiagnosticSignal(signal)) return;
   for (const closed of shutdowns.keys()) warnOfExitBefore(closed);
   if (process.listenerCount(signal) > 1) {
     process.off(signal, onSignal); // other libraries also exit only if they are the last listener

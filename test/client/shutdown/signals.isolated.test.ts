@@ -48,6 +48,15 @@ describe('SIGUSR2', () => {
     expect(shutdown).toHaveBeenCalledTimes(count);
   });
 
+  it('is left to a report by the NestJS module', async () => {
+    const { beforeFatalSignal } = await import('../../../src/integrations/nestjs/signals.js');
+    const shutdown = vi.fn(never);
+    beforeFatalSignal(shutdown, closed);
+    vi.spyOn(process, 'report', 'get').mockReturnValue({ reportOnSignal: true, signal: 'SIGUSR2' } as never);
+    send();
+    expect(shutdown).not.toHaveBeenCalled();
+  });
+
   it.each(['earlier', 'later'])(
     'shuts down despite a listener that was added %s, and warns once',
     async (when) => {
