@@ -13,21 +13,21 @@ export function windowsTool(name: string): string {
 /**
  * Kills a child and its descendants on Windows, which has no process groups. `taskkill` finds the descendants
  * through their parents, so the child must not be killed first. If `taskkill` fails, only the child is killed.
- *
- * @returns the reason why `taskkill` failed, if it did
  */
-export async function killWindowsTree(child: ChildProcess): Promise<string | undefined> {
+export async function killWindowsTree(child: ChildProcess, warn: (message: string) => void): Promise<void> {
   // After an exit, the pid may already belong to another process.
-  if (child.pid === undefined || (child.exitCode ?? child.signalCode) !== null) return undefined;
+  if (child.pid === undefined || (child.exitCode ?? child.signalCode) !== null) return;
   const args = ['/pid', String(child.pid), '/t', '/f'];
   try {
     await promisify(execFile)(windowsTool('taskkill.exe'), args, {
       timeout: taskkillTimeoutMs,
       windowsHide: true,
     });
-    return undefined;
   } catch (error) {
     child.kill('SIGKILL');
-    return (error as Error).message.trim();
+    const reason = (error as Error).message.trim();
+    warn(
+      `subprocesses of ${child.spawnfile} may still be running, so check for them and stop them. ${reason}`,
+    );
   }
 }

@@ -82,6 +82,7 @@ export class Interrupted extends Failure {
  * group, including the child command, so they must not be forwarded.
  */
 export function comesFromTerminal(name: NodeJS.Signals): boolean {
+  if (process.platform === 'win32') return name === 'SIGINT'; // only a console can send it
   return process.stdin.isTTY && (name === 'SIGINT' || name === 'SIGQUIT');
 }
 

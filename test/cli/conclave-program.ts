@@ -60,7 +60,7 @@ export class ConclaveProgram implements AsyncDisposable {
 
   async [Symbol.asyncDispose](): Promise<void> {
     if (hasGroups) killGroup(this.child.pid!);
-    else await killWindowsTree(this.child);
+    else await killWindowsTree(this.child, () => {});
     await this.ended;
   }
 }

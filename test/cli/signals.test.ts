@@ -51,7 +51,15 @@ it('a request for a diagnostic report stops nothing, but is forwarded to a comma
   expect(receiver).toHaveBeenCalledWith('SIGUSR2');
 });
 
+it('on Windows, SIGINT comes from the console even if stdin is redirected', () => {
+  vi.spyOn(process, 'platform', 'get').mockReturnValue('win32');
+  process.stdin.isTTY = false;
+  listeners.get('SIGINT')!();
+  expect(statuses).toEqual([]);
+});
+
 it('a signal that does not come from the keyboard interrupts the cleanup immediately', () => {
+  vi.spyOn(process, 'platform', 'get').mockReturnValue('linux');
   listeners.get('SIGTERM')!();
   process.stdin.isTTY = false;
   listeners.get('SIGINT')!();

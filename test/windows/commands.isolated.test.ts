@@ -99,7 +99,7 @@ it('kills the command itself if taskkill fails, and warns once', async () => {
 });
 
 it('does not kill the pid of a child that has exited', async () => {
-  await killWindowsTree(Object.assign(spawn('cmd'), { exitCode: 0 }));
+  await killWindowsTree(Object.assign(spawn('cmd'), { exitCode: 0 }), () => {});
   expect(execFile).not.toHaveBeenCalled();
 });
 

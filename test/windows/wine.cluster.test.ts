@@ -38,7 +38,7 @@ it('passes `npm test`, and skips only tests of what Windows lacks', { timeout: 4
 it('prompts for a password on a console, and then lets Ctrl-C stop the command', async () => {
   await using cluster = await Cluster.start({ rootPassword: 'secret' });
   const command = `node -e "console.log(6 * 7 + 'nd'); setTimeout(() => {}, 100_000)"`;
-  const conclave = `wine node dist/cli/main.js lock x --user root --endpoints ${cluster.endpoints[0]} -- ${command}`;
+  const conclave = `wine node dist/cli/main.js lock x --username root --endpoints ${cluster.endpoints[0]} -- ${command}`;
   // Wine turns a pseudo-terminal into a console.
   const terminal = spawn('script', ['-qec', `stty cols 200 rows 50; exec ${conclave}`, '/dev/null'], {
     cwd: clone,

@@ -82,7 +82,7 @@ export class CommandProcesses implements Disposable {
     setTimeout(() => this.kill('SIGKILL'), takeoverGraceMs);
   }
 
-  /** Sends SIGTERM to the command only, because one of its descendants may have requested the release. */
+  /** Except on Windows, sends SIGTERM to the command only, because a descendant may have requested the release. */
   requestExit(): void {
     this.#sendToCommand('SIGTERM');
   }
@@ -90,14 +90,9 @@ export class CommandProcesses implements Disposable {
   #sendToCommand(name: NodeJS.Signals): void {
     const { pid, exitCode, signalCode } = this.child;
     if (pid === undefined || (exitCode ?? signalCode) !== null) return;
-    if (this.#isWindows && terminationSignals.includes(name)) this.#killingTree ??= this.#killTree();
+    if (this.#isWindows && terminationSignals.includes(name))
+      this.#killingTree ??= killWindowsTree(this.child, warn);
     else send(pid, name);
-  }
-
-  async #killTree(): Promise<void> {
-    const failure = await killWindowsTree(this.child);
-    if (failure !== undefined)
-      warn(`the command's subprocesses may still be running, so check for them and stop them: ${failure}`);
   }
 
   /**

@@ -42,8 +42,8 @@ export async function readHidden(
   prompt: string,
   write: (text: string) => void,
 ): Promise<string> {
-  write(prompt);
   terminal.setRawMode(true);
+  write(prompt);
   const typed = new TypedLine();
   try {
     // The mode of a destroyed stream cannot be restored.

@@ -69,7 +69,9 @@ describe('a file that is mostly history', () => {
     for (let i = 0; i < 400; i++) {
       engine.execute('put', put('a', `${i}${value}`));
       if (i % 10 === 0) await flushed();
-      largest = Math.max(largest, (await stat(files.path)).size);
+      await readdir(files.folder); // lets a rewrite proceed between the puts
+      // On Windows, an asynchronous `stat` could hold the file open when the rewrite replaces it.
+      largest = Math.max(largest, fs.statSync(files.path).size);
     }
     await flushed();
     expect(largest).toBeLessThan(5_000_000); // 8 MB was written; up to 110 revisions are kept

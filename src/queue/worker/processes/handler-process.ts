@@ -7,6 +7,7 @@ import { WaitTimeoutError } from '../../../base/errors.js';
 import { killWindowsTree } from '../../../base/kill-windows-tree.js';
 import { type Runtime, sharedClockMs, type Timer } from '../../../base/runtime.js';
 import { settledWithin } from '../../../base/wait.js';
+import { warnOnce } from '../../../base/warnings.js';
 import { failureText } from '../../model/attempts.js';
 import type { Delivery } from '../delivery.js';
 import { IpcChannel, type Handlers } from './channel.js';
@@ -210,7 +211,7 @@ export class HandlerProcess {
   #kill(): void {
     if (this.#state === 'killed') return;
     this.#state = 'killed';
-    if (!hasGroups) void killWindowsTree(this.#child);
+    if (!hasGroups) void killWindowsTree(this.#child, (message) => warnOnce(message, 'taskkill'));
     else if (this.#child.pid !== undefined) killGroup(this.#child.pid);
   }
 
