@@ -221,6 +221,7 @@ export class HandlerProcess {
    */
   #renewDeadline(): void {
     this.#renewal?.cancel();
+    if (this.#state === 'killed') return; // on Windows, the kill takes time, so the last deadline still applies
     const now = sharedClockMs(); // read first, so that a pause between the reads cannot extend the deadline
     const remainingMs = this.#delivery?.over.aborted === false ? this.#delivery.remainingMs : Infinity;
     const lifeline = this.#child.stdio[lifelineFd];
