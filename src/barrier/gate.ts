@@ -127,7 +127,7 @@ export class Gate {
         id: String(closure.createRevision),
         known,
         watch: (signal) => this.#untilOpened(known, closure, signal),
-        describe: () => `; closed by ${describeTicket(closure)}`,
+        describe: () => `closed by ${describeTicket(closure)}`,
       },
       wait,
     );

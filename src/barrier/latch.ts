@@ -285,7 +285,7 @@ export class CountDownLatch {
       id: `${generationOf(known)} ${this.#count}`,
       known,
       watch: (signal, onProgress) => this.#watch(known, signal, onProgress),
-      describe: ({ arrived }) => `; ${arrived} of ${this.#count} have arrived`,
+      describe: ({ arrived }) => `${arrived} of ${this.#count} have arrived`,
     };
   }
 

@@ -56,12 +56,12 @@ export class SharedWaits<State extends AtRevision> {
    */
   async next(shared: SharedWait<State>, wait: Wait): Promise<State> {
     const { known, describe } = shared;
-    wait.waitReason = () => describe(known);
+    wait.setReason(() => describe(known));
     if (wait.immediate) throw wait.timeout();
     while (true) {
       wait.ended.throwIfAborted();
       const watcher = this.#watcherFor(shared);
-      wait.waitReason = () => describe(watcher.latest.revision > known.revision ? watcher.latest : known);
+      wait.setReason(() => describe(watcher.latest.revision > known.revision ? watcher.latest : known));
       const state = await watcher.join(wait.ended);
       // A watcher that started earlier may end with a state that precedes this call.
       if (watcher.since === known.revision || state.revision > known.revision) return state;

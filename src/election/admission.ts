@@ -28,7 +28,7 @@ export function candidateAdmission(
       waitQueue.prefix,
       () => new WaitingCandidates(() => request.views.view(waitQueue), session.leaseId),
       (candidates) => {
-        wait.waitReason = () => describeWait(ticket, candidates.state);
+        wait.setReason(() => describeWait(ticket, candidates.state));
         return candidates.verdictOn(ticket, { mayYield, signal: wait.ended });
       },
     );
@@ -38,12 +38,15 @@ export function candidateAdmission(
   };
 }
 
-function describeWait({ key, createRevision, session }: Ticket, { tickets }: WaitQueueState): string {
+function describeWait(
+  { key, createRevision, session }: Ticket,
+  { tickets }: WaitQueueState,
+): string | undefined {
   const [oldest] = tickets;
   const position = positionOf(tickets, key, createRevision);
-  if (!oldest || position === 0) return '';
+  if (!oldest || position === 0) return undefined;
   const others = position > 0 ? position - 1 : undefined;
-  return describeBlockers({ oldest, others }, ';', session.options.runtime.wallNow());
+  return describeBlockers({ oldest, others }, session.options.runtime.wallNow());
 }
 
 /** What a candidate does next. To yield, it needs its ticket and the oldest ticket, as it saw them. */

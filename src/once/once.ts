@@ -93,7 +93,7 @@ export class Once {
   async #get(call: Call): Promise<Result> {
     const { wait, resultKey } = call;
     wait.ended.throwIfAborted(); // the client may be closed
-    wait.waitReason = noResponse;
+    wait.setReason(noResponse);
     const { runtime } = this.#client;
     const calledAt = runtime.wallNow();
     const known = await resultKey.read(wait.ended);
@@ -135,7 +135,7 @@ export class Once {
     let reached = 0n;
     // The watch may lag, so only a read under the hold proves that the previous holder stored nothing.
     const precondition = async (): Promise<void> => {
-      wait.waitReason = noResponse;
+      wait.setReason(noResponse);
       const { kv, revision } = await resultKey.read(wait.ended);
       reached = revision;
       if (!kv) return;
@@ -158,7 +158,7 @@ export class Once {
       }
     };
     const options = { precondition, signal: wait.signal, timeoutMs: wait.immediate ? 0 : Infinity };
-    const reason = `; no result yet, waiting for mutex ${JSON.stringify(this.#lockName)}`;
+    const reason = `no result yet, waiting for mutex ${JSON.stringify(this.#lockName)}`;
     const mutex = this.#mutex((step) => wait.explainBy(step, reason));
     return retry(runtime, () => runHolding(mutex, runAndStore, options), {
       signal: wait.ended,

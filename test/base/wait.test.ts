@@ -27,7 +27,7 @@ describe('a wait', () => {
   it('aborts at its timeout with a WaitTimeoutError that includes the wait reason', async () => {
     const runtime = new ManualRuntime();
     const wait = Wait.start(runtime, { timeoutMs: 100 }, 'mutex "m"');
-    wait.waitReason = '; held by host-7';
+    wait.setReason('held by host-7');
     await runtime.advance(99);
     expect(wait.signal.aborted).toBe(false);
     await runtime.advance(1);

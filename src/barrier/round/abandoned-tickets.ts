@@ -83,7 +83,7 @@ export class AbandonedTickets {
     this.#knownSessions.add(session);
     const calls = this.#calls.get(keys.prefix);
     if (!calls) return undefined;
-    wait.waitReason = '; etcd has not yet confirmed the withdrawal of an earlier call';
+    wait.setReason('etcd has not yet confirmed the withdrawal of an earlier call');
     return this.#removals.run(keys.prefix, wait.ended, async () => {
       const earlier = [...calls.keys()];
       // A call that is giving up still resolves if its round has tripped, and then needs its ticket.

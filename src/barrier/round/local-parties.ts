@@ -108,8 +108,9 @@ export class LocalParties {
     const { key, createRevision, entries } = ticket;
     let forget: (() => void) | undefined;
     wait.ended.throwIfAborted();
-    wait.waitReason = () =>
-      `; ${state.revision >= createRevision ? decision.progressIn(state) : 'etcd has not responded yet'}`;
+    wait.setReason(() =>
+      state.revision >= createRevision ? decision.progressIn(state) : 'etcd has not responded yet',
+    );
     try {
       return await new Promise<Result>((resolve, reject) => {
         let isFirst = true;

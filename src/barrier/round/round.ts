@@ -179,7 +179,7 @@ async function waitForResult(
 ): Promise<{ ticket: Ticket; result: ArrivalResult }> {
   const { wait } = party;
   try {
-    wait.waitReason = noResponse;
+    wait.setReason(noResponse);
     const ticket = await wait.race(creating);
     const result = await waitQueue.untilDecided(ticket, wait);
     if (result.kind !== 'refused') return { ticket, result };
@@ -413,7 +413,7 @@ async function depart(party: Party, ticket: Ticket, entered: TrippedRound): Prom
   try {
     let outcome: Outcome | 'gone' | undefined;
     try {
-      wait.waitReason = noResponse;
+      wait.setReason(noResponse);
       const created = await wait.race(creating);
       outcome = created instanceof Ticket ? await waitQueue.untilDecided(created, wait) : 'gone';
     } catch (error) {
@@ -462,7 +462,7 @@ function finishBeforeClose(session: Session, work: Promise<unknown>): void {
 
 /** Waits for a renewal. The round has tripped, so a party that gives up still waits for one request timeout. */
 function resolveDoubt({ barrier, wait }: Party, session: Session): Promise<void> {
-  wait.waitReason = '; etcd has not confirmed the session yet';
+  wait.setReason('etcd has not confirmed the session yet');
   const grace = { signal: wait.ended, graceMs: session.requestTimeoutMs };
   return withGrace(barrier.client.runtime, grace, (ended) => session.untilValid(ended));
 }

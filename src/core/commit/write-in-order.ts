@@ -33,9 +33,9 @@ export function writeValidatedInOrder<Input, Output>(
       (error: unknown) => wait.ended.abort(error),
     );
     return afterEarlierWrites(client, call, wait, async () => {
-      wait.waitReason = '; the schema has not finished validating the value';
+      wait.setReason('the schema has not finished validating the value');
       const input = await (isValid ? validating : backlog.runCallback(() => wait.race(validating)));
-      wait.waitReason = '';
+      wait.clearReason();
       return write(input, wait, backlog);
     });
   });
@@ -47,9 +47,9 @@ function afterEarlierWrites<T>(
   wait: Wait,
   write: () => Promise<T>,
 ): Promise<T> {
-  wait.waitReason = '; an earlier write to this key has not finished';
+  wait.setReason('an earlier write to this key has not finished');
   return callOrder.run(key, wait.ended, () => {
-    wait.waitReason = '';
+    wait.clearReason();
     return write();
   });
 }

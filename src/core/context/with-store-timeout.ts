@@ -85,7 +85,7 @@ async function runTimed<T>(
     });
   } catch (error) {
     if (!wait.isOwnTimeout(error)) throw nameCall(error, what, wait.ended);
-    const why = wait.describe() === '' ? `: ${store.timeoutReason}` : '';
+    const why = wait.reason === undefined ? `: ${store.timeoutReason}` : '';
     throw new UnavailableError(`${error.message}${why}`, { cause: error });
   } finally {
     remove();

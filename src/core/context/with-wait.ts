@@ -22,7 +22,7 @@ export async function withWait<T>(
   const wait = Wait.start(client.runtime, options, what);
   wait.abortOn(client.closing);
   if (wait.immediate) limitAttempt(client, wait);
-  else if (wait.mayTimeOut) wait.waitReason = noResponse;
+  else if (wait.mayTimeOut) wait.setReason(noResponse);
   try {
     return await work(wait);
   } finally {
@@ -34,7 +34,7 @@ export async function withWait<T>(
 export function limitAttempt(client: ClientContext, wait: Wait): void {
   wait.mayTimeOut = true;
   const onTimeout = (): void => {
-    if (wait.describe() === '') wait.waitReason = `; ${client.store.timeoutReason}`;
+    if (wait.reason === undefined) wait.setReason(client.store.timeoutReason);
     wait.ended.abort(wait.timeout());
   };
   wait.onEnd(newBacklog(client).add({ onTimeout }));
@@ -53,18 +53,18 @@ export async function sessionForWait(client: ClientContext, wait: Wait): Promise
     wait.abortOn(open.signal);
     return open;
   }
-  wait.waitReason = () => `; cannot open a session: ${client.store.timeoutReason}`;
+  wait.setReason(() => `cannot open a session: ${client.store.timeoutReason}`);
   const session = await retry(client.runtime, () => wait.race(client.session()), {
     signal: wait.ended,
     shouldRetry: (error) => {
-      wait.waitReason = `; cannot open a session: ${String(error)}`;
+      wait.setReason(`cannot open a session: ${String(error)}`);
       if (wait.ended.aborted || !isUnavailableOrUnknown(error)) return false;
       monitorOf(client).retrying(error, client.store.timeoutMs);
       return true;
     },
   });
   monitorOf(client).recovered();
-  wait.waitReason = '';
+  wait.clearReason();
   wait.abortOn(session.signal);
   return session;
 }

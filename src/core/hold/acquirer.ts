@@ -147,7 +147,7 @@ export class Acquirer {
         const hold = await this.#tryAcquire(spec, { signal: options.signal }, make);
         if (hold) return hold;
         const hasDelay = this.#options.waitQueues.some(({ delay }) => delay);
-        wait.waitReason = `; it is held${hasDelay ? ' or in its lock delay' : ''}, or others are waiting for it`;
+        wait.setReason(`it is held${hasDelay ? ' or in its lock delay' : ''}, or others are waiting for it`);
         throw wait.timeout();
       }
       this.#observer?.mayWait(this.#options.waitQueues, spec, this.client.runtime);
@@ -212,7 +212,7 @@ export class Acquirer {
     if (hold.isHeld()) return start(work);
     // The session has come into doubt since the grant, so the callback waits for a renewal.
     const wait = Wait.resume(this.client.runtime, options, this.#what, calledAt);
-    wait.waitReason = noResponse;
+    wait.setReason(noResponse);
     whenAborted(wait.ended, () => hold.interrupt(wait.ended.reason));
     const running = start(() => {
       wait.end();
@@ -238,7 +238,7 @@ export class Acquirer {
   #slot(session: Session, spec: TicketSpec, wait: Wait): LocalSlot | Promise<LocalSlot> {
     const queue = this.#queue(session);
     if (!queue) return bypassSlot;
-    if (wait.mayTimeOut) wait.waitReason = queue.waitReason();
+    if (wait.mayTimeOut) wait.setReason(queue.waitReason());
     return queue.enter(wait.ended, (ticket) => ticket.serves(spec, this.#options.waitQueues));
   }
 
@@ -262,9 +262,9 @@ export class Acquirer {
     else creating = session.store.throttle.run({ signal: wait.ended, timeoutMs: Infinity }, create);
     try {
       while (true) {
-        wait.waitReason = noResponse;
+        wait.setReason(noResponse);
         const ticket = await wait.race(creating);
-        wait.waitReason = '';
+        wait.clearReason();
         const outcome = await admission(ticket, wait);
         if (outcome === 'admitted') return ticket;
         creating = outcome.replacement;
@@ -305,7 +305,7 @@ export class Acquirer {
     try {
       if (ticket.entries.some(({ waitQueue }) => waitQueue.delay))
         await wait.race(untilLockDelaysPass(ticket, wait, () => slot.blocked()));
-      if (!ticket.session.isValid()) wait.waitReason = noResponse;
+      if (!ticket.session.isValid()) wait.setReason(noResponse);
       // The session check and the abort check must run in the same tick in which the hold is registered.
       while (!ticket.session.isValid()) await ticket.session.untilValid(wait.ended);
       wait.ended.throwIfAborted();
@@ -394,8 +394,8 @@ function untilRuleAdmits(ticket: Ticket, wait: Wait, slot: LocalSlot): Promise<'
   const onBlocked = (older: Blockers, waitQueue: WaitQueue): void => {
     slot.blocked();
     if (!wait.mayTimeOut) return;
-    const start = ticket.entries.length > 1 ? `; ${waitQueue.title} is` : ';';
-    wait.waitReason = describeBlockers(older, start, ticket.session.options.runtime.wallNow());
+    const held = describeBlockers(older, ticket.session.options.runtime.wallNow());
+    wait.setReason(ticket.entries.length > 1 ? `${waitQueue.title} is ${held}` : held);
   };
   return untilAdmitted(ticket, wait.ended, onBlocked);
 }
@@ -449,8 +449,8 @@ async function releaseTicket(ticket: Ticket, slot: LocalSlot): Promise<boolean> 
  */
 async function untilLockDelaysPass(ticket: Ticket, wait: Wait, onDelayed: () => void): Promise<void> {
   const { session, createRevision, entries } = ticket;
-  const onWaiting = (what: string): void => {
-    wait.waitReason = what;
+  const onWaiting = (reason: string): void => {
+    wait.setReason(reason);
     onDelayed();
   };
   await withOwnSignal(wait.signal, (childSignal) =>
@@ -464,5 +464,5 @@ async function untilLockDelaysPass(ticket: Ticket, wait: Wait, onDelayed: () => 
       ),
     ),
   );
-  wait.waitReason = '';
+  wait.clearReason();
 }

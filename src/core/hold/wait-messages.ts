@@ -2,9 +2,9 @@ import { isoTime } from '../../base/runtime.js';
 import type { Blockers } from '../wait-queue/ticket.js';
 import { describeTicket } from '../wait-queue/ticket-value.js';
 
-/** Describes the tickets ahead of a waiter. @param start the prefix, such as `; mutex "a" is` */
-export function describeBlockers({ oldest, others }: Blockers, start: string, wallNow: number): string {
-  const held = `${start} held by ${describeTicket(oldest)}`;
+/** Describes the tickets ahead of a waiter. */
+export function describeBlockers({ oldest, others }: Blockers, wallNow: number): string {
+  const held = `held by ${describeTicket(oldest)}`;
   if (others === 0) return held;
   // Waiters are not notified of changes further ahead, so this information may be stale.
   if (others === undefined) return `${held} (seen at ${isoTime(wallNow)}), with other waiters ahead`;

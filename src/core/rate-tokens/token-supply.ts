@@ -67,7 +67,7 @@ export class TokenSupply {
     this.#client = client;
     this.#rate = rate;
     this.#share = Math.ceil(rate.max / parts);
-    this.#exhaustedReason = `; the rate limit of ${rate.max} per ${rate.perMs} ms is exhausted`;
+    this.#exhaustedReason = `the rate limit of ${rate.max} per ${rate.perMs} ms is exhausted`;
     this.#waitQueue = new TokenWaitQueue(client, rate, waitQueue);
   }
 
@@ -140,7 +140,7 @@ export class TokenSupply {
         if (this.#waiters.isEmpty || isOnlyForThisWaiter) this.#unwanted.abort(notWanted);
         reject(wait.ended.reason);
       });
-      wait.waitReason = this.#isQueued ? this.#exhaustedReason : noResponse;
+      wait.setReason(this.#isQueued ? this.#exhaustedReason : noResponse);
       if (!this.#isSupplying) void detached(() => this.#supply());
     });
   }
@@ -236,7 +236,7 @@ export class TokenSupply {
       return;
     }
     this.#waiters.forEach(({ wait, onRetry }) => {
-      wait.waitReason = `; ${String(error)}`;
+      wait.setReason(String(error));
       onRetry?.(error);
     });
     const retryDelayMs = backoffMs(runtime, failures, defaultBackoff);
@@ -251,7 +251,7 @@ export class TokenSupply {
     const onQueued = (): void => {
       this.#isQueued = true;
       // Replace any earlier transient error.
-      this.#waiters.forEach(({ wait }) => (wait.waitReason = this.#exhaustedReason));
+      this.#waiters.forEach(({ wait }) => wait.setReason(this.#exhaustedReason));
     };
     try {
       this.#startBlock(await this.#waitQueue.take({ weight: size, minWeight: atLeast }, signal, onQueued));

@@ -131,7 +131,7 @@ export class LockDelay {
     const crashed = toText(marker.value);
     this.#runtime.probe('delay.waiting');
     onWaiting(
-      `; the previous holder (${crashed}) did not release it, and the lock delay is ${this.delayMs} ms`,
+      `the previous holder (${crashed}) did not release it, and the lock delay is ${this.delayMs} ms`,
     );
     // `close` waits for background work, so the lease is attached even if the caller times out and exits.
     if (this.#remainingMs(marker) > 0) session.runInBackground(this.#attachLease(session, marker));

@@ -52,7 +52,7 @@ export class TableAdapter<T, Id extends OutboxId> {
   ): Promise<Result> {
     const { title, timeoutMs } = this.#options;
     const wait = Wait.start(this.#runtime, { signal, timeoutMs }, `${title}: ${label}`);
-    wait.waitReason = '; no rows are lost. Check the database, or increase timeoutMs.';
+    wait.setReason('no rows are lost. Check the database, or increase timeoutMs.');
     try {
       return await wait.race(inOwnContext(() => call(wait.signal)));
     } finally {

@@ -316,8 +316,9 @@ export class Producer {
       // The first draft may only have had a stale revision, so its conflict needs no backoff.
       if (attempt === 'conflict' && txn.drafts > 1) {
         enqueueBacklog(client).advance(); // contention fails only this transaction
-        wait.waitReason =
-          ': concurrent enqueues from other processes kept conflicting with this one. Nothing was enqueued. Retry later.';
+        wait.setReason(
+          'concurrent enqueues from other processes kept conflicting with this one. Nothing was enqueued. Retry later.',
+        );
         await sleep(runtime, backoffMs(runtime, txn.drafts, conflictBackoff), { signal: wait.ended });
         await txn.read(wait.signal);
       }

@@ -80,9 +80,9 @@ export class RecipeItems {
     const session = await this.#retryWhileWaiting(wait, () => wait.race(this.#client.session()));
     if (this.#client.isForOneSession) wait.abortOn(session.signal);
     const queue = this.#client.queues.of(session, `${this.#prefix} dequeue`);
-    if (queue.isBusy) wait.waitReason = '; earlier calls in this process are waiting for an item or for etcd';
+    if (queue.isBusy) wait.setReason('earlier calls in this process are waiting for an item or for etcd');
     const turn = await queue.enter(wait.signal);
-    wait.waitReason = '';
+    wait.clearReason();
     try {
       return await this.#dequeueFirst(wait);
     } finally {
@@ -101,7 +101,7 @@ export class RecipeItems {
           if (isClaimed) return item.value;
           continue;
         }
-        wait.waitReason = '; the queue is empty';
+        wait.setReason('the queue is empty');
         if (wait.immediate) throw wait.timeout();
         await arrivals.after(revision, wait.signal);
       }
@@ -142,15 +142,15 @@ export class RecipeItems {
 
   /** Runs `work` at least once, and retries while etcd is unavailable until `wait` times out or aborts. */
   async #retryWhileWaiting<T>(wait: Wait, work: () => Promise<T>): Promise<T> {
-    wait.waitReason = noResponse;
+    wait.setReason(noResponse);
     const result = await retry(this.#client.runtime, work, {
       signal: wait.signal,
       shouldRetry: (error) => {
-        wait.waitReason = `; ${String(error)}`;
+        wait.setReason(String(error));
         return !wait.immediate && !wait.signal.aborted && isUnavailable(error);
       },
     });
-    wait.waitReason = '';
+    wait.clearReason();
     return result;
   }
 }

@@ -70,29 +70,29 @@ export class MaintenanceCatchUp {
       ...(this.#isBehind ? [() => this.#runs.add(undefined, wait)] : []),
     ];
     let step: Promise<unknown> | undefined;
-    let failure = '';
+    let failure: string | undefined;
     for (;;) {
       const wasRunning = step !== undefined;
       try {
         return await receive();
       } catch (error) {
-        const isEmpty = wait.isOwnTimeout(error) && wait.waitReason === '';
+        const isEmpty = wait.isOwnTimeout(error) && wait.reason === undefined;
         if (!isEmpty) throw error;
       }
       if (!wasRunning) {
         const start = steps.shift();
         if (!start) break;
         step = start()
-          .catch((error: unknown) => (failure = `; ${String(error)}`))
+          .catch((error: unknown) => (failure = String(error)))
           .then(() => (step = undefined));
       }
-      wait.waitReason = "; no job is ready, and the queue's maintenance has not caught up";
+      wait.setReason("no job is ready, and the queue's maintenance has not caught up");
       if (step) await this.#untilNextSearch(wait.race(step));
       wait.ended.throwIfAborted();
-      wait.waitReason = '';
+      wait.clearReason();
     }
     this.#hasReportedEmpty = true;
-    wait.waitReason = failure;
+    wait.setReason(failure);
     throw wait.timeout();
   }
 

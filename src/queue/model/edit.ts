@@ -43,7 +43,9 @@ export async function editJob<T>(
       const result = await attempt(found, hasWaited || attempts > 1);
       if (result !== conflict) return result;
       if (attempts < conflictsBeforeTurn) continue;
-      wait.waitReason = `: job ${JSON.stringify(id)} was not as expected in ${attempts} attempts. Nothing was changed. Retry later. If this persists, check whether another application overwrote the key ${layout.job(id)}.`;
+      wait.setReason(
+        `job ${JSON.stringify(id)} was not as expected in ${attempts} attempts. Nothing was changed. Retry later. If this persists, check whether another application overwrote the key ${layout.job(id)}.`,
+      );
       if (ownTurn)
         await sleep(runtime, backoffMs(runtime, attempts - conflictsBeforeTurn, conflictBackoff), { signal });
       const key = (ownTurn ??= layout.turnsOf(id) + runtime.id().toString(16));
@@ -73,7 +75,9 @@ async function waitForTurns(
   const { signal } = wait;
   let current: { readonly turn: bigint; readonly since: number } | undefined;
   while (first && toText(first.key) !== ownTurn) {
-    wait.waitReason = `: other processes kept editing job ${JSON.stringify(id)}. Nothing was changed. Retry later.`;
+    wait.setReason(
+      `other processes kept editing job ${JSON.stringify(id)}. Nothing was changed. Retry later.`,
+    );
     if (current?.turn !== first.createRevision)
       current = { turn: first.createRevision, since: runtime.now() };
     if (runtime.now() - current.since >= maxTurnMs) await store.remove(first.key, { signal }).catch(() => {});

@@ -33,7 +33,7 @@ export async function waitFor(context: QueueContext, id: string, options: WaitOp
       throw new NotFoundError(
         `${title}: there is no such job, or its outcome was not retained. Jobs enqueued with an id are retained for keepMs, and dead letters for keepDeadMs.`,
       );
-    wait.waitReason = '; the job has not finished';
+    wait.setReason('the job has not finished');
     if (wait.immediate && (found.body ?? nextRun)) throw wait.timeout();
     if (nextRun) found = await waitForNextRun(context, id, { revision: found.revision, kv: nextRun }, wait);
     while (found.body) {

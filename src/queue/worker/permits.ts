@@ -123,9 +123,9 @@ export class Permits {
 
   async #acquire({ wait, outdated }: ReceiveCall): Promise<Hold> {
     const spec = this.#spec();
-    if (wait.waitReason !== '') {
+    if (wait.reason !== undefined) {
       await wait.race(this.#context.client.session());
-      wait.waitReason = ''; // the error has passed
+      wait.clearReason(); // the error has passed
     }
     const stop = new Cancellation();
     const unsubscribe = abortOn(stop, [wait.ended, outdated]);
@@ -146,7 +146,7 @@ export class Permits {
     if (permit) return permit;
     const limits = QueueLimits.of(this.#context);
     await limits.untilKnown(wait); // a stored limit may be higher
-    wait.waitReason = `; ${limits.concurrency(this.#options.maxRunning)} jobs are already running`;
+    wait.setReason(`${limits.concurrency(this.#options.maxRunning)} jobs are already running`);
     throw wait.timeout();
   }
 

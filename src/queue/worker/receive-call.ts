@@ -156,7 +156,7 @@ export class PendingReceives {
       if (!wait.ended.aborted) throw error;
     });
     if (isReserved) return;
-    wait.waitReason = "; the queue's rate limit is exhausted";
+    wait.setReason("the queue's rate limit is exhausted");
     this.timeOut([poll]);
   }
 
@@ -170,7 +170,7 @@ export class PendingReceives {
     this.#failure = error;
     for (const receive of [...claiming, ...this.#all]) {
       if (error) noteRetry(receive, this.#title, error);
-      else receive.wait.waitReason = '';
+      else receive.wait.clearReason();
     }
   }
 
@@ -307,13 +307,13 @@ export class StartToken {
  */
 export function noteRetry({ wait, worker }: ReceiveCall, queue: string, cause: unknown): void {
   if (!isSpaceExceeded(cause)) {
-    wait.waitReason = `; ${String(cause)}`;
+    wait.setReason(String(cause));
     return;
   }
   const text =
     'no job can be claimed while etcd is over quota (NOSPACE). Raise the quota, or compact and defragment ' +
     'etcd, then run "etcdctl alarm disarm". ' +
     'See "etcd is over quota" in docs/operations/runbooks.md.';
-  wait.waitReason = `; ${text}`;
+  wait.setReason(text);
   worker?.onError(new ResourceExhaustedError(`${queue}: ${text}`, { cause }));
 }

@@ -252,7 +252,7 @@ export class Consumer {
             return result;
           await result[Symbol.asyncDispose]();
         } else if (worker?.isPrefetch) return undefined;
-        else wait.waitReason = ''; // the call starts over under the new limits
+        else wait.clearReason(); // the call starts over under the new limits
       }
     } finally {
       if (!worker?.token) token.refund();

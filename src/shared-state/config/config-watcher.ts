@@ -95,7 +95,7 @@ export class ConfigWatcher {
    */
   async ready(options: WaitOptions): Promise<void> {
     await withWait(this.#client, options, `${this.#spec.title}: ready`, async (wait) => {
-      wait.waitReason = '; etcd has not responded yet, or the schema is still validating';
+      wait.setReason('etcd has not responded yet, or the schema is still validating');
       await wait.race(this.#start());
       const states = this.#states.read(wait.signal);
       await states.next();

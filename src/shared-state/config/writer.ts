@@ -115,10 +115,10 @@ export class ConfigWriter {
     const { store, runtime } = this.#client;
     return withWait(this.#client, options, `${this.#title}: update`, async (whole) => {
       const call = this.#call('update', key, whole);
-      whole.waitReason = '; an earlier write to this key has not finished';
+      whole.setReason('an earlier write to this key has not finished');
       const revision = await writeInOrder(this.#client, call, (wait, backlog) => {
         const { signal } = wait;
-        whole.waitReason = '; it is waiting for etcd, for its callback, or to retry after a conflict';
+        whole.setReason('it is waiting for etcd, for its callback, or to retry after a conflict');
         const attempt = async (): Promise<bigint> => {
           const [kv] = (await store.get(key, { signal })).kvs;
           const text = await backlog

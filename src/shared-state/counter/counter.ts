@@ -218,9 +218,9 @@ function share(wait: Wait, calls: Calls): void {
   const onAbort = (): void => {
     if (--wanted === 0) wait.ended.abort(allAborted);
   };
-  const waitReason = (): string => wait.describe();
+  const waitReason = (): string | undefined => wait.reason;
   for (const call of calls) {
-    call.wait.waitReason = waitReason;
+    call.wait.setReason(waitReason);
     whenAborted(call.wait.ended, onAbort);
   }
 }

@@ -84,11 +84,11 @@ export class RateLimiter {
   async #takeImmediately(source: TokenSource, tokens: number, call: Wait): Promise<void> {
     try {
       if (await call.race(source.tryTake(tokens, call.ended))) return;
-      call.waitReason = '; the rate limit is exhausted';
+      call.setReason('the rate limit is exhausted');
     } catch (error) {
       call.ended.throwIfAborted();
       if (!isTransient(this.#client, error)) throw error;
-      call.waitReason = `; ${String(error)}`;
+      call.setReason(String(error));
     }
     throw call.timeout();
   }

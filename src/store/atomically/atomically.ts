@@ -95,10 +95,10 @@ export async function runAtomically<T>(
       shouldRetry: (error) => {
         if (!(error instanceof AttemptConflict)) return false;
         conflicts++;
-        wait.waitReason = `; conflicted with other writers ${conflicts} ${plural(conflicts, 'time')}, most recently on ${error.on}`;
+        const reason = `conflicted with other writers ${conflicts} ${plural(conflicts, 'time')}, most recently on ${error.on}`;
+        wait.setReason(reason);
         if (wait.immediate) throw wait.timeout();
-        if (conflicts >= maxAttempts)
-          throw new ConflictError(`atomically${wait.waitReason.replace(';', ':')}`);
+        if (conflicts >= maxAttempts) throw new ConflictError(`atomically: ${reason}`);
         return true;
       },
     });
