@@ -317,7 +317,8 @@ export class CountDownLatch {
     onProgress: (state: LatchState) => void,
   ): Promise<LatchState> {
     if (!known.latch) return this.#nextGeneration(known, signal).then(({ next }) => next);
-    let [last, now] = [known, known];
+    let last = known;
+    let now = known;
     const isDecided = (keys: WaitQueueState): boolean => {
       if (known.keys === unread && keys.revision < known.revision) return false;
       now = this.#stateOf(keys);

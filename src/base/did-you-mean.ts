@@ -78,7 +78,8 @@ function typosBetween(a: string, b: string): number {
         ),
       );
     }
-    [beforeLast, last] = [last, row];
+    beforeLast = last;
+    last = row;
   }
   return last[b.length] ?? 0;
 }

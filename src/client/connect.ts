@@ -46,8 +46,19 @@ type TextOptions = ConnectOptions & Pick<EtcdTransportOptions, 'endpoints'>;
 type ClientOptions = TextOptions & { readonly reporter: Reporter };
 
 const knownOptions = [
-  ...['endpoints', 'etcd3', 'username', 'password', 'tls', 'dialTimeoutMs'],
-  ...['namespace', 'sessionTtlMs', 'holder', 'keepAlive', 'maxStallMs', 'logger', 'runtime'],
+  'endpoints',
+  'etcd3',
+  'username',
+  'password',
+  'tls',
+  'dialTimeoutMs',
+  'namespace',
+  'sessionTtlMs',
+  'holder',
+  'keepAlive',
+  'maxStallMs',
+  'logger',
+  'runtime',
   ...firstResponseOptions,
 ];
 const memoryScheme = 'memory:';

@@ -300,7 +300,8 @@ class ArrivalDecision implements Decision<ArrivalResult> {
     const { keys, parties, isExclusive } = this.#barrier;
     const { tickets, first } = state.waitingFor(parties); // outcomes cover the tickets before index `first`
     const [dead] = this.#died;
-    const [oldest, youngest] = [tickets.all[first], tickets.all.at(-1)];
+    const oldest = tickets.all[first];
+    const youngest = tickets.all.at(-1);
     if (!oldest || !youngest) return undefined;
     // Without this key, a withdrawal that deletes it could not invalidate a proposal.
     if (!state.withdrawal) return this.#propose(state, oldest, () => put(keys.withdrawal, ''));

@@ -39,7 +39,8 @@ export async function readStdin(): Promise<Buffer> {
 export async function readStdinText({
   isStoredValue,
 }: { readonly isStoredValue?: boolean } = {}): Promise<string> {
-  let [text, characters] = ['', 0];
+  let text = '';
+  let characters = 0;
   for await (const piece of stdinText()) {
     if (isStoredValue) characters += countNonBlank(piece);
     if (characters > maxValueCharacters) throw tooLong('stdin', maxJsonBytes);
@@ -58,7 +59,9 @@ export async function readStdinText({
 export async function* stdinLines(
   maxLength: number = maxTextLength,
 ): AsyncGenerator<string[], void, undefined> {
-  let [line, length, characters] = ['', 0, 0];
+  let line = '';
+  let length = 0;
+  let characters = 0;
   let lineNumber = 1;
   let isAfterReturn = false;
   for await (const text of stdinText()) {
@@ -68,7 +71,9 @@ export async function* stdinLines(
     for (const [index, raw] of pieces.entries()) {
       if (index > 0) {
         lines.push(characters === 0 ? '' : line);
-        [line, length, characters] = ['', 0, 0];
+        line = '';
+        length = 0;
+        characters = 0;
         lineNumber++;
       }
       const piece = length === 0 ? raw.replace(/^\ufeff+/, '') : raw;

@@ -442,7 +442,8 @@ export class Hold implements AsyncDisposable {
   #passOnTo(next: Hold): Cancellation {
     next.#succession = this.#succession ??= { latest: next };
     next.#succession.latest = next;
-    const [shared, own] = [this.#releaseRequest, next.#messages.releaseRequest];
+    const shared = this.#releaseRequest;
+    const own = next.#messages.releaseRequest;
     if (shared.aborted) return own;
     if (next.#messages !== this.#messages) abortOn(shared, [own]);
     return shared;

@@ -50,7 +50,8 @@ export class OverdueTickets {
    */
   observe(tickets: readonly KeyValue[]): boolean {
     const now = this.#store.runtime.now();
-    const [known, earliest] = [this.#deadlines, this.#earliest()];
+    const known = this.#deadlines;
+    const earliest = this.#earliest();
     this.#deadlines = new Map();
     const schedule = (action: Deadline['action'], ticket: KeyValue, delayMs: number): void => {
       // An owner that rewrites its ticket may have used more tokens.

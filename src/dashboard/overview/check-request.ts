@@ -14,8 +14,14 @@ const jobFilters = ['state', 'errorGroup', 'group', 'type', 'search'];
 const list: Shape = { fields: ['namespace', 'search', 'after'] };
 const shapes: Readonly<Record<ViewRequest['view'], Shape>> = {
   home: { fields: ['namespace', 'search', 'history'] },
-  ...{ locks: list, elections: list, queues: list, groups: list, gates: list },
-  ...{ barriers: list, rateLimiters: list, processes: list },
+  locks: list,
+  elections: list,
+  queues: list,
+  groups: list,
+  gates: list,
+  barriers: list,
+  rateLimiters: list,
+  processes: list,
   line: { fields: ['thing'], kinds: ['mutex', 'rwLock', 'semaphore', 'election'] },
   queue: { fields: ['thing', 'after', 'order', 'isStopped', 'history', ...jobFilters], kinds: ['queue'] },
   job: { fields: ['thing', 'id'], kinds: ['queue'] },

@@ -9,9 +9,27 @@ const keysPerRead = 200;
 
 /** The key prefixes of a namespace, in key order. */
 const folders = [
-  ...['config', 'counter', 'cron', 'cyclic-barrier', 'delay', 'did', 'double-barrier'],
-  ...['election', 'gate', 'group', 'ids', 'latch', 'lock', 'once', 'outbox'],
-  ...['queue', 'rate', 'rw', 'semaphore', 'session', 'shards'],
+  'config',
+  'counter',
+  'cron',
+  'cyclic-barrier',
+  'delay',
+  'did',
+  'double-barrier',
+  'election',
+  'gate',
+  'group',
+  'ids',
+  'latch',
+  'lock',
+  'once',
+  'outbox',
+  'queue',
+  'rate',
+  'rw',
+  'semaphore',
+  'session',
+  'shards',
 ];
 
 /** Matches the start of `<ns>/<folder>/<name>`. A namespace does not start or end with a slash. */

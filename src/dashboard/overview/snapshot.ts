@@ -57,8 +57,14 @@ export function snapshotOf(state: CacheState): Snapshot {
     const sessions = new Sessions(cache);
     const waitQueues = waitQueuesIn(cache).map((waitQueue) => sessions.attribute(waitQueue));
     return {
-      ...{ name: cache.name, sessions, waitQueues, queues, groups: groupsIn(cache), gates: gatesIn(cache) },
-      ...{ barriers: barriersIn(cache), rateLimiters: rateLimitersIn(cache) },
+      name: cache.name,
+      sessions,
+      waitQueues,
+      queues,
+      groups: groupsIn(cache),
+      gates: gatesIn(cache),
+      barriers: barriersIn(cache),
+      rateLimiters: rateLimitersIn(cache),
     };
   });
   const all = <Row extends ResourceId>(rowsOf: (part: Resources) => readonly Row[]): readonly Row[] =>
@@ -83,7 +89,9 @@ export function snapshotOf(state: CacheState): Snapshot {
     unread,
     holders: new Map(parts.flatMap(({ sessions }) => [...sessions.holders])),
     summary: {
-      ...{ at: isoTime(state.now), revision: String(revision), store },
+      at: isoTime(state.now),
+      revision: String(revision),
+      store,
       namespaces: parts.map((part) => {
         const externalProblems = external.get(part.name);
         return {
@@ -111,7 +119,10 @@ function namespaceView(name: string, resources: Resources, sessions: number): Na
   const { waitQueues, queues, groups, gates, barriers, rateLimiters } = resources;
   const elections = waitQueues.filter(({ kind }) => kind === 'election').length;
   return {
-    ...{ name, sessions, elections, locks: waitQueues.length - elections },
+    name,
+    sessions,
+    elections,
+    locks: waitQueues.length - elections,
     lines: lockCounts(waitQueues),
     orphanShards: sum(groups, ({ orphanShards = [] }) => orphanShards.length),
     closedGates: gates.length,
@@ -137,7 +148,9 @@ function lockCounts(waitQueues: readonly DecodedWaitQueue[]): readonly LockCount
     counts.oldest = Math.min(counts.oldest, (first && sinceOf(first)) ?? Infinity);
   }
   return [...kinds].map(([kind, { holders, waiters, oldest }]) => ({
-    ...{ kind, holders, waiters },
+    kind,
+    holders,
+    waiters,
     ...(oldest !== Infinity && { oldestSince: isoTime(oldest) }),
   }));
 }

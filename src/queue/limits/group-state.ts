@@ -42,7 +42,8 @@ const maxLogEntries = 50;
 
 export function groupLimitStateIn(layout: QueueLayout, kvs: Iterable<KeyValue>): GroupLimitState {
   const byName = new Map([...kvs].map((kv) => [layout.limitIn(toText(kv.key)).name, kv]));
-  const [overrides, log] = [byName.get('overrides'), byName.get('starts')];
+  const overrides = byName.get('overrides');
+  const log = byName.get('starts');
   const logged = fieldsIn(log);
   const starts = log ? startsIn(logged, log.modRevision) : [];
   const stored = overridesIn(overrides);
@@ -75,7 +76,8 @@ function startsIn(log: Readonly<Record<string, unknown>>, latest: bigint): Start
   const isEntry = (entry: unknown): entry is readonly [number, number, number] =>
     Array.isArray(entry) && entry.length === 3 && entry.every(Number.isInteger);
   const list = (name: string): readonly unknown[] => (Array.isArray(log[name]) ? log[name] : []);
-  const [current, windows] = [list('starts').filter(isEntry), list('windows')];
+  const current = list('starts').filter(isEntry);
+  const windows = list('windows');
   const defaultMs = validRate(log['groupRate'])?.perMs ?? 0;
   return [...current, ...list('retained').filter(isEntry)].map(([count, revision, at], i) => ({
     count,

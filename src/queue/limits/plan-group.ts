@@ -78,7 +78,8 @@ export function planGroup(group: GroupSnapshot): GroupPlan {
     ...(limits.rate && { rate: limits.rate }),
   };
   const admitted: AdmittedJob[] = [];
-  let [occupied, free] = [slots.size, 0];
+  let occupied = slots.size;
+  let free = 0;
   for (const job of ordered.slice(0, capacity)) {
     if (ready.has(job) && isAdmitted(job, group)) continue;
     while (slots.has(free)) free++;

@@ -104,7 +104,8 @@ export class QueueLimits {
   observe(revision: bigint, kvs: readonly KeyValue[] = []): KeyValue | undefined {
     const { client, layout } = this.#context;
     const find = (name: string): KeyValue | undefined => kvs.find((kv) => toText(kv.key) === name);
-    const [key, pause] = [find(layout.limits), find(layout.paused)];
+    const key = find(layout.limits);
+    const pause = find(layout.paused);
     const isFirst = this.#revision === 0n || this.#generation !== client.store.generation;
     if (!isFirst && revision <= this.#revision) return pause;
 

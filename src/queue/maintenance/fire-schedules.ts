@@ -111,7 +111,8 @@ async function decode(
 /** Plans one batch at a time, because computing the occurrences of all schedules would block the event loop. */
 function* inBatches(schedules: readonly StoredSchedule[], now: number): Generator<readonly Firing[]> {
   let batch: Firing[] = [];
-  let [jobs, bytes] = [0, 0];
+  let jobs = 0;
+  let bytes = 0;
   for (const schedule of schedules) {
     const firing = ifReadable(() => plan(schedule, now));
     if (!firing) continue;
@@ -119,7 +120,9 @@ function* inBatches(schedules: readonly StoredSchedule[], now: number): Generato
     const size = count * schedule.kv.value.length;
     if (batch.length > 0 && (jobs + count > jobsPerTransaction || bytes + size > bytesPerTransaction)) {
       yield batch;
-      [batch, jobs, bytes] = [[], 0, 0];
+      batch = [];
+      jobs = 0;
+      bytes = 0;
     }
     batch.push(firing);
     jobs += count;

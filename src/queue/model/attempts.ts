@@ -46,7 +46,9 @@ export function storedFailure(runtime: Runtime, error: unknown): StoredFailure {
   const causes = causesOf(error);
   const stack = framesOf(error);
   return {
-    ...{ at, error: failureText(error), ...codeOf(error) },
+    at,
+    error: failureText(error),
+    ...codeOf(error),
     ...(causes.length > 0 && { causes }),
     ...(stack !== '' && { stack }),
   };

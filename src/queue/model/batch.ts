@@ -71,7 +71,8 @@ export function* mergeBatches<Job extends Sized>(
   for (const batch of batches) {
     if (!budget.add(batch, capacityFor?.(batch))) {
       yield merged;
-      [merged, budget] = [[], new Budget(areDuplicates)];
+      merged = [];
+      budget = new Budget(areDuplicates);
       budget.add(batch, capacityFor?.(batch));
     }
     for (const job of batch) merged.push(job); // with duplicates, a batch can be too long to spread

@@ -302,7 +302,9 @@ class Mover {
     const { priority, group } = this.#routing;
     const record: HeldRecord = {
       ...this.#record(),
-      ...{ priority, after, index },
+      priority,
+      after,
+      index,
       ...(group !== undefined && { group }),
       ...(runAt !== undefined && { runAt }),
     };

@@ -151,7 +151,9 @@ function detailsOf(location: FinishedLocation): FinishedJobDetails {
 export function infoOf(location: WaitingLocation | RunningLocation): JobInfo {
   const { id, state, body, record, nextRun } = location;
   return {
-    ...{ id, state, ...runOf(body, state === 'running' ? undefined : location.runAt) },
+    id,
+    state,
+    ...runOf(body, state === 'running' ? undefined : location.runAt),
     after: state === 'held' ? record.after?.map((each) => each.id) : undefined,
     ...attemptsOf(body, record),
     running: state === 'running' ? runningJobOf(location) : undefined,

@@ -111,7 +111,8 @@ export class JobSearch {
 
   /** Reads more keys than values, unless it reaches the last job. */
   async #read(signal: AbortSignal): Promise<ListedKeys & { readonly values: readonly JobValues[] }> {
-    const [layout, size] = [this.#layout, this.#pageSize];
+    const layout = this.#layout;
+    const size = this.#pageSize;
     const start = parseCursor(this.cursor, this.#ranges, `${layout.title}: search`);
     try {
       const listed = await listKeys(this.#store, layout, start, size + 1);

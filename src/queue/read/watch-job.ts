@@ -84,7 +84,8 @@ async function* eventsAfter(
     if (!next) return 'missed';
     const event = eventBetween(location, next, movedAt);
     if (event) yield serializable(event);
-    [location, revision] = [next, movedAt];
+    location = next;
+    revision = movedAt;
   }
 }
 

@@ -49,7 +49,8 @@ export class TimeZone {
   /** Finds the offset change between two times, and returns the first millisecond with the new offset. */
   changeBetween(from: number, to: number): number {
     const before = this.offsetAt(from);
-    let [low, high] = [from, to];
+    let low = from;
+    let high = to;
     while (high - low > 1) {
       const middle = Math.floor((low + high) / 2);
       if (this.offsetAt(middle) === before) low = middle;

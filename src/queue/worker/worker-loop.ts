@@ -375,7 +375,8 @@ export class Consumer {
     const session = await raceSignal(client.session(), signal);
     // Calls that are made after the search has started need a search of their own.
     const { immediate, all } = this.#pending;
-    const [limit, wanted] = [this.#claimer.searchLimit(all.length), this.#claimer.wanted(all.length)];
+    const limit = this.#claimer.searchLimit(all.length);
+    const wanted = this.#claimer.wanted(all.length);
     const found = await (readAhead?.session === session && immediate.length === 0
       ? readAhead.finish(signal, 1)
       : this.#search.first(limit, signal, [get(layout.controls)], wanted));

@@ -24,7 +24,9 @@ export function resultsOf(changes: readonly CounterChange[], before: bigint): Re
  * effect. Returns undefined if all changes are skipped.
  */
 export function updateOf(changes: readonly CounterChange[], before: bigint): Update | undefined {
-  let [amount, min, max] = [0n, minInt64, maxInt64];
+  let amount = 0n;
+  let min = minInt64;
+  let max = maxInt64;
   let isChanged = false;
   for (const change of changes) {
     const [low, high] = rangeOfSameEffect(change, before + amount);

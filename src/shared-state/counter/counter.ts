@@ -102,7 +102,8 @@ export class Counter {
     value: bigint | number,
     options?: AbortOptions,
   ): Promise<boolean> {
-    const [from, to] = [toInt64(expected, 'expected'), toInt64(value, 'value')];
+    const from = toInt64(expected, 'expected');
+    const to = toInt64(value, 'value');
     const signal = signalOf(options, 'counter.compareAndSet');
     return (await this.#write({ kind: 'compareAndSet', expected: from, value: to }, signal)) !== undefined;
   }

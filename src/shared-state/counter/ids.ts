@@ -167,7 +167,8 @@ class IdPool {
     await Promise.resolve(); // let other calls from this tick join the batch
     const requested = this.#waiting.reduce((sum, { count }) => sum + count, 0);
     const size = BigInt(Math.max(requested - this.#left(), this.#block));
-    const [min, max] = [this.#floor, maxInt64 - size];
+    const min = this.#floor;
+    const max = maxInt64 - size;
     const plan: Plan = (value) => {
       if (min > max || value > max) return undefined;
       return value < min

@@ -223,7 +223,8 @@ export class KeepAlive {
    */
   #schedule(): void {
     this.#stopTimers();
-    let [dueAt, timeoutAt] = [Infinity, Infinity];
+    let dueAt = Infinity;
+    let timeoutAt = Infinity;
     const now = this.#runtime.now();
     for (const lease of this.#leases.values()) {
       if (lease.dueAt > now || mayBeSent(lease)) dueAt = Math.min(dueAt, lease.dueAt);

@@ -18,8 +18,16 @@ import type {
 /** The names of the options of each operation. */
 export const operationOptions: Readonly<Record<'get' | 'put' | 'remove', readonly string[]>> = {
   get: [
-    ...['limit', 'revision', 'sort', 'serializable', 'keysOnly', 'countOnly'],
-    ...['minModRevision', 'maxModRevision', 'minCreateRevision', 'maxCreateRevision'],
+    'limit',
+    'revision',
+    'sort',
+    'serializable',
+    'keysOnly',
+    'countOnly',
+    'minModRevision',
+    'maxModRevision',
+    'minCreateRevision',
+    'maxCreateRevision',
   ],
   put: ['lease', 'prevKv', 'ignoreValue', 'ignoreLease'],
   remove: ['prevKv'],

@@ -80,10 +80,8 @@ function readOp(json: unknown, where: string): Op {
   }
   checkFields(fields, ['put', 'value', 'lease'], where);
   const lease = readNumber(fields['lease'] ?? 0, `${where}.lease`);
-  const [key, value] = [
-    readBytes(fields['put'], `${where}.put`),
-    readBytes(fields['value'], `${where}.value`),
-  ];
+  const key = readBytes(fields['put'], `${where}.put`);
+  const value = readBytes(fields['value'], `${where}.value`);
   return put(key, value, { lease });
 }
 

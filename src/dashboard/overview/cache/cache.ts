@@ -160,7 +160,8 @@ export class Cache {
   #paced(everyMs: number, work: () => Promise<void>): () => Promise<number> {
     let tookMs = 0;
     return async () => {
-      const [previousMs, startedAt] = [tookMs, this.#runtime.now()];
+      const previousMs = tookMs;
+      const startedAt = this.#runtime.now();
       if (this.#error === undefined || isDenied(this.#error)) await work();
       tookMs = this.#runtime.now() - startedAt;
       return Math.max(everyMs, Math.min(previousMs, tookMs) / maxDutyCycle);

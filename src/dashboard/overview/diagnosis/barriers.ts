@@ -30,7 +30,11 @@ export function checkBarrier(barrier: Barrier, firstSeen: FirstSeen, now: number
         : 'Start the missing processes, or check that the number of parties is right.',
   };
   return {
-    ...{ cause: 'missing-parties', severity: 'warning', about: barrier, ageMs, explains: [idOf(barrier)] },
+    cause: 'missing-parties',
+    severity: 'warning',
+    about: barrier,
+    ageMs,
+    explains: [idOf(barrier)],
     title: `${count(missing)} missing`,
     text: `${resourceText(barrier)} has had ${progress}${phase === 'leaving' ? ' ready to leave' : ''} for ${ageText(ageMs)}${names}`,
     advice: advice[phase],
@@ -43,7 +47,11 @@ export function checkGate(gate: GateView, now: number): Finding | undefined {
   const ageMs = since === undefined ? undefined : now - fromIsoTime(since);
   if (ageMs !== undefined && ageMs < longWaitMs) return undefined;
   return {
-    ...{ cause: 'closed-gate', title: 'Closed', severity: 'warning', about: gate, ageMs: ageMs ?? 0 },
+    cause: 'closed-gate',
+    title: 'Closed',
+    severity: 'warning',
+    about: gate,
+    ageMs: ageMs ?? 0,
     text: `gate ${name} was closed${closedBy ? ` by ${closedBy.name}` : ''}${ageMs === undefined ? '' : ` ${ageText(ageMs)} ago`}`,
     advice: 'Open the gate when it is safe to do so. Until then, every process that reaches it waits.',
     processes: closedBy ? [closedBy] : [],

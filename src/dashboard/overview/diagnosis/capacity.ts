@@ -49,7 +49,8 @@ function rateLimit(queue: PolledQueue, { rate, maxRunning, slots }: Limits): Lim
     rate && possiblePerMs > 0 ? rate.max / rate.perMs < possiblePerMs : activity.isWaitingForTokens;
   if (!applies) return undefined;
   return {
-    ...{ cause: 'rate-limited', title: 'Rate-limited' },
+    cause: 'rate-limited',
+    title: 'Rate-limited',
     text: rate
       ? `, which take about ${durationText((backlogOf(queue) * rate.perMs) / rate.max, 1)} at its rate of ${rateText(rate)}${overrides?.rate ? ' (override)' : ''}`
       : ', and its workers are waiting for their rate limit',
@@ -70,7 +71,9 @@ function contention({ activity: { workers } }: PolledQueue, waits: Waits): Limit
   const [resource] = [...waiting].find(([, count]) => 2 * count >= workers.length) ?? [];
   if (!resource) return undefined;
   return {
-    ...{ ...blockageBy(resource), resources: [resource], causedBy: idOf(resource) },
+    ...blockageBy(resource),
+    resources: [resource],
+    causedBy: idOf(resource),
     text: `, and its handlers are probably taking turns at ${resourceText(resource)}`,
     advice: `Make the handlers wait less for ${resourceText(resource)}. More workers would wait too.`,
   };
@@ -84,7 +87,8 @@ function runningLimit(
     return undefined;
   const isStored = overrides?.concurrency !== undefined;
   return {
-    ...{ cause: 'max-running', title: isStored ? 'At its concurrency' : 'At maxRunning' },
+    cause: 'max-running',
+    title: isStored ? 'At its concurrency' : 'At maxRunning',
     text: `, and is at its limit of ${counted(maxRunning, 'running job')}${isStored ? ' (override)' : ''}`,
     advice: `Raise ${isStored ? 'the concurrency with setLimits' : 'maxRunning'}, or make the jobs faster. More workers would not help.`,
   };
@@ -100,19 +104,23 @@ function workerLimit(
         ? `${numberText(Math.min(claimCount, slots))} of ${counted(slots, 'slot')} in use`
         : counted(claimCount, 'running job');
     return {
-      ...{ cause: 'workers-busy', title: 'All workers busy' },
+      cause: 'workers-busy',
+      title: 'All workers busy',
       text: `, and its workers are busy (${running})`,
       advice: 'Start more workers or raise their concurrency, or make the jobs faster.',
     };
   }
   return workers.length > 0
     ? {
-        ...{ cause: 'no-worker', title: 'Workers not claiming jobs' },
+        cause: 'no-worker',
+        title: 'Workers not claiming jobs',
         text: ', which its idle workers do not claim',
         advice: 'Check the workers for errors and for a blocked event loop.',
       }
     : {
-        ...{ cause: 'no-worker', title: 'Probably no worker', text: ', and no worker is running or idle' },
+        cause: 'no-worker',
+        title: 'Probably no worker',
+        text: ', and no worker is running or idle',
         advice: 'Start workers for this queue, or find out why they stopped.',
       };
 }

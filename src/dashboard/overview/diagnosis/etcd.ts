@@ -20,7 +20,10 @@ export interface Unread {
 export function unreadFinding({ namespace, error }: Unread): Finding {
   const what = namespace === undefined ? 'the list of namespaces' : `namespace ${namespace}`;
   return {
-    ...{ cause: 'unreadable', title: 'Incomplete data', severity: 'warning', ageMs: Infinity },
+    cause: 'unreadable',
+    title: 'Incomplete data',
+    severity: 'warning',
+    ageMs: Infinity,
     text: `${what} is only partially shown: ${error instanceof Error ? error.message : 'still loading'}`,
     advice: isDenied(error)
       ? 'Grant this user read access to the whole namespace (see docs/operations/security.md).'
@@ -35,7 +38,8 @@ export function checkEtcd(store: StoreView, now: number): readonly Finding[] {
   const findings: Finding[] = [];
   if (store.isRejected) {
     findings.push({
-      ...{ ...unhealthy, title: 'etcd is inaccessible' },
+      ...unhealthy,
+      title: 'etcd is inaccessible',
       text: `etcd at ${endpoints.join(', ')} is inaccessible: ${store.error ?? ''}`,
       advice:
         'Check the password, role and certificate of this process, and the certificates of etcd. The data shown is the last known state.',
@@ -43,7 +47,8 @@ export function checkEtcd(store: StoreView, now: number): readonly Finding[] {
   } else if (!isAnswering) {
     const outageMs = now - fromIsoTime(asOf);
     findings.push({
-      ...{ ...unhealthy, title: 'etcd is unreachable' },
+      ...unhealthy,
+      title: 'etcd is unreachable',
       text: `etcd at ${endpoints.join(', ')} ${outageMs < handoverMs ? 'is unreachable' : `has been unreachable for ${ageText(outageMs)}`}`,
       advice:
         'Check the network, and that a majority of the members is running. The data shown is the last known state.',
@@ -53,20 +58,27 @@ export function checkEtcd(store: StoreView, now: number): readonly Finding[] {
     findings.push(
       alarm === 'nospace'
         ? {
-            ...{ ...unhealthy, cause: 'etcd-quota', title: 'etcd is over quota', explains: [overQuota] },
+            ...unhealthy,
+            cause: 'etcd-quota',
+            title: 'etcd is over quota',
+            explains: [overQuota],
             text: 'etcd is over quota (NOSPACE): locks cannot be acquired, and jobs cannot be enqueued or claimed',
             advice:
               'Compact, defragment each member, then disarm the alarm (see "etcd is over quota" in docs/operations/runbooks.md).',
           }
         : {
-            ...{ ...unhealthy, title: 'etcd alarm', text: `etcd has an active alarm: ${alarm}` },
+            ...unhealthy,
+            title: 'etcd alarm',
+            text: `etcd has an active alarm: ${alarm}`,
             advice: 'Check the etcd logs and restore the corrupted member.',
           },
     );
   for (const { name, error } of members)
     if (error !== undefined && isAnswering)
       findings.push({
-        ...{ ...unhealthy, severity: 'warning', title: 'Unhealthy etcd member' },
+        ...unhealthy,
+        severity: 'warning',
+        title: 'Unhealthy etcd member',
         text: `etcd member ${name} is unhealthy: ${error}`,
         advice: 'Restore this member. If another one fails, the cluster may lose quorum.',
       });
@@ -75,7 +87,10 @@ export function checkEtcd(store: StoreView, now: number): readonly Finding[] {
   );
   if (usage && isNearQuota(usage) && alarms.length === 0)
     findings.push({
-      ...{ cause: 'etcd-quota', title: 'etcd is near its quota', severity: 'warning', ageMs: Infinity },
+      cause: 'etcd-quota',
+      title: 'etcd is near its quota',
+      severity: 'warning',
+      ageMs: Infinity,
       text: `the etcd database size is ${usageText(usage)}`,
       advice: `Before it is full, ${quotaAdvice}.`,
     });

@@ -47,7 +47,11 @@ function checkFailureStreaks(queue: PolledQueue): Finding | undefined {
   if (!hasJustDied && jobs.ready + jobs.running + activity.retries.jobs.length === 0) return undefined;
   const error = profiles.find((profile) => profile?.lastError)?.lastError;
   return {
-    ...{ cause: 'failing', about: queue, ageMs: 0, severity: 'critical', title: 'All jobs are failing' },
+    cause: 'failing',
+    about: queue,
+    ageMs: 0,
+    severity: 'critical',
+    title: 'All jobs are failing',
     text: `the last ${numberText(streak)} attempts in queue ${queue.name} failed${error === undefined ? '' : `, last with ${shortError(error)}`}`,
     advice: failingAdvice,
     explains: [failingCondition(queue)],
@@ -67,14 +71,20 @@ function checkRetries(queue: PolledQueue): Finding | undefined {
       ? `job ${first.id}`
       : `${retries.isSample ? 'at least ' : ''}${counted(commonest.length, 'job')}`;
   const finding: Finding = {
-    ...{ cause: 'failing', about: queue, ageMs: 0, severity: 'warning', title: 'Failing repeatedly' },
+    cause: 'failing',
+    about: queue,
+    ageMs: 0,
+    severity: 'warning',
+    title: 'Failing repeatedly',
     advice: failingAdvice,
     text: `${jobs}${groupsText(commonest)} of queue ${queue.name} failed ${failures} times${commonest.length > 1 ? ' or more' : ''}, last with ${first.error}`,
   };
   if (!areIsolated(queue, repeated)) return finding;
   const [group, ...others] = groupsOf(commonest);
   return {
-    ...{ ...finding, cause: 'some-failing', title: 'Some jobs failing' },
+    ...finding,
+    cause: 'some-failing',
+    title: 'Some jobs failing',
     ...(group !== undefined && others.length === 0 && { group }),
     advice: `Other jobs succeed. Fix the cause of this error${group === undefined ? '' : ', or pause the group so that its jobs keep their attempts'}.`,
   };
@@ -98,9 +108,13 @@ function checkDeadDependencies(queue: PolledQueue): Finding | undefined {
   if (!blocked || queue.jobs.dead === 0 || queue.jobs.held === 0) return undefined;
   const { ids, deadIds } = blocked;
   const error = summaries.find(({ id }) => id === deadIds[0])?.error;
-  const [jobs, dead] = [listText(ids), listText(deadIds)];
+  const jobs = listText(ids);
+  const dead = listText(deadIds);
   return {
-    ...{ cause: 'dead-dependency', about: queue, ageMs: 0, severity: 'warning' },
+    cause: 'dead-dependency',
+    about: queue,
+    ageMs: 0,
+    severity: 'warning',
     title: 'Blocked by a dead dependency',
     text: `${plural(ids.length, 'job')} ${jobs} of queue ${queue.name} ${plural(ids.length, 'waits', 'wait')} for the dead-letter ${plural(deadIds.length, 'job')} ${dead}${error === undefined ? '' : ` (${error})`}`,
     advice: `Fix the error and retry ${dead}, or cancel the ${plural(ids.length, 'job')} that ${plural(ids.length, 'depends', 'depend')} on ${plural(deadIds.length, 'it', 'them')}.`,
@@ -115,7 +129,11 @@ function checkDeadLetters(queue: PolledQueue): Finding | undefined {
   const sample = summaries.length < dead ? ` in a sample of ${numberText(summaries.length)}` : '';
   const share = largest && largest.count < dead ? `, ${numberText(largest.count)}${sample}` : '';
   return {
-    ...{ cause: 'dead-letters', about: queue, ageMs: -1, severity: 'warning', title: 'Dead letters' },
+    cause: 'dead-letters',
+    about: queue,
+    ageMs: -1,
+    severity: 'warning',
+    title: 'Dead letters',
     text: `${counted(dead, 'dead-letter job')} in queue ${queue.name}${largest ? `${share} with ${largest.error}` : ''}`,
     advice:
       'Check the errors and fix the cause, then retry or drop the jobs. Without keepDeadMs, they stay in etcd.',

@@ -51,7 +51,10 @@ function hung(jobs: Jobs, { isStuck, now }: Situation): Finding | undefined {
     ? `jobs usually take ${usualText(durations.usualMs)}`
     : 'no completed job to compare with';
   return {
-    ...{ cause: 'hung-handlers', about: queue, ageMs, explains: [hungCondition(queue)] },
+    cause: 'hung-handlers',
+    about: queue,
+    ageMs,
+    explains: [hungCondition(queue)],
     severity: durations && isStuck ? 'critical' : 'warning',
     title: durations ? 'Hung handlers' : 'Handlers probably hung',
     text: `${jobsText(jobs)} of queue ${queue.name} ${plural(jobs.length, 'has', 'have')} made no progress on ${workers} for ${ageText(ageMs)} (${comparison})${backlogText(queue)}`,
@@ -68,7 +71,12 @@ function blocked(jobs: Jobs, wait: ObservedWait, { isStuck, now }: Situation): F
   if (cause === 'rate-limited' && ageMs < longBacklogMs) return undefined;
   const heldBy = holders.length === 0 ? '' : `, held by ${listText(holders.map(ownerName))}`;
   return {
-    ...{ cause, title, about: queue, ageMs, causedBy: idOf(resource), resources: [resource] },
+    cause,
+    title,
+    about: queue,
+    ageMs,
+    causedBy: idOf(resource),
+    resources: [resource],
     severity: isStuck && ageMs >= longBacklogMs && cause !== 'rate-limited' ? 'critical' : 'warning',
     text: `${jobsText(jobs)} of queue ${queue.name} on ${listText(jobs.map(({ holder }) => holder.name))} ${plural(jobs.length, 'is', 'are')} probably waiting for ${resourceText(resource)}${heldBy}${backlogText(queue)}`,
     advice: `Find out why ${wait.process.name} has been waiting for ${resourceText(resource)} for ${ageText(ageMs)}. More workers would wait too.`,

@@ -20,7 +20,11 @@ export function checkJobGroups(queue: PolledQueue): readonly Finding[] {
     const jobs = `${counted(group.grouped, 'grouped job')} (oldest: ${ageText(group.waitMs)})`;
     const more = `; at least ${counted(others.length, 'more group')} ${plural(others.length, 'waits', 'wait')} for the same kind of limit`;
     return {
-      ...{ ...limit, severity: 'warning', about: queue, ageMs: group.waitMs, group: group.name },
+      ...limit,
+      severity: 'warning',
+      about: queue,
+      ageMs: group.waitMs,
+      group: group.name,
       text: `group ${group.name} of queue ${queue.name} has ${jobs}, and ${limit.text}${others.length > 0 ? more : ''}`,
     };
   });
@@ -29,7 +33,9 @@ export function checkJobGroups(queue: PolledQueue): readonly Finding[] {
 function pause({ countedAt }: PolledQueue, { stored }: WaitingGroup): Limit | undefined {
   if (!stored.pause) return undefined;
   return {
-    ...{ cause: 'group-paused', title: 'Group paused', processes: holdersOf([stored.pause]) },
+    cause: 'group-paused',
+    title: 'Group paused',
+    processes: holdersOf([stored.pause]),
     text: pauseText(stored.pause, countedAt),
     advice: pauseAdvice(stored.pause, 'group'),
   };
@@ -39,7 +45,8 @@ function rate(queue: PolledQueue, group: WaitingGroup): Limit | undefined {
   const limit = limitsOfGroup(queue, group).rate;
   if (!limit) return undefined;
   return {
-    ...{ cause: 'group-rate', title: 'Group rate-limited' },
+    cause: 'group-rate',
+    title: 'Group rate-limited',
     text: `is at its rate of ${rateText(limit.value)} (${limit.source})`,
     advice: `Raise ${limit.source === 'default' ? 'groupRate, or ' : ''}the group's rate with setLimits. More workers would not help.`,
   };
@@ -48,7 +55,8 @@ function rate(queue: PolledQueue, group: WaitingGroup): Limit | undefined {
 function concurrency(queue: PolledQueue, group: WaitingGroup): Limit {
   const limit = limitsOfGroup(queue, group).concurrency;
   return {
-    ...{ cause: 'group-concurrency', title: 'Group at its concurrency' },
+    cause: 'group-concurrency',
+    title: 'Group at its concurrency',
     text: `is at its concurrency ${limit ? `of ${numberText(limit.value)} (${limit.source})` : 'limit'}`,
     advice:
       limit?.source === 'strictGroupOrder'

@@ -70,8 +70,13 @@ function deadlockFinding({ links, ageMs }: AgedCycle, index: number, all: readon
   const shared = resources.find((resource) => earlier.some(({ thing }) => isSameResource(thing, resource)));
   const likelihood = ageMs < longWaitMs ? 'Possible' : 'Probable';
   return {
-    ...{ cause: 'deadlock', title: `${likelihood} deadlock`, ageMs, resources, ...(about && { about }) },
-    ...{ explains: resources.map(idOf), causedBy: shared && idOf(shared) },
+    cause: 'deadlock',
+    title: `${likelihood} deadlock`,
+    ageMs,
+    resources,
+    ...(about && { about }),
+    explains: resources.map(idOf),
+    causedBy: shared && idOf(shared),
     severity: ageMs < longWaitMs ? 'warning' : 'critical',
     text: `${steps.join('; ')} (${likelihood.toLowerCase()} deadlock of ${links.length} processes, for ${ageText(ageMs)})`,
     advice:

@@ -12,7 +12,11 @@ export function checkPause(queue: PolledQueue, now: number): Finding | undefined
   const groupWaitMs = groups.longest.find(({ stored }) => !stored.pause)?.waitMs ?? 0;
   if (isTimed(paused) && Math.max(ageMs, now - oldestSince, groupWaitMs) < longBacklogMs) return undefined;
   return {
-    ...{ cause: 'paused', title: 'Paused', about: queue, ageMs, processes: holdersOf([paused]) },
+    cause: 'paused',
+    title: 'Paused',
+    about: queue,
+    ageMs,
+    processes: holdersOf([paused]),
     severity: isTimed(paused) ? 'warning' : 'critical',
     text: `queue ${name} ${pauseText(paused, now)} and has ${backlogText(queue)}`,
     advice: pauseAdvice(paused, 'queue'),

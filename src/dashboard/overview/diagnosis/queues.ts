@@ -69,7 +69,11 @@ function checkPostponed(queue: PolledQueue, now: number): Finding | undefined {
   const ageMs = now - postponedSince;
   const jobs = `${retries.isSample ? 'at least ' : ''}${counted(postponed.length, 'job')}${groupsText(postponed)}`;
   return {
-    ...{ cause: 'postponing', title: 'Only postponing', severity: 'warning', about: queue, ageMs },
+    cause: 'postponing',
+    title: 'Only postponing',
+    severity: 'warning',
+    about: queue,
+    ageMs,
     text: `queue ${name} completes no jobs, and its handlers keep postponing ${jobs} (one is ${ageText(ageMs)} old)`,
     advice:
       "Check the service that the handlers call, and that the workers declare the jobs' types. After HTTP 429, postpone with pause: 'group' or 'queue', and set a rate.",

@@ -13,7 +13,11 @@ export function checkRateLimiter(limiter: DecodedRateLimiter, now: number): Find
   if (!first || ageMs < longBacklogMs) return undefined;
   const behind = waiters.length > 1 ? ` (${counted(waiters.length - 1, 'more waiter')})` : '';
   return {
-    ...{ cause: 'rate-limited', title: 'Rate limit exhausted', severity: 'warning', about: limiter, ageMs },
+    cause: 'rate-limited',
+    title: 'Rate limit exhausted',
+    severity: 'warning',
+    about: limiter,
+    ageMs,
     text: `${ownerName(first)} has been waiting ${ageText(ageMs)} for rate limiter ${name}${behind}${rate ? `, which allows ${rateText(rate)}` : ''}`,
     advice: 'Raise the rate in every client, or make fewer calls.',
     explains: [idOf(limiter)],

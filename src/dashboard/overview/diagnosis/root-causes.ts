@@ -68,7 +68,9 @@ export function problemOf(root: RootCause, finding: Finding = root.finding): Pro
   const shown = root.consequences.toSorted((a, b) => isQueue(b) - isQueue(a)).slice(0, maxConsequences);
   const otherNamespaces = otherNamespacesOf(root);
   return {
-    ...{ ...problem, consequences: shown.map(symptomOf), consequenceCount: root.consequences.length },
+    ...problem,
+    consequences: shown.map(symptomOf),
+    consequenceCount: root.consequences.length,
     ...(otherNamespaces.length > 0 && { otherNamespaces }),
   };
 }
@@ -127,7 +129,10 @@ function symptomOf({ cause, about, group, title, text, resources = [], processes
     processes.map(({ name, host, pid }) => [processKey({ name, host, pid }), { name, host, pid }]),
   );
   return {
-    ...{ cause, title, text, ...(about && { about: resourceOf(about) }) },
+    cause,
+    title,
+    text,
+    ...(about && { about: resourceOf(about) }),
     ...(group !== undefined && { group }),
     resources: resources.slice(0, maxLinks).map(resourceOf),
     processes: [...distinct.values()].slice(0, maxLinks),

@@ -18,7 +18,8 @@ export function checkShards(group: GroupView, firstSeen: FirstSeen, now: number)
   const finding = { cause: 'unowned-shards', about: group, ageMs, severity: 'critical' } as const;
   if (memberCount === 0)
     return {
-      ...{ ...finding, title: 'No members' },
+      ...finding,
+      title: 'No members',
       text: `group ${name} has no members, so its ${counted(shardCount, 'shard')} ${plural(shardCount, 'is', 'are')} not being processed`,
       advice:
         'Start the members. If the group is no longer used, delete its shard plan (see "shards" in docs/reference/keys.md).',
@@ -28,15 +29,16 @@ export function checkShards(group: GroupView, firstSeen: FirstSeen, now: number)
   const shards = `${counted(orphanShards.length, 'shard')} of group ${name} (${some}) ${plural(orphanShards.length, 'has', 'have')}`;
   if (ageMs < handoverMs)
     return {
-      ...{ ...finding, title, severity: 'warning', text: `${shards} no owner` },
+      ...finding,
+      title,
+      severity: 'warning',
+      text: `${shards} no owner`,
       advice: 'Check again in a few seconds. The members may be rebalancing.',
     };
   return {
-    ...{
-      ...finding,
-      title,
-      text: `${shards} had no owner for ${isAgeUnknown ? 'at least ' : ''}${ageText(ageMs)}`,
-    },
+    ...finding,
+    title,
+    text: `${shards} had no owner for ${isAgeUnknown ? 'at least ' : ''}${ageText(ageMs)}`,
     advice: 'Check the members for errors. A shard handler that throws is restarted only after a backoff.',
   };
 }

@@ -70,7 +70,9 @@ function edgesIn(waitQueues: readonly DecodedWaitQueue[], now: number): readonly
     const blocked = waiters.filter((ticket) => holding.has(nodeOf(ticket)));
     return blocked.flatMap((waiter) =>
       blocking.flatMap((ticket) => {
-        const [from, to, holder] = [nodeOf(waiter), nodeOf(ticket), holderOf(ticket)];
+        const from = nodeOf(waiter);
+        const to = nodeOf(ticket);
+        const holder = holderOf(ticket);
         const link = { thing, lease: leaseOf(ticket), ...(holder && { holder }) };
         const since = Math.max(sinceOf(waiter) ?? now, heldSinceOf(ticket) ?? now);
         // It is normal for one task of a process to wait for another.

@@ -38,7 +38,8 @@ export function waitsByProcess({ waitQueues, barriers, rateLimiters }: WaitTarge
     holders: readonly KeyValue[] = [],
   ): void => {
     for (const ticket of tickets) {
-      const [process, since] = [holderOf(ticket), sinceOf(ticket)];
+      const process = holderOf(ticket);
+      const since = sinceOf(ticket);
       if (!process || since === undefined) continue;
       const key = processKey(process);
       const waits = byProcess.get(key) ?? [];
@@ -83,7 +84,15 @@ export function resourceText({ kind, name }: ResourceId): string {
 }
 
 const nouns: Readonly<Record<ResourceId['kind'], string>> = {
-  ...{ mutex: 'lock', rwLock: 'lock', semaphore: 'semaphore', election: 'election' },
-  ...{ cyclicBarrier: 'barrier', doubleBarrier: 'barrier', latch: 'latch', gate: 'gate' },
-  ...{ queue: 'queue', group: 'group', rateLimiter: 'rate limiter' },
+  mutex: 'lock',
+  rwLock: 'lock',
+  semaphore: 'semaphore',
+  election: 'election',
+  cyclicBarrier: 'barrier',
+  doubleBarrier: 'barrier',
+  latch: 'latch',
+  gate: 'gate',
+  queue: 'queue',
+  group: 'group',
+  rateLimiter: 'rate limiter',
 };

@@ -31,13 +31,16 @@ export function checkMissingWorkers(queue: PolledQueue, now: number): Finding | 
   }
   if (maintainers === 0 && now - due >= longWaitMs)
     return {
-      ...{ ...finding, ageMs: now - due },
+      ...finding,
+      ageMs: now - due,
       text: `queue ${name} has a delayed job that is ${ageText(now - due)} overdue, and no process is running its maintenance`,
       advice: 'Start a worker. Workers promote delayed jobs when they are due.',
     };
   if (maintainers === 0 && schedules > 0)
     return {
-      ...{ ...finding, ageMs: 0, severity: 'warning' },
+      ...finding,
+      ageMs: 0,
+      severity: 'warning',
       text: `${counted(schedules, 'schedule')} of queue ${name} ${plural(schedules, 'is', 'are')} not firing, because no process is running queue maintenance`,
       advice: 'Start a worker, or the application that created the schedules.',
     };
@@ -94,8 +97,12 @@ export function checkOutdatedWorkers(queue: PolledQueue): Finding | undefined {
   if (processes.length === 0 || ignored.length === 0) return undefined;
   const names = listText(processes.map((process) => process.name));
   return {
-    ...{ cause: 'outdated-worker', title: 'Workers ignore limits', severity: 'warning' },
-    ...{ about: queue, ageMs: 0, processes: processes.slice(0, 3) },
+    cause: 'outdated-worker',
+    title: 'Workers ignore limits',
+    severity: 'warning',
+    about: queue,
+    ageMs: 0,
+    processes: processes.slice(0, 3),
     text: `${names} ${plural(processes.length, 'works', 'work')} on queue ${name} with Conclave 0.1, which ignores ${ignored.join(', and ')}`,
     advice: `Upgrade or stop ${names}. Until then, jobs can start in excess of these limits.`,
   };

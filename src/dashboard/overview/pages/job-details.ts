@@ -70,8 +70,13 @@ export class JobReader implements PageReader<JobRequest, JobPageData> {
 
   async #readStored(layout: QueueLayout, id: string): Promise<Stored | 'unreadable' | undefined> {
     const keys = [
-      ...[layout.job(id), layout.placeOf(id), layout.activeOf(id), layout.heldOf(id)],
-      ...[layout.deadOf(id), layout.result(id), layout.cancelledOf(id)],
+      layout.job(id),
+      layout.placeOf(id),
+      layout.activeOf(id),
+      layout.heldOf(id),
+      layout.deadOf(id),
+      layout.result(id),
+      layout.cancelledOf(id),
     ];
     // The claim is read in full, so that a progress report does not transfer the job's value again.
     const reads = [get(prefix(layout.claimsOf(id))), ...keys.map((key) => get(key, { keysOnly: true }))];

@@ -25,7 +25,13 @@ export function jobView(job: JobInfo, maxLength: number = maxListedLength): JobV
   const { id, state, value, priority, group, enqueuedAt, runAt, after, running } = job;
   const { attempts, failures, crashes, errors, nextRun } = job;
   return {
-    ...{ id, state, ...valueFields(value, maxLength), priority, attempts, failures, crashes },
+    id,
+    state,
+    ...valueFields(value, maxLength),
+    priority,
+    attempts,
+    failures,
+    crashes,
     ...(group !== undefined && { group }),
     ...timeField('enqueuedAt', enqueuedAt),
     ...timeField('runAt', runAt),
@@ -42,8 +48,14 @@ export function deadLetterView(letter: DeadLetter, maxLength: number = maxListed
   const { id, value, group, reason, error, errors, attempts, enqueuedAt, diedAt } = letter;
   const known = errors.length > 0 ? errors.map(errorView) : [{ attempt: attempts, error: error ?? reason }];
   return {
-    ...{ id, state: 'dead', ...valueFields(value, maxLength), priority: 0 },
-    ...{ attempts, failures: attempts, crashes: 0, errors: known },
+    id,
+    state: 'dead',
+    ...valueFields(value, maxLength),
+    priority: 0,
+    attempts,
+    failures: attempts,
+    crashes: 0,
+    errors: known,
     ...(group !== undefined && { group }),
     ...timeField('enqueuedAt', enqueuedAt),
     ...timeField('diedAt', diedAt),
@@ -54,7 +66,14 @@ export function deadLetterView(letter: DeadLetter, maxLength: number = maxListed
 export function outcomeView(outcome: OutcomeLocation, maxLength: number = maxListedLength): JobView {
   const { id, state, result, group, attempts = 0, enqueuedAt = 0, finishedAt = 0 } = outcome;
   return {
-    ...{ id, state, value: '', priority: 0, attempts, failures: 0, crashes: 0, errors: [] },
+    id,
+    state,
+    value: '',
+    priority: 0,
+    attempts,
+    failures: 0,
+    crashes: 0,
+    errors: [],
     ...(group !== undefined && { group }),
     ...timeField('enqueuedAt', toDate(enqueuedAt)),
     ...(result !== undefined && { result: truncatedJson(result, maxLength) }),

@@ -54,9 +54,14 @@ export function topRows(snapshot: Snapshot, request: ListRequest): TopRows {
     return { rows: ranked.slice(0, maxTopRows).map(({ item }) => rowOf(item)), count: items.length };
   });
   return {
-    ...{ locks: lists.locks(), elections: lists.elections(), queues: lists.queues() },
-    ...{ groups: lists.groups(), gates: lists.gates(), barriers: lists.barriers() },
-    ...{ rateLimiters: lists.rateLimiters(), processes: lists.processes() },
+    locks: lists.locks(),
+    elections: lists.elections(),
+    queues: lists.queues(),
+    groups: lists.groups(),
+    gates: lists.gates(),
+    barriers: lists.barriers(),
+    rateLimiters: lists.rateLimiters(),
+    processes: lists.processes(),
   };
 }
 
@@ -83,7 +88,9 @@ function listsOf(snapshot: Snapshot, { namespace, search = '' }: ListRequest, se
       ),
       rowOf: (item) => withProblem(snapshot, rowOf(item)),
       rankOf: (item) => ranks[snapshot.severityOf(item) ?? 'none'],
-      ...{ sizeOf, cursorOf: idOf, follows: followsResource },
+      sizeOf,
+      cursorOf: idOf,
+      follows: followsResource,
     });
   const waitQueues = (isElection: boolean): Page<ListRows['locks']> =>
     resources(

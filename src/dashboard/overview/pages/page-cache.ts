@@ -76,7 +76,8 @@ export class PageCache<Input, Page> {
 
   /** A page counts as slow only after two slow reads, so that no long delay follows an outage. */
   async #refresh(entry: Entry<Input, Page>, input: Input): Promise<void> {
-    const [previousMs, startedAt] = [entry.tookMs, this.#runtime.now()];
+    const previousMs = entry.tookMs;
+    const startedAt = this.#runtime.now();
     entry.staleAt = Infinity;
     try {
       entry.page = await (entry.reader ??= this.#createReader()).read(input);

@@ -36,7 +36,10 @@ export async function viewOf(
     case 'home': {
       const { namespace, search } = request;
       return {
-        ...{ view: 'home', summary, circles: snapshot.cycles, first: topRows(snapshot, request) },
+        view: 'home',
+        summary,
+        circles: snapshot.cycles,
+        first: topRows(snapshot, request),
         ...(search !== undefined && { jobs: await queuePages.search(snapshot, request) }),
         ...historyOf(
           snapshot.queues.filter((queue) => namespace === undefined || queue.namespace === namespace),
@@ -91,12 +94,16 @@ export async function viewOf(
 function lockPage(snapshot: Snapshot, resource: ResourceId): View {
   const { summary, cycles, waitQueues } = snapshot;
   const waitQueue: DecodedWaitQueue = find(waitQueues, resource) ?? {
-    ...{ ...resourceOf(resource), kind: resource.kind as LineKind },
-    ...{ holders: [], waiters: [], limit: undefined },
+    ...resourceOf(resource),
+    kind: resource.kind as LineKind,
+    holders: [],
+    waiters: [],
+    limit: undefined,
   };
   const sessionsOf = (tickets: readonly KeyValue[]): ReadonlySet<bigint> =>
     new Set(tickets.map(({ lease }) => lease).filter((lease) => lease !== 0n));
-  const [holding, waiting] = [sessionsOf(waitQueue.holders), sessionsOf(waitQueue.waiters)];
+  const holding = sessionsOf(waitQueue.holders);
+  const waiting = sessionsOf(waitQueue.waiters);
   const locks = waitQueues.filter((other) => other !== waitQueue && other.kind !== 'election');
   const wanted = locks.filter(({ waiters }) => waiters.some(({ lease }) => holding.has(lease)));
   const held = locks.filter(({ holders }) => holders.some(({ lease }) => waiting.has(lease)));
@@ -104,7 +111,9 @@ function lockPage(snapshot: Snapshot, resource: ResourceId): View {
   const shown = [...waitQueue.holders.slice(0, maxOnPage), ...waitQueue.waiters.slice(0, maxOnPage)];
   const leases = shown.map(({ lease }) => lease);
   return {
-    ...{ view: 'line', summary, line: withProblem(snapshot, lockView(waitQueue, maxOnPage)) },
+    view: 'line',
+    summary,
+    line: withProblem(snapshot, lockView(waitQueue, maxOnPage)),
     blockedBy: related.slice(0, maxRelatedLocks).map((other) => lockView(other, maxInRow, leases)),
     circles: cycles.filter(({ links }) => links.some((link) => isSameResource(link.thing, resource))),
   };

@@ -35,7 +35,8 @@ export function processesIn({ holders, waitQueues, queues, waits }: Snapshot): r
   return [...byKey]
     .sort(([a], [b]) => compareStrings(a, b))
     .map(([key, process]) => ({
-      ...{ ...process, namespaces: [...process.namespaces].sort() },
+      ...process,
+      namespaces: [...process.namespaces].sort(),
       waitCount: waits.get(key)?.length ?? 0,
     }));
 }
@@ -62,8 +63,11 @@ export function processDetails(snapshot: Snapshot, { name, host, pid }: ProcessI
   ];
   const waits = snapshot.waits.get(processKey(id)) ?? [];
   return {
-    ...{ ...id, namespaces: processesIn(snapshot).find(isOwner)?.namespaces ?? [] },
-    ...{ holdCount: holds.length, waitCount: waits.length, jobCount: claims.length },
+    ...id,
+    namespaces: processesIn(snapshot).find(isOwner)?.namespaces ?? [],
+    holdCount: holds.length,
+    waitCount: waits.length,
+    jobCount: claims.length,
     holds: holds.slice(0, maxOnPage).map(({ waitQueue, ticket }) => ({
       resource: resourceOf(waitQueue),
       ticket: ticketView(waitQueue.kind, ticket),
@@ -71,7 +75,8 @@ export function processDetails(snapshot: Snapshot, { name, host, pid }: ProcessI
     })),
     waits: waits.slice(0, maxOnPage).map((wait) => waitView(snapshot, wait)),
     jobs: claims.slice(0, maxOnPage).map((claim) => ({
-      ...{ queue: resourceOf(claim.queue), id: claim.id },
+      queue: resourceOf(claim.queue),
+      id: claim.id,
       ...(claim.details && { since: isoTime(claim.details.since) }),
     })),
     roles: roles.slice(0, maxOnPage).map(resourceOf),
@@ -88,7 +93,8 @@ export function waitView({ problemsOf }: Snapshot, { resource, since, holders }:
   const [problem] = problemsOf(resource);
   const owner = holders[0] && reservationOwner(holders[0]);
   return {
-    ...{ resource: resourceOf(resource), since: isoTime(since) },
+    resource: resourceOf(resource),
+    since: isoTime(since),
     holders: holdersOf(holders.slice(0, maxInRow)).map(({ name, host, pid }) => ({ name, host, pid })),
     ...(owner !== undefined && { owner }),
     ...(problem && { problem }),

@@ -129,7 +129,12 @@ export class QueuePages {
       group === undefined ? { ...view.jobs, dead, completed: completedCount } : { ...jobGroup?.jobs };
     const total = usualStates.reduce((sum, each) => sum + (counts[each] ?? 0), 0);
     return {
-      ...{ view: 'queue', summary: snapshot.summary, problems, schedules, state, completedCount },
+      view: 'queue',
+      summary: snapshot.summary,
+      problems,
+      schedules,
+      state,
+      completedCount,
       queue: { ...view, ...(problems[0] && { problem: problems[0] }) },
       workers: (queue?.activity.workers ?? []).slice(0, maxOnPage).map(workerView),
       ...(queue && { jobGroups: queue.groups.longest.map((each) => jobGroupView(queue, each)) }),
@@ -175,7 +180,9 @@ export class QueuePages {
     const stalled = snapshot.stalled.find((each) => each.queue === queue && each.id === id);
     const blockedBy = job?.state === 'running' && stalled?.wait && waitView(snapshot, stalled.wait);
     return {
-      ...{ view: 'job', summary: snapshot.summary, id },
+      view: 'job',
+      summary: snapshot.summary,
+      id,
       queue: { ...view, ...(isUnreadable && { problem: newerVersion(resource, `job ${id}`) }) },
       ...((queue ? !page || isUnreadable : mayBeMissing(snapshot, resource)) && { isUnread: true }),
       ...(job && { job: { ...job, ...(blockedBy && { blockedBy }) } }),
@@ -261,15 +268,16 @@ function workerView({ holder, claims, profile = {} }: Worker): WorkerView {
 
 function newerVersion(queue: ResourceId, what: string): Problem {
   return {
-    ...{
-      cause: 'unreadable',
-      title: 'Written by a newer version',
-      severity: 'warning',
-      about: resourceOf(queue),
-    },
+    cause: 'unreadable',
+    title: 'Written by a newer version',
+    severity: 'warning',
+    about: resourceOf(queue),
     text: `cannot show ${what} of queue ${queue.name}, because a newer version of Conclave wrote the data`,
     advice: 'Upgrade the dashboard to that version.',
-    ...{ resources: [], processes: [], consequences: [], consequenceCount: 0 },
+    resources: [],
+    processes: [],
+    consequences: [],
+    consequenceCount: 0,
   };
 }
 

@@ -28,8 +28,12 @@ export function queueView(queue: PolledQueue): QueueView {
   const group = queue.groups.longest.find(({ stored: { pause } }) => !pause || isTimed(pause));
   const limits = limitsOfQueue(queue);
   return {
-    ...{ ...resourceOf(queue), kind: 'queue', jobs, ...pauseView(paused) },
-    ...{ workers: idleWorkers, claims: activity.claimCount },
+    ...resourceOf(queue),
+    kind: 'queue',
+    jobs,
+    ...pauseView(paused),
+    workers: idleWorkers,
+    claims: activity.claimCount,
     processes: Math.max(idleWorkers, activity.workers.length),
     ...(Object.keys(limits).length > 0 && { limits }),
     ...(group && { oldestGroupedSince: isoTime(group.since) }),
@@ -50,7 +54,10 @@ export function jobGroupView(queue: PolledQueue, group: JobGroup): JobGroupView 
   const { name, grouped, stored } = group;
   const since = queue.groups.longest.find((each) => each.name === name)?.since;
   return {
-    ...{ name, grouped, limits: limitsOfGroup(queue, group), ...pauseView(stored.pause) },
+    name,
+    grouped,
+    limits: limitsOfGroup(queue, group),
+    ...pauseView(stored.pause),
     ...(grouped > 0 && { limitedBy: limitingFactor(queue, group) }),
     ...(grouped > 0 && since !== undefined && { oldestSince: isoTime(since) }),
   };

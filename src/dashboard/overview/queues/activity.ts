@@ -156,7 +156,9 @@ export class ActivityReader {
       );
       this.#revision = revision;
       return {
-        ...{ runningCount: running, claimCount: count - running, claims: all },
+        runningCount: running,
+        claimCount: count - running,
+        claims: all,
         workers: workersOf(this.#valuesOf(newest), all),
         permits: results[2]?.count ?? 0,
         isWaitingForTokens: rate.some(isWaitingForTokens),

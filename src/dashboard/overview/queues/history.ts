@@ -50,7 +50,9 @@ export class Histories {
   sum(queues: readonly ResourceId[], now: number): History {
     const first = firstStepAt(now);
     const empty = (): (number | null)[] => Array.from({ length: maxSteps }, () => null);
-    const [completed, failed, backlog] = [empty(), empty(), empty()];
+    const completed = empty();
+    const failed = empty();
+    const backlog = empty();
     for (const queue of queues)
       for (const [index, step] of this.#series.get(idOf(queue))?.steps ?? []) {
         const i = index - first;
@@ -66,8 +68,11 @@ export class Histories {
     const shown = (values: readonly (number | null)[]): (number | null)[] =>
       values.slice(from, to).map((value) => value && Math.round(value * 10) / 10);
     return {
-      ...{ start: isoTime((first + (to === 0 ? maxSteps - 1 : from)) * stepMs), stepMs },
-      ...{ completed: shown(completed), failed: shown(failed), backlog: shown(backlog) },
+      start: isoTime((first + (to === 0 ? maxSteps - 1 : from)) * stepMs),
+      stepMs,
+      completed: shown(completed),
+      failed: shown(failed),
+      backlog: shown(backlog),
     };
   }
 }

@@ -95,7 +95,9 @@ export class JobGroupIndex {
   }
 
   async #readLongest(signal: AbortSignal): Promise<readonly WaitingGroup[]> {
-    const [layout, previous, { runtime }] = [this.#layout, this.#oldest, this.#store];
+    const layout = this.#layout;
+    const previous = this.#oldest;
+    const { runtime } = this.#store;
     const { fronts, revision } = await this.#sweep.advance(signal);
     const now = runtime.wallNow();
     const reads = fronts.map(({ group, key }) => [

@@ -107,7 +107,12 @@ export class ObservedQueue {
       this.#unattendedSince = isUnattended ? (this.#unattendedSince ?? now) : undefined;
       const interval = this.#intervalUntil(now, dead, this.#statistics.observe(current.workers, now));
       this.state = {
-        ...{ namespace: this.#namespace, kind: 'queue', name: layout.name, paused, interval, countedAt: now },
+        namespace: this.#namespace,
+        kind: 'queue',
+        name: layout.name,
+        paused,
+        interval,
+        countedAt: now,
         jobs: { ready, grouped, delayed, held, running: current.runningCount, dead },
         idleWorkers: counts.workers,
         maintainers: (maintainers?.count ?? 0) + (legacyMaintainers?.count ?? 0),
@@ -158,7 +163,8 @@ export class ObservedQueue {
     const died = Math.max(0, dead - previous.dead);
     const finished = rates && rates.finished - (rates === previous.rates ? previous.finished : 0);
     return {
-      ...{ from: previous.at, to: now },
+      from: previous.at,
+      to: now,
       completed: finished === undefined ? undefined : Math.max(0, finished - died),
       failed: Math.max(reported, died),
     };

@@ -73,7 +73,8 @@ function latchProgress(kvs: readonly KeyValue[]): Progress | undefined {
 
 export function barrierView({ parties, ...barrier }: Barrier, limit: number): BarrierView {
   const views = parties.slice(0, limit).map((party) => {
-    const [holder, since] = [holderOf(party), sinceOf(party)];
+    const holder = holderOf(party);
+    const since = sinceOf(party);
     return {
       ...(holder && { holder }),
       ...(since !== undefined && { since: isoTime(since) }),

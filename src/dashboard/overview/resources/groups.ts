@@ -37,7 +37,9 @@ function groupOf({ name: namespace, folders }: NamespaceCache, encoded: string):
     else owned.set(owner, [shard]);
   }
   return {
-    ...{ namespace, kind: 'group', name },
+    namespace,
+    kind: 'group',
+    name,
     members: members.map(({ lease, view }) => {
       const shards = owned.get(lease);
       return shards ? { ...view, shards } : view;
@@ -98,7 +100,9 @@ export function gatesIn({ name: namespace, folders }: NamespaceCache): readonly 
     const closedBy = closure && holderOf(closure);
     const since = closure && sinceOf(closure);
     return {
-      ...{ namespace, kind: 'gate', name: decodeName(name) },
+      namespace,
+      kind: 'gate',
+      name: decodeName(name),
       ...(closedBy && { closedBy }),
       ...(since !== undefined && { since: isoTime(since) }),
     };

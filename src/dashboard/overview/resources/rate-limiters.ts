@@ -17,7 +17,9 @@ export function rateLimitersIn(cache: NamespaceCache): readonly DecodedRateLimit
     const tickets = kvs.toSorted(compareTickets);
     const rate = tickets.map((ticket) => contentOf(ticket)?.rate).findLast((each) => each !== undefined);
     return {
-      ...{ namespace: cache.name, kind: 'rateLimiter', name },
+      namespace: cache.name,
+      kind: 'rateLimiter',
+      name,
       ...(rate && { rate }),
       used: permitsOf(tickets.filter((ticket) => !isWaitingForTokens(ticket))),
       waiters: tickets.filter(isWaitingForTokens),

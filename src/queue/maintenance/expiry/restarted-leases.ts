@@ -47,7 +47,8 @@ export class RestartedLeases {
   async sweep(ages: readonly Age[], term: number): Promise<Sweep> {
     if (term !== this.#term) this.#leases = await this.#list(ages);
     this.#term = term;
-    let [sweepInMs, longestMs] = [Infinity, 0];
+    let sweepInMs = Infinity;
+    let longestMs = 0;
     for (const [id, { ttlMs, revision }] of this.#leases) {
       const leftMs = ttlMs - ageOf(ages, revision);
       if (leftMs <= 0) {
