@@ -105,7 +105,11 @@ class SharedWatcher<State extends AtRevision> {
     this.since = known.revision;
     this.latest = known;
     this.#onEnd = onEnd;
-    const result = detached(() => watch(this.#stop.signal, (state) => (this.latest = state)));
+    const result = detached(() =>
+      watch(this.#stop.signal, (state) => {
+        this.latest = state;
+      }),
+    );
     const end = (): void => {
       onEnd();
       for (const resolve of this.#waiters) resolve(result);

@@ -47,7 +47,9 @@ export class Pipe<T extends object> implements AsyncIterable<T> {
         } else if (this.#failure) {
           throw this.#failure.error;
         } else {
-          await new Promise<void>((resolve) => (this.#wake = resolve));
+          await new Promise<void>((resolve) => {
+            this.#wake = resolve;
+          });
         }
       }
     } finally {

@@ -83,7 +83,11 @@ export function command<
         failures,
         allowsConflictingClusters,
         ...(sessionTtlMs && { sessionTtlMs: sessionTtlMs(request) }),
-        ...(startsWithoutEtcd && { onUnreachable: (reported: Outage) => void (outage = reported) }),
+        ...(startsWithoutEtcd && {
+          onUnreachable: (reported: Outage) => {
+            outage = reported;
+          },
+        }),
       };
       const isJson = common.json;
       const print = (json: unknown, ...lines: readonly string[]): void =>

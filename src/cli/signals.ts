@@ -39,7 +39,8 @@ export class Signals {
    * unavailable.
    */
   exitOnNextSignal(): void {
-    const since = (this.#cleaningSince ??= performance.now());
+    this.#cleaningSince ??= performance.now();
+    const since = this.#cleaningSince;
     this.onStop((name) => {
       if (comesFromTerminal(name) && performance.now() - since < lateMs) return;
       process.exit(statusOfSignal(name));

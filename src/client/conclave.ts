@@ -282,7 +282,8 @@ export class Conclave extends Primitives implements AsyncDisposable {
   async shutdown(options: ShutdownOptions = {}): Promise<void> {
     checkShutdownOptions(options, 'shutdown');
     const { drainTimeoutMs = defaultDrainTimeoutMs, onDrain } = options;
-    const drain = (this.#drain ??= new ClientDrain(this.client));
+    this.#drain ??= new ClientDrain(this.client);
+    const drain = this.#drain;
     drain.start(onDrain);
     await this.close({ drainTimeoutMs });
     drain.throwIfFailed();

@@ -107,7 +107,8 @@ class WaitingCandidates {
   }
 
   async #watch(): Promise<void> {
-    const watching = (this.#watching = new Cancellation());
+    const watching = new Cancellation();
+    this.#watching = watching;
     try {
       await this.#view().subscribe(this.#state, (state) => this.#advance(state), watching);
     } catch (error) {

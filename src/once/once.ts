@@ -146,7 +146,12 @@ export class Once {
     const runAndStore = async (hold: Hold): Promise<WrittenResult> => {
       hasStarted = true;
       // The revision proves to a waiter whose clock is ahead that it called before the function returned.
-      const arrivals = keepMs === undefined ? undefined : this.#watchArrivals((at) => (reached = at));
+      const arrivals =
+        keepMs === undefined
+          ? undefined
+          : this.#watchArrivals((at) => {
+              reached = at;
+            });
       try {
         const result = await work(hold);
         const completion = { at: runtime.wallNow(), keepMs, ...(arrivals && { revision: Number(reached) }) };
@@ -212,7 +217,14 @@ async function runHolding<T>(
   };
   let running: Promise<T> | undefined;
   try {
-    return await mutex.run(acquire, (hold) => (running = callback(hold)), options);
+    return await mutex.run(
+      acquire,
+      (hold) => {
+        running = callback(hold);
+        return running;
+      },
+      options,
+    );
   } catch (error) {
     if (running) return running;
     throw error;

@@ -135,5 +135,10 @@ export function deadStream<Command, Message>(
   void Promise.resolve().then(() => {
     if (!isClosed) listener.ended(error);
   });
-  return { send: () => {}, close: () => void (isClosed = true) };
+  return {
+    send: () => {},
+    close: () => {
+      isClosed = true;
+    },
+  };
 }

@@ -63,7 +63,10 @@ export class KeepAliveService implements Stream<InterceptedRenewal> {
     const { command, injection } = this.#current;
     if (injection?.effect.kind === 'lose-request') return this.#lose(injection);
     const { staleTerm } = this.#parts.route;
-    if (staleTerm !== undefined) return void this.#respondAsStaleLeader(command, staleTerm);
+    if (staleTerm !== undefined) {
+      void this.#respondAsStaleLeader(command, staleTerm);
+      return;
+    }
     this.#stream.send(command);
   }
 

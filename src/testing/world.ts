@@ -310,7 +310,9 @@ export class World extends Faults implements AsyncDisposable {
   ): Promise<T> {
     checkWait(promise, limitMs);
     const state = { isSettled: false };
-    const settled = (): void => void (state.isSettled = true);
+    const settled = (): void => {
+      state.isSettled = true;
+    };
     promise.then(settled, settled);
     const limit = this.now() + limitMs;
     await this.settle();

@@ -85,7 +85,8 @@ class DepartureDecision implements Decision<Outcome | 'gone'> {
     if (tickets.length >= parties.length) {
       return this.#propose({ kind: 'tripped', parties }, tickets.at(-1));
     }
-    const dead = (this.#dead ??= state.missingIn(this.#entered));
+    this.#dead ??= state.missingIn(this.#entered);
+    const dead = this.#dead;
     return dead && this.#propose({ kind: 'broken', by: dead }, tickets[0]);
   }
 

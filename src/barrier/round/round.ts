@@ -167,7 +167,9 @@ function arrive(party: Party): { waitQueue: BarrierWaitQueue<ArrivalResult>; cre
     owner = available;
     const request = waitQueue.request(owner, { parties }, wait);
     return id ? id.createTicket(request, wait) : createTicket(request, options);
-  }).finally(() => (isCreationSettled = true));
+  }).finally(() => {
+    isCreationSettled = true;
+  });
   return { waitQueue, creating };
 }
 

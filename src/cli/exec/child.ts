@@ -68,7 +68,10 @@ export async function runChild(
   const onLost = (): void => {
     const reason: unknown = (ended.aborted ? ended : hold.signal).reason;
     // A cancel also aborts a job's `signal`. That is not a loss, but a loss can follow.
-    if (reason instanceof ReleaseRequest) return void listeners.push(whenAborted(ended, onLost));
+    if (reason instanceof ReleaseRequest) {
+      listeners.push(whenAborted(ended, onLost));
+      return;
+    }
     const graceMs = isKnownGone(reason) ? 0 : Math.max(ttlMs / 5, 500);
     const how = graceMs > 0 ? `SIGTERM (then SIGKILL in ${graceMs} ms)` : 'SIGKILL';
     warn(`lost the ${noun}; sending ${how} to ${program}`);

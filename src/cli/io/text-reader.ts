@@ -35,7 +35,8 @@ export class TextReader {
       throw encodingError(`${this.#source} appears to be UTF-16 without a byte order mark`, 'utf-16le');
     const isUtf16 = (first === 0xff && second === 0xfe) || (first === 0xfe && second === 0xff);
     const encoding = isUtf16 ? (first === 0xff ? 'utf-16le' : 'utf-16be') : 'utf-8';
-    return (this.#decoder = new TextDecoder(encoding, { fatal: true }));
+    this.#decoder = new TextDecoder(encoding, { fatal: true });
+    return this.#decoder;
   }
 
   #decode(decoder: TextDecoder, bytes: Uint8Array, options?: { readonly stream: boolean }): string {

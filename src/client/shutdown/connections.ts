@@ -15,12 +15,13 @@ type Registry = WeakMap<Server, Connections>;
 
 /** Test runners and hot reloading load this module many times. All copies share one subscription. */
 const listens: Channel & { conclaveConnections?: Registry } = channel('tracing:net.server.listen:asyncStart');
+listens.conclaveConnections ??= trackServers();
 
 /**
  * The connections of each server that started listening after this module was loaded. Node cannot list them
  * later, and a drain learns of a server only when `onDrain` returns it.
  */
-export const serverConnections: Registry = (listens.conclaveConnections ??= trackServers());
+export const serverConnections: Registry = listens.conclaveConnections;
 
 function trackServers(): Registry {
   const registry: Registry = new WeakMap();

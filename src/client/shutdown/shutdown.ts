@@ -49,7 +49,9 @@ export class ClientDrain {
     // It is too late to keep the client open, but the caller still relies on `onDrain` being awaited.
     if (this.#ended.aborted) this.#ended = new Cancellation();
     const run = async (): Promise<void> => untilServersClose(onDrain());
-    this.#client.runCallback(run, 'onDrain').catch((error: unknown) => (this.#failure ??= { error }));
+    this.#client.runCallback(run, 'onDrain').catch((error: unknown) => {
+      this.#failure ??= { error };
+    });
   }
 
   /**

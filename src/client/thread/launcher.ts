@@ -46,7 +46,9 @@ export class Launcher {
   constructor(options: EtcdTransportOptions, library: Library) {
     const { password, tls } = options;
     this.#library = library;
-    this.started = new Promise((resolve) => (this.#onStarted = resolve));
+    this.started = new Promise((resolve) => {
+      this.#onStarted = resolve;
+    });
     this.options = {
       ...options,
       ...(typeof password === 'function' && {
@@ -70,7 +72,11 @@ export class Launcher {
       port.close();
     };
     this.#worker = worker;
-    worker.on('error', (error) => (failure = error)).on('exit', onExit);
+    worker
+      .on('error', (error) => {
+        failure = error;
+      })
+      .on('exit', onExit);
     worker.on('message', (message: FromWorker) => this.#handleMessage(message));
     port.on('message', (message: FromThread) => listener.message(message));
     return {
@@ -120,7 +126,10 @@ export class Launcher {
   #handleMessage(message: FromWorker): void {
     if (message.kind === 'ready') return this.#onStarted();
     if (message.kind === 'clock') return this.#post({ kind: 'clock', ms: this.#library.sharedClockMs() });
-    if (message.kind === 'read') return void this.#read(message.name);
+    if (message.kind === 'read') {
+      void this.#read(message.name);
+      return;
+    }
     const { what, attempt, error } = message;
     this.#library.reporter.report('conclave:retry', () => ({
       what: `keep-alive thread: ${what}`,

@@ -28,7 +28,9 @@ function post(message: FromWorker): void {
 
 function requestSecret(name: keyof Secrets): Promise<void> {
   let onReceived = (): void => {};
-  const received = new Promise<void>((resolve) => (onReceived = resolve));
+  const received = new Promise<void>((resolve) => {
+    onReceived = resolve;
+  });
   pendingReads.set(name, { received, onReceived });
   post({ kind: 'read', name });
   return received;
@@ -48,7 +50,9 @@ async function read<Name extends keyof Secrets>(name: Name): Promise<Secrets[Nam
 
 function readMainClock(): Promise<number> {
   post({ kind: 'clock' });
-  return new Promise((resolve) => (onClock = resolve));
+  return new Promise((resolve) => {
+    onClock = resolve;
+  });
 }
 
 function start({ minMs, maxMs }: ClockOffset): void {

@@ -29,7 +29,9 @@ export function writeValidatedInOrder<Input, Output>(
     const validating = call.validate();
     let isValid = false;
     validating.then(
-      () => (isValid = true),
+      () => {
+        isValid = true;
+      },
       (error: unknown) => wait.ended.abort(error),
     );
     return afterEarlierWrites(client, call, wait, async () => {

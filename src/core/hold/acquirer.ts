@@ -131,7 +131,9 @@ export class Acquirer {
       lock && TracedActivity.start('wait', this.client.runtime, () => ({ ...lock, isGranted: false }));
     const acquiring = acquire();
     this.#observer?.acquiring(this.#options.waitQueues, spec, acquiring);
-    waiting?.endWith(acquiring, (hold) => (waiting.facts.isGranted = hold !== undefined));
+    waiting?.endWith(acquiring, (hold) => {
+      waiting.facts.isGranted = hold !== undefined;
+    });
     return acquiring;
   }
 

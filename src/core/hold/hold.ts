@@ -440,7 +440,8 @@ export class Hold implements AsyncDisposable {
    *   apply to a new ticket.
    */
   #passOnTo(next: Hold): Cancellation {
-    next.#succession = this.#succession ??= { latest: next };
+    this.#succession ??= { latest: next };
+    next.#succession = this.#succession;
     next.#succession.latest = next;
     const shared = this.#releaseRequest;
     const own = next.#messages.releaseRequest;

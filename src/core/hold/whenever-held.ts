@@ -176,7 +176,9 @@ async function runWhileHeld<H extends Hold>(
       if (!onError) throw error;
       onError(error);
     })
-    .catch((error: unknown) => void (outcome = { error, isFatal: true }));
+    .catch((error: unknown) => {
+      outcome = { error, isFatal: true };
+    });
   try {
     await raceSignal(finished, drain.stopping);
   } catch {

@@ -245,7 +245,9 @@ export class TokenSupply {
 
   async #takeBlock(atLeast: number, signal: Cancellation): Promise<void> {
     let wanted = 0;
-    this.#waiters.forEach(({ count }) => (wanted += count));
+    this.#waiters.forEach(({ count }) => {
+      wanted += count;
+    });
     void this.#block?.giveUp();
     const size = Math.max(atLeast, Math.min(this.#share, Math.max(wanted, this.#expectedDemand())));
     const onQueued = (): void => {

@@ -100,7 +100,10 @@ class LeasePool {
 
   #open(): PooledLease {
     const opening = this.#session.extend().then(
-      (extension) => (lease.session = extension),
+      (extension) => {
+        lease.session = extension;
+        return extension;
+      },
       (error: unknown) => {
         this.#leases.delete(lease);
         // Callers know how to handle a rejected put, and they get one with any lease.

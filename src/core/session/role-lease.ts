@@ -42,7 +42,12 @@ export class RoleLease {
   /** Returns the id, after granting the lease if necessary. @throws ConflictError if it has ended */
   async open(): Promise<bigint> {
     this.ended.throwIfAborted();
-    return this.id ?? (this.#granting ??= this.#grant().finally(() => (this.#granting = undefined)));
+    return (
+      this.id ??
+      (this.#granting ??= this.#grant().finally(() => {
+        this.#granting = undefined;
+      }))
+    );
   }
 
   /** Stops the renewals. Idempotent. */
@@ -58,7 +63,9 @@ export class RoleLease {
     this.ended.throwIfAborted();
     const granted = { ttlMs: ttlSeconds * 1_000, sentAt };
     const kept: KeptLease = lease.keep(id, granted, {
-      renewed: () => (this.#wasRenewed = true),
+      renewed: () => {
+        this.#wasRenewed = true;
+      },
       gone: () => this.end(),
       refused: () => this.end(),
       mayRenew: () => {

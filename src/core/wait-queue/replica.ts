@@ -70,7 +70,10 @@ export class WaitQueueReplica implements Replica<WaitQueueState> {
   #setTicket(key: KeyText, next: KeyValue | undefined): void {
     const previous = this.#ticketsByKey.get(key);
     if (previous) this.#tickets.splice(this.#countOlder(previous), 1);
-    if (!next) return void this.#ticketsByKey.delete(key);
+    if (!next) {
+      this.#ticketsByKey.delete(key);
+      return;
+    }
     this.#ticketsByKey.set(key, next);
     this.#tickets.splice(this.#countOlder(next), 0, next);
   }

@@ -64,7 +64,9 @@ export class SessionWaiters {
   async verdictOn(ticket: Ticket, signal: Signal, listener: WaitListener): Promise<Verdict> {
     signal.throwIfAborted();
     let resolve: Waiter['resolve'] = () => {};
-    const verdict = new Promise<Verdict>((settle) => (resolve = settle));
+    const verdict = new Promise<Verdict>((settle) => {
+      resolve = settle;
+    });
     const waiter = { ...listener, ticket, resolve };
     this.#waiters.add(waiter);
     ticket.messages.onForced = () => this.#update();
@@ -201,7 +203,8 @@ export class SessionWaiters {
     const isNeeded = this.#waiters.size > 0;
     if (isNeeded && current && areSameVersions(current.watched, watched)) return;
     current?.ended.abort(undefined);
-    const next = (this.#subscription = isNeeded ? { watched, ended: new Cancellation() } : undefined);
+    const next = isNeeded ? { watched, ended: new Cancellation() } : undefined;
+    this.#subscription = next;
     if (!next) return;
     (watched.length > 0 ? this.#standBy(next) : this.#watch(next)).catch((error: unknown) => {
       if (next.ended.aborted) return;

@@ -89,11 +89,8 @@ class StoreOverview implements Overview {
     };
     this.#idleTimer?.cancel();
     this.#idleTimer = store.runtime.setTimer(idleTimeoutMs, onIdle, { background: true });
-    return (this.#cache ??= Cache.open(
-      store,
-      { own: namespace, namespaces: this.#namespaces },
-      this.#histories,
-    ));
+    this.#cache ??= Cache.open(store, { own: namespace, namespaces: this.#namespaces }, this.#histories);
+    return this.#cache;
   }
 
   #discardCache(): void {

@@ -38,7 +38,9 @@ export class Metrics {
    * `conclave_up 0` to alert on.
    */
   text(): Promise<string> {
-    this.#reading ??= this.#read().finally(() => (this.#reading = undefined));
+    this.#reading ??= this.#read().finally(() => {
+      this.#reading = undefined;
+    });
     return this.#reading;
   }
 

@@ -62,7 +62,10 @@ function consumedBody(): ReadableStream<Uint8Array> {
 async function send(response: Response, outgoing: ServerResponse): Promise<void> {
   const { status, headers, body } = response;
   outgoing.writeHead(status, Object.fromEntries(headers));
-  if (body === null) return void outgoing.end();
+  if (body === null) {
+    outgoing.end();
+    return;
+  }
   const closed = closeSignalOf(response);
   let timeout: Timer | undefined;
   const startTimeout = (): void => {

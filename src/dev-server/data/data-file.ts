@@ -81,7 +81,9 @@ export class DataFile {
   async flushed(): Promise<void> {
     const wanted = this.#added;
     while (this.#written < wanted) {
-      this.#writing ??= this.#write().finally(() => (this.#writing = undefined));
+      this.#writing ??= this.#write().finally(() => {
+        this.#writing = undefined;
+      });
       await this.#writing;
     }
   }

@@ -89,7 +89,8 @@ export class HandlerSupervisor implements Owner {
    * afterward. Idempotent.
    */
   drain(): Promise<void> {
-    return (this.#drained ??= this.#options.drain ? this.#letWorkFinish() : this.#abortWork());
+    this.#drained ??= this.#options.drain ? this.#letWorkFinish() : this.#abortWork();
+    return this.#drained;
   }
 
   /**

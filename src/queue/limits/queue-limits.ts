@@ -72,7 +72,9 @@ export class QueueLimits {
   async untilKnown(wait: Wait): Promise<void> {
     while (this.#revision === 0n || this.#unpermitted === Infinity) {
       let stopListening = (): void => {};
-      const change = new Promise<void>((resolve) => (stopListening = this.onChange(resolve)));
+      const change = new Promise<void>((resolve) => {
+        stopListening = this.onChange(resolve);
+      });
       await wait.race(change).finally(stopListening);
     }
   }

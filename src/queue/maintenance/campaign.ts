@@ -102,7 +102,8 @@ export class Campaign {
   async #useOneTicket(): Promise<unknown> {
     const client = this.#client;
     const { prefix, title, spec } = this.#role;
-    const attempt = (this.#attempt = this.#startLifetime());
+    const attempt = this.#startLifetime();
+    this.#attempt = attempt;
     const acquirer = new Acquirer(client, {
       waitQueues: [new WaitQueue({ prefix, title })],
       title,
@@ -156,7 +157,8 @@ export class Campaign {
     const lifetime = this.#startLifetime();
     lifetime.abortOn(session.signal);
     const work = (): Promise<unknown> => this.#role.work(lifetime.signal).finally(() => lifetime.end());
-    return (this.#term = { lifetime, done: this.#client.track(previous?.done.then(work) ?? work()) });
+    this.#term = { lifetime, done: this.#client.track(previous?.done.then(work) ?? work()) };
+    return this.#term;
   }
 
   #startLifetime(): Wait {

@@ -83,8 +83,12 @@ export class MaintenanceCatchUp {
         const start = steps.shift();
         if (!start) break;
         step = start()
-          .catch((error: unknown) => (failure = String(error)))
-          .then(() => (step = undefined));
+          .catch((error: unknown) => {
+            failure = String(error);
+          })
+          .then(() => {
+            step = undefined;
+          });
       }
       wait.setReason("no job is ready, and the queue's maintenance has not caught up");
       if (step) await this.#untilNextSearch(wait.race(step));

@@ -59,7 +59,8 @@ export class GroupFill {
   constructor(context: QueueContext, request: FillRequest) {
     this.#context = context;
     this.#request = request;
-    this.#groupConcurrency = this.#wanted = request.defaults.groupConcurrency;
+    this.#wanted = request.defaults.groupConcurrency;
+    this.#groupConcurrency = this.#wanted;
   }
 
   async run(): Promise<void> {
@@ -222,7 +223,8 @@ export class GroupFill {
     const holders = [...slots.values()].slice(0, maxBatchOps / 2).map(({ id }) => id); // one request
     const ofWorkers = (await optionsOfWorkers(this.#context, holders, signal))?.groupConcurrency ?? 0;
     if (ofWorkers <= this.#groupConcurrency) return false;
-    this.#groupConcurrency = this.#wanted = ofWorkers;
+    this.#groupConcurrency = ofWorkers;
+    this.#wanted = ofWorkers;
     return true;
   }
 

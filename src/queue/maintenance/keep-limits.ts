@@ -58,7 +58,8 @@ export async function keepLimits(
   const ratesKnown = new Promise<void>((resolve) => {
     void watchKeys(client, { range: prefix(layout.limitKeepers), signal }, ({ kvs }) => {
       if (signal.aborted) return true;
-      limits.keeper = view = { clock, groupRate: strictestRate(kvs) };
+      view = { clock, groupRate: strictestRate(kvs) };
+      limits.keeper = view;
       wake();
       resolve();
       return false;

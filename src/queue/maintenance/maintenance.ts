@@ -121,7 +121,8 @@ export class QueueMaintenance {
     const rate = this.#context.groups.defaults.groupRate;
     if (!candidacy || candidacy.groupRates.some((each) => isSameRate(each, rate))) return;
     candidacy.groupRates.push(rate);
-    const loops = (candidacy.catchUp.limitLoops ??= new Map<MaintenanceTask, TaskLoop>());
+    candidacy.catchUp.limitLoops ??= new Map<MaintenanceTask, TaskLoop>();
+    const loops = candidacy.catchUp.limitLoops;
     this.#campaign(candidacy, {
       prefix: layout.limitKeepers,
       spec: { ...exclusive, ...ticketSpec(noOlderTicket, rate && { rate }) },

@@ -144,7 +144,8 @@ class DelayedPromotion {
   /** Most passes start where the last one ended, because etcd also visits the keys of promoted jobs. */
   #startOfSearch(now: number): number {
     if (now - this.#resyncedAt >= resyncMs || now < this.#searchedBackAt) {
-      this.#resyncedAt = this.#searchedBackAt = now;
+      this.#resyncedAt = now;
+      this.#searchedBackAt = now;
       return 0;
     }
     if (now - this.#searchedBackAt < aheadMs) return Math.min(this.#from, now);

@@ -162,7 +162,9 @@ export class GroupPromotion {
     while (!signal.aborted && (await fill().then(() => false, shouldRetry)))
       await (fills.retrying ??= retry(runtime, fill, { signal, shouldRetry, isBackground: true })
         .catch(() => {})
-        .then(() => (fills.retrying = undefined)));
+        .then(() => {
+          fills.retrying = undefined;
+        }));
     if (fills.waiting.isEmpty) fills.running--;
     else fills.waiting.shift()?.();
     if (!fills.due.has(key)) fills.latest.delete(key);

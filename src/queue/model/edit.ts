@@ -48,7 +48,8 @@ export async function editJob<T>(
       );
       if (ownTurn)
         await sleep(runtime, backoffMs(runtime, attempts - conflictsBeforeTurn, conflictBackoff), { signal });
-      const key = (ownTurn ??= layout.turnsOf(id) + runtime.id().toString(16));
+      ownTurn ??= layout.turnsOf(id) + runtime.id().toString(16);
+      const key = ownTurn;
       const requesting = wait
         .race(client.session())
         .then(({ leaseId }) => store.put(key, '', { lease: leaseId, signal }));

@@ -357,6 +357,7 @@ export class Lanes {
   }
 
   lane(priority: number): Lane {
-    return (this.#lanes[priority] ??= new Lane(this.prefix, this.floors, priority));
+    this.#lanes[priority] ??= new Lane(this.prefix, this.floors, priority);
+    return this.#lanes[priority];
   }
 }

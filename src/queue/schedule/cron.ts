@@ -25,7 +25,8 @@ let cronParser: typeof Croner | undefined;
 
 /** Imports the parser lazily, so that applications without cron schedules never load it. */
 export async function loadCronParser(): Promise<typeof Croner> {
-  return (cronParser ??= await import('croner'));
+  cronParser ??= await import('croner');
+  return cronParser;
 }
 
 /** @throws RangeError */

@@ -32,7 +32,9 @@ export class ProgressWriter {
   }
 
   #start(report: string): Promise<void> {
-    this.#inFlight = this.#write(report).finally(() => (this.#inFlight = undefined));
+    this.#inFlight = this.#write(report).finally(() => {
+      this.#inFlight = undefined;
+    });
     return this.#inFlight;
   }
 }

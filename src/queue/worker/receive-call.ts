@@ -203,7 +203,8 @@ export class StartToken {
   /** @param supply the tokens of the worker's own `rate` */
   constructor(context: QueueContext, supply?: TokenSupply) {
     this.#context = context;
-    this.#default = this.#supply = supply;
+    this.#default = supply;
+    this.#supply = supply;
   }
 
   /** Returns the tokens of the rate that applies now, and gives up a reservation of an earlier rate. */
@@ -212,7 +213,8 @@ export class StartToken {
     if (supply === this.#supply) return supply;
     this.refund();
     this.#supply?.returnUnused();
-    return (this.#supply = supply);
+    this.#supply = supply;
+    return this.#supply;
   }
 
   get isReserved(): boolean {
@@ -248,10 +250,13 @@ export class StartToken {
     const supply = this.currentSupply();
     if (!supply || this.tryReserve()) return true;
     if (this.#wait) return false;
-    const wait = (this.#wait = Wait.start(this.#context.client.runtime, {}, 'rate'));
+    const wait = Wait.start(this.#context.client.runtime, {}, 'rate');
+    this.#wait = wait;
     wait.abortOn(this.#context.client.closing);
     try {
-      await supply.reserve(wait, onRetry, (reservation) => (this.#reservation = reservation));
+      await supply.reserve(wait, onRetry, (reservation) => {
+        this.#reservation = reservation;
+      });
       return !wait.ended.aborted;
     } catch (error) {
       if (error !== undefined) throw error;

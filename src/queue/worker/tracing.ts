@@ -19,7 +19,9 @@ export function reportReceiving<T extends object>(
       if (isConclaveError(error, 'WAIT_TIMEOUT')) return undefined;
       throw error;
     }),
-    (delivery) => (receiving.facts.hold = delivery),
+    (delivery) => {
+      receiving.facts.hold = delivery;
+    },
   );
   return received;
 }

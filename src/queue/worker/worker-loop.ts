@@ -94,7 +94,9 @@ export async function runSlot(worker: Worker): Promise<void> {
   let next: Promise<Delivery> | undefined;
   const requestNext = (): void => {
     if (isStopped()) return;
-    outsideCallbacks(() => void (next = receive({ signal }, slot)));
+    outsideCallbacks(() => {
+      next = receive({ signal }, slot);
+    });
     // The next iteration handles errors, but rejected credentials also keep the settlement from ending.
     next?.catch((error: unknown) => isAwaitingCredentials(error) && supervisor.stopOrReport(error));
   };

@@ -166,7 +166,9 @@ export class ConfigWatcher {
   }
 
   async #watch(): Promise<void> {
-    const onConfirmed = (readAt: number): void => void (this.#confirmedAt = readAt);
+    const onConfirmed = (readAt: number): void => {
+      this.#confirmedAt = readAt;
+    };
     const { store } = this.#client;
     const { key, target } = this.#spec;
     const onReadError = (error: unknown): void => {

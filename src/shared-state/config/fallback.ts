@@ -17,8 +17,12 @@ export class Fallback<T> {
       return;
     }
     this.#checking = valid.then(
-      (checked) => (this.#state = { valid: checked }),
-      (validationError: unknown) => (this.#state = { validationError }),
+      (checked) => {
+        this.#state = { valid: checked };
+      },
+      (validationError: unknown) => {
+        this.#state = { validationError };
+      },
     );
   }
 

@@ -82,7 +82,9 @@ export class MemberValue {
 
   /** Resolves when an update is added. Only one caller can wait at a time. */
   untilUpdated(): Promise<void> {
-    return new Promise((resolve) => (this.#onUpdate = resolve));
+    return new Promise((resolve) => {
+      this.#onUpdate = resolve;
+    });
   }
 
   /** Records that etcd has stored an update, which supersedes the earlier ones. */

@@ -111,7 +111,9 @@ export class ClusterIdentity {
    *   endpoint refused the probe
    */
   async choose(endpoint: string): Promise<TransportError | undefined> {
-    this.#choosing ??= this.#choose().finally(() => (this.#choosing = undefined));
+    this.#choosing ??= this.#choose().finally(() => {
+      this.#choosing = undefined;
+    });
     const survey = await this.#choosing;
     return this.isChosen ? survey.rejectionBy(endpoint) : (this.#conflict ?? survey.failure(endpoint));
   }
@@ -187,7 +189,8 @@ export class ClusterIdentity {
   }
 
   #adopt(header: Header): void {
-    this.#provisional = this.#conflict = undefined;
+    this.#provisional = undefined;
+    this.#conflict = undefined;
     const before = this.id;
     this.id = header.clusterId;
     if (before === undefined || before === this.id) return;

@@ -397,7 +397,9 @@ export class KeepAlive {
       this.remove(lease);
       return lease.listener.gone();
     }
-    this.#failures = lease.rejections = lease.backoffUntil = 0;
+    this.#failures = 0;
+    lease.rejections = 0;
+    lease.backoffUntil = 0;
     this.#endpoints.succeeded(endpoint);
     lease.ttlMs = ttlSeconds * 1_000;
     lease.expiresAt = sent.at + lease.ttlMs;

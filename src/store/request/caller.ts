@@ -332,7 +332,9 @@ export class Caller {
 
   #limit(call: Call<unknown>, timeoutMs: number, onDue: () => void): Timer {
     if (!call.skipsStalls) return this.#runtime.setTimer(timeoutMs, onDue, { isLimit: true });
-    return clockWithoutStalls(this.#runtime, (ms) => (call.until += ms)).setTimer(timeoutMs, onDue);
+    return clockWithoutStalls(this.#runtime, (ms) => {
+      call.until += ms;
+    }).setTimer(timeoutMs, onDue);
   }
 
   /**
@@ -343,7 +345,9 @@ export class Caller {
     const now = this.#runtime.now();
     if (now - this.#clusterCheckedAt < clusterCheckIntervalMs || this.#closed) return;
     this.#clusterCheckedAt = now;
-    this.call('txn', raftNoOpTxn, unthrottled).catch(() => (this.#clusterCheckedAt = -Infinity));
+    this.call('txn', raftNoOpTxn, unthrottled).catch(() => {
+      this.#clusterCheckedAt = -Infinity;
+    });
   }
 
   /** Returns how long to wait for one member before failing over to another. */

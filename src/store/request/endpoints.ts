@@ -129,7 +129,8 @@ export class Endpoints {
   succeeded(endpoint: string, wroteAt?: number): void {
     const health = this.#find(endpoint);
     if (!health) return;
-    health.failures = health.avoidUntil = 0;
+    health.failures = 0;
+    health.avoidUntil = 0;
     if (wroteAt !== undefined)
       health.writeMs = Math.max(this.#runtime.now() - wroteAt, latencyDecay * health.writeMs);
     if (health !== this.#current) return;

@@ -161,7 +161,10 @@ export class Failover {
       const options = { signal: ended, requireLeader: true };
       const { header } = await transport.unary(endpoint, 'txn', memberProbe, options);
       if (ended.aborted || !highWater.observe(header)) return;
-      if (endpoint !== silent) return void (silence.alternative ??= endpoint);
+      if (endpoint !== silent) {
+        silence.alternative ??= endpoint;
+        return;
+      }
       this.#endSilence(silent);
       this.#abandonEarlierTerms();
     } catch (error) {

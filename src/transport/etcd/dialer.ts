@@ -78,8 +78,9 @@ export class Dialer {
       },
       onDraining: () => onDraining(probe),
       // gRPC's keepalive specification (proposal A8) doubles the interval for new connections.
-      onTooManyPings: () =>
-        (this.#pingEveryMs = Math.max(this.#pingEveryMs, Math.min(2 * everyMs, maxPingEveryMs))),
+      onTooManyPings: () => {
+        this.#pingEveryMs = Math.max(this.#pingEveryMs, Math.min(2 * everyMs, maxPingEveryMs));
+      },
     });
   }
 }

@@ -82,7 +82,8 @@ export class Cache {
     // The first call starts the turn's clock. The second yields if creating the snapshot used up the turn, so
     // that the caller builds its view in a separate block.
     void this.#runtime.untilLoopTurns?.();
-    const snapshot = (this.#snapshot = this.#createSnapshot());
+    const snapshot = this.#createSnapshot();
+    this.#snapshot = snapshot;
     await this.#runtime.untilLoopTurns?.();
     return snapshot;
   }

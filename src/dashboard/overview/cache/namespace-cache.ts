@@ -110,7 +110,8 @@ export class NamespaceCache {
     const load = async (kvs: Iterable<KeyValue>): Promise<Map<string, CacheEntry>> => {
       const loaded = new Map<string, CacheEntry>();
       await mapInTurns(this.#store.runtime, kvs, (kv) => apply(loaded, start, { type: 'put', kv }));
-      return (this.#folders[folder] = loaded);
+      this.#folders[folder] = loaded;
+      return this.#folders[folder];
     };
     const known = await readAll(this.#store, prefix(start), { signal });
     let entries = await load(known.kvs);

@@ -93,12 +93,10 @@ export class JobListReader implements PageReader<JobListRequest, JobListData> {
     }
     const options = { state, group, after, limit: jobsPerPage };
     let values: readonly JobValues[] = [];
-    const { jobs, next } = await listJobs(
-      this.#conclave.store,
-      layout,
-      options,
-      async (_, reads) => (values = await this.#readValues(reads)),
-    );
+    const { jobs, next } = await listJobs(this.#conclave.store, layout, options, async (_, reads) => {
+      values = await this.#readValues(reads);
+      return values;
+    });
     // A listed outcome lacks the times that are stored with it.
     const rows =
       state === 'completed'

@@ -32,7 +32,10 @@ export function searchReader(store: Store, nextPage: NextPage): PageReader<Searc
 
   async function read({ namespace, name, ...options }: SearchRequest): Promise<SearchResult> {
     const startedAt = runtime.now();
-    if (startedAt - readAt > maxIdleMs) scan = finished = undefined;
+    if (startedAt - readAt > maxIdleMs) {
+      scan = undefined;
+      finished = undefined;
+    }
     readAt = startedAt;
     if (finished && startedAt < repeatAt) return finished;
     scan ??= { search: new JobSearch(store, new QueueLayout(namespace, name), options), keys: [], tookMs: 0 };
@@ -45,7 +48,8 @@ export function searchReader(store: Store, nextPage: NextPage): PageReader<Searc
     repeatAt = runtime.now() + Math.max(sliceMs, scan.tookMs / maxDutyCycle);
     scan = undefined;
     const next = search.isAtEnd ? undefined : search.cursor;
-    return (finished = { keys, next, progress: { ...progress, finishedAt: isoTime(runtime.wallNow()) } });
+    finished = { keys, next, progress: { ...progress, finishedAt: isoTime(runtime.wallNow()) } };
+    return finished;
   }
   return { isSelfPaced: true, read };
 }

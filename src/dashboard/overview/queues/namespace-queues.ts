@@ -142,7 +142,9 @@ export class NamespaceQueues {
       prefix(queue.layout.jobs),
       { exclude: ['put'] },
       {
-        created: () => (queue.rates = new Rates()),
+        created: () => {
+          queue.rates = new Rates();
+        },
         events: (_, events) => queue.rates?.onFinished(events.map(({ kv }) => kv.key)),
         ended: () => {
           queue.rates = undefined;

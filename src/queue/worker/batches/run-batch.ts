@@ -46,7 +46,9 @@ export async function runBatch(deliveries: readonly Delivery[], run: BatchRun): 
   const { drain } = supervisor;
   const unwanted = whenAllUnwanted(deliveries);
   let finish: (failure: Failure | undefined) => void = () => {};
-  const outcome = new Promise<Failure | undefined>((resolve) => (finish = resolve));
+  const outcome = new Promise<Failure | undefined>((resolve) => {
+    finish = resolve;
+  });
   // The attempts start before the handler does, because it may settle a job immediately.
   const settled = deliveries.map((delivery) => handleJob(delivery, outcome, supervisor));
 

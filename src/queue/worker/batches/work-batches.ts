@@ -124,7 +124,9 @@ class BatchWorker {
     const { signal } = this.#supervisor.stop;
     whenAborted(signal, () => this.#wake());
     while (!signal.aborted) {
-      const woken = new Promise<void>((resolve) => (this.#wake = resolve));
+      const woken = new Promise<void>((resolve) => {
+        this.#wake = resolve;
+      });
       const delayMs = this.#advance();
       if (delayMs === 0) continue;
       const timer = delayMs === Infinity ? undefined : runtime.setTimer(Math.ceil(delayMs), this.#wake);
@@ -164,7 +166,8 @@ class BatchWorker {
   #start(deliveries: readonly Delivery[]): void {
     const { client } = this.#context;
     this.#free--;
-    const startedAt = (this.#startedAt = client.runtime.now());
+    const startedAt = client.runtime.now();
+    this.#startedAt = startedAt;
     // The next claim is requested in the turn that settles this batch, so that one request does both.
     const onHandled = (): void => {
       this.#free++;

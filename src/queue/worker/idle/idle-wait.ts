@@ -143,7 +143,13 @@ export class IdleWait {
   async #nextChange(revision: bigint, signal: AbortSignal): Promise<PositionChange | undefined> {
     while (!this.#check?.isDue) {
       const change = this.#changes.shift();
-      if (!change) await raceSignal(new Promise<void>((resolve) => (this.#notify = resolve)), signal);
+      if (!change)
+        await raceSignal(
+          new Promise<void>((resolve) => {
+            this.#notify = resolve;
+          }),
+          signal,
+        );
       else if (change.revision > revision && (change.kind !== 'jobs' || this.#watch.isWatchingJobs))
         return change;
     }

@@ -39,9 +39,10 @@ export class IdleWorker {
     const { client, waitQueue } = this.#context;
     const title = `worker of ${waitQueue.title}`;
     const request = { waitQueues: [waitQueue], title, spec: this.#spec, views: client.idleViews };
-    return (this.#ticket ??= await withLeaseCapacity(session, { keys: 1, signal }, (owner) =>
+    this.#ticket ??= await withLeaseCapacity(session, { keys: 1, signal }, (owner) =>
       createTicket({ ...request, reads: 'nothing', session: owner }, { signal, also }),
-    ));
+    );
+    return this.#ticket;
   }
 
   /**
@@ -62,7 +63,12 @@ export class IdleWorker {
     ]);
     const sentAt = client.runtime.now();
     let reading: Reading | undefined;
-    const ticket = await this.join(session, signal, { reads, onRead: (read) => (reading = read) });
+    const ticket = await this.join(session, signal, {
+      reads,
+      onRead: (read) => {
+        reading = read;
+      },
+    });
     if (reading?.revision !== ticket.createRevision) return undefined;
     const found = await finish(reading, signal, 1);
     this.#joined = positionIn(this.#context, ticket, { ...found, sentAt });
@@ -100,14 +106,16 @@ export class IdleWorker {
   /** Records that a claim has removed the ticket. */
   markLeft(): void {
     this.#ticket?.markRemoved(true);
-    this.#ticket = this.#joined = undefined;
+    this.#ticket = undefined;
+    this.#joined = undefined;
   }
 
   /** Leaves the wait queue without a job, in the background. */
   leave(): void {
     if (!this.#ticket) return;
     this.#ticket.session.runInBackground(leaveWaitQueue(this.#ticket));
-    this.#ticket = this.#joined = undefined;
+    this.#ticket = undefined;
+    this.#joined = undefined;
     this.#watch.close();
   }
 }

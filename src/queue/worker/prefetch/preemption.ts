@@ -68,12 +68,14 @@ export class Preemption {
     this.#priority = Infinity;
     this.#revisionByRank.clear();
     this.#groupWatch?.cancel();
-    this.#groupWatch = this.#pausedGroups = undefined;
+    this.#groupWatch = undefined;
+    this.#pausedGroups = undefined;
   }
 
   #watchGroups(oldest: Delivery): void {
     const { client, layout } = this.#context;
-    const paused = (this.#pausedGroups = new Map<string, bigint>());
+    const paused = new Map<string, bigint>();
+    this.#pausedGroups = paused;
     const listener = this.#listener((revision, events) => {
       for (const { type, kv } of events) {
         const { group, name } = layout.limitIn(toText(kv.key));

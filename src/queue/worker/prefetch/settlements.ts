@@ -15,7 +15,9 @@ export class Settlements {
    */
   async overlap(handle: (onHandled: () => void) => Promise<void>): Promise<void> {
     let onHandled = (): void => {};
-    const handled = new Promise<void>((resolve) => (onHandled = resolve));
+    const handled = new Promise<void>((resolve) => {
+      onHandled = resolve;
+    });
     const settled = handle(onHandled);
     void settled.then(onHandled); // the handler may never be called
     await handled;

@@ -72,7 +72,10 @@ export class IpcChannel<Remote extends Calls<Remote>, Local extends Calls<Local>
   receive(received: unknown): void {
     if (typeof received !== 'object' || received === null || !('conclave' in received)) return;
     const message = received as Message;
-    if (message.conclave === 'call') return void this.#serve(message);
+    if (message.conclave === 'call') {
+      void this.#serve(message);
+      return;
+    }
     const pending = this.#pending.get(message.id);
     this.#pending.delete(message.id);
     try {

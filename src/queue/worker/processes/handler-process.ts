@@ -255,7 +255,9 @@ export class HandlerProcess {
           unpackJson(await this.#channel.call('runStep', call), `${queue}: step`),
         ),
       commit: (ops) => delivery().commit(ops),
-      crashing: (error) => void (this.#crash = { cause: unpackError(error) }),
+      crashing: (error) => {
+        this.#crash = { cause: unpackError(error) };
+      },
     };
   }
 

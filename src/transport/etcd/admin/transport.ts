@@ -67,7 +67,9 @@ export class EtcdAdmin implements AdminTransport {
     const etcd3 = await this.#loaded();
     const end: { error?: TransportError } = {};
     let fail: (error: TransportError) => void = () => {};
-    const ended = new Promise<never>((_, reject) => (fail = reject));
+    const ended = new Promise<never>((_, reject) => {
+      fail = reject;
+    });
     ended.catch(() => {}); // the error is also reported through `end`
     const call = this.#calls.begin(endpoint, (error) => {
       end.error = error;
@@ -104,7 +106,8 @@ export class EtcdAdmin implements AdminTransport {
   }
 
   #loaded(): Promise<Etcd3> {
-    return (this.#etcd3 ??= loadEtcd3().catch(notLoaded));
+    this.#etcd3 ??= loadEtcd3().catch(notLoaded);
+    return this.#etcd3;
   }
 
   /** Runs `work` on the channel of an endpoint, and discards the channel if the connection failed. */

@@ -81,7 +81,9 @@ export class Attempt {
       if (this.#stopping.aborted && !this.#isFinished) this.#parent.notify('promiseRetry');
       return !this.#stopping.aborted;
     };
-    const onSettled = (): void => void (this.#mayFail = false);
+    const onSettled = (): void => {
+      this.#mayFail = false;
+    };
     const stopping = this.#stopping;
     return {
       ...this.#job,
@@ -120,7 +122,10 @@ export class Attempt {
     let working: Promise<unknown> | undefined;
     this.#steps.set(
       call,
-      AsyncResource.bind(() => (working = Promise.resolve().then(() => work()))),
+      AsyncResource.bind(() => {
+        working = Promise.resolve().then(() => work());
+        return working;
+      }),
     );
     try {
       return await this.#call('step', name, call);

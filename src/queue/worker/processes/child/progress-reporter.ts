@@ -30,7 +30,8 @@ export class ProgressReporter<T> {
 
   /** Resolves when this value or a later one is stored. */
   report(value: T): Promise<void> {
-    const next = (this.#next ??= reportOf(value));
+    this.#next ??= reportOf(value);
+    const next = this.#next;
     next.value = value;
     this.#sendIfDue();
     return next.done;
@@ -58,7 +59,9 @@ export class ProgressReporter<T> {
 
 function reportOf<T>(value: T): Report<T> {
   let settleAs: Report<T>['settleAs'] = () => {};
-  const done = new Promise<void>((resolve) => (settleAs = resolve));
+  const done = new Promise<void>((resolve) => {
+    settleAs = resolve;
+  });
   done.catch(() => {}); // a CPU-bound loop does not await it, and it may reject during the next job
   return { value, done, settleAs };
 }
