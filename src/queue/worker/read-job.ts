@@ -100,7 +100,7 @@ async function validateJob(
     const isUnknown = options.types && hasUndeclaredType(body.value, options.types);
     const deferral = isUnknown ? afterUnknownType(client.runtime, job.record, error) : undefined;
     const verdict = deferral ?? afterFailure(client.runtime, job, { error, reason });
-    return drop(context, job, verdict).finally(() => call?.worker?.onError(error));
+    return drop(context, job, verdict).finally(() => call?.runner?.onError(error));
   }
   return drop(context, job, returned);
 }
@@ -174,11 +174,11 @@ async function interruptible<T>(
   if (messages.forced || !session.isAlive()) interrupt();
   const forget = [whenAborted(closing, interrupt)];
   if (signal) forget.push(whenAborted(signal, interrupt));
-  const stop = call?.worker?.stop ?? call?.wait.ended;
+  const stop = call?.runner?.stop ?? call?.wait.ended;
   const onStop = (): void => {
     // A later call inherits the job, or a caller that polls with a short timeout would never get one.
     const mayBeInherited =
-      !call?.worker && (isConclaveError(stop?.reason, 'WAIT_TIMEOUT') || pending.all.length > 0);
+      !call?.runner && (isConclaveError(stop?.reason, 'WAIT_TIMEOUT') || pending.all.length > 0);
     if (!mayBeInherited) interrupt();
     else if (timeoutMs === Infinity)
       timer = runtime.setTimer(defaultDrainTimeoutMs, interrupt, { background: true });

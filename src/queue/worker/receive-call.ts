@@ -13,14 +13,14 @@ import type { Delivery } from './delivery.js';
 export interface ReceiveCall {
   readonly wait: Wait;
   /** Undefined for a call of `Queue.receive`. */
-  readonly worker: WorkerSlot | undefined;
+  readonly runner: Runner | undefined;
   readonly token: StartToken;
   /** Aborts when the queue's limits are no longer those under which the call started. */
   readonly outdated: Cancellation;
 }
 
 /** One of the `concurrency` loops of a `work` call. */
-export interface WorkerSlot {
+export interface Runner {
   /** The token that the worker spends when its handler starts. @default a token that the call itself spends */
   readonly token: StartToken | undefined;
   /** Makes the call return undefined instead of starting over under new limits. @default false */
@@ -35,9 +35,9 @@ export interface WorkerSlot {
 /** Follows the progress of calls that have no job yet. */
 export interface ClaimListener {
   /** Called when a job is claimed for the call, before it is read and validated. */
-  claimed(slot: WorkerSlot, claim: ClaimReport): void;
+  claimed(runner: Runner, claim: ClaimReport): void;
   /** Called if that job is not delivered. */
-  dropped(slot: WorkerSlot): void;
+  dropped(runner: Runner): void;
   /** Called if the call has ended during the `tookMs` in which that job was read and validated. */
   missed(tookMs: number): void;
   /** Called when no job is left that this process could claim. */
@@ -89,8 +89,8 @@ export class PendingReceives {
   }
 
   /** A worker asks for its next job as it settles the previous one. The caller of `receive` may never return. */
-  get worker(): WorkerSlot | undefined {
-    return this.#all.find(({ worker }) => worker)?.worker;
+  get runner(): Runner | undefined {
+    return this.#all.find(({ runner }) => runner)?.runner;
   }
 
   add(receive: PendingReceive): void {
@@ -186,7 +186,7 @@ export class PendingReceives {
 }
 
 /**
- * The rate limit token for the next job of one worker slot. It is reserved once a job is ready, before the
+ * The rate limit token for the next job of one runner. It is reserved once a job is ready, before the
  * job is claimed, and spent when the handler starts. A throttled job therefore stays in the queue, and an
  * idle worker holds no token. While no rate applies, reserving and spending always succeed.
  */
@@ -310,7 +310,7 @@ export class StartToken {
  * Records a transient error for the call's timeout message. A worker is also notified if etcd is over quota,
  * because that lasts until an operator intervenes.
  */
-export function noteRetry({ wait, worker }: ReceiveCall, queue: string, cause: unknown): void {
+export function noteRetry({ wait, runner }: ReceiveCall, queue: string, cause: unknown): void {
   if (!isSpaceExceeded(cause)) {
     wait.setReason(String(cause));
     return;
@@ -320,5 +320,5 @@ export function noteRetry({ wait, worker }: ReceiveCall, queue: string, cause: u
     'etcd, then run "etcdctl alarm disarm". ' +
     'See "etcd is over quota" in docs/operations/runbooks.md.';
   wait.setReason(text);
-  worker?.onError(new ResourceExhaustedError(`${queue}: ${text}`, { cause }));
+  runner?.onError(new ResourceExhaustedError(`${queue}: ${text}`, { cause }));
 }

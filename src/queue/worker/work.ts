@@ -6,7 +6,7 @@ import type { JobHandler } from './job-handlers.js';
 import { Prefetcher } from './prefetch/prefetcher.js';
 import { Settlements } from './prefetch/settlements.js';
 import { supervisorOptionNames, type WorkerContext, WorkerSupervisor } from './supervisor.js';
-import { type Consumer, type Receive, runSlot } from './worker-loop.js';
+import { type Consumer, type Receive, runJobs } from './worker-loop.js';
 
 export interface WorkOptions<T = unknown, Result = unknown> {
   /** The maximum number of jobs that this call runs concurrently. @default 1 */
@@ -68,9 +68,9 @@ export const knownOptions: readonly (keyof WorkOptions)[] = [
 const maxPrefetch = 1_000;
 
 /**
- * Implements `Queue.work`: checks the options, and starts the slots.
+ * Implements `Queue.work`: checks the options, and starts the runners.
  *
- * @param wrap adds a step to each receive of a slot, but not to the claims that prefetch jobs
+ * @param wrap adds a step to each receive of a runner, but not to the claims that prefetch jobs
  */
 export async function work(
   context: WorkerContext,
@@ -93,11 +93,11 @@ export async function work(
   const prefetcher =
     prefetch > 0 ? new Prefetcher(context, { prefetch, concurrency, signal, consumer }) : undefined;
   const settlements = prefetcher && new Settlements(prefetch);
-  const receive = wrap((wait, slot) =>
-    prefetcher ? prefetcher.receive(slot) : consumer.receive(wait, slot),
+  const receive = wrap((wait, runner) =>
+    prefetcher ? prefetcher.receive(runner) : consumer.receive(wait, runner),
   );
   const run = async (): Promise<void> => {
-    await runSlot({ context, supervisor, receive, handler, settlements });
+    await runJobs({ context, supervisor, receive, handler, settlements });
     await settlements?.drain();
     await prefetcher?.drain();
   };

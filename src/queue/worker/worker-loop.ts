@@ -1,18 +1,18 @@
 /**
  * A worker's loop: wait, claim, run, settle.
  *
- * `Queue.work` starts `concurrency` slots, and each runs one job at a time (`runSlot`). The slots do not fetch their
+ * `Queue.work` starts `concurrency` runners, and each runs one job at a time (`runJobs`). The runners do not fetch their
  * own jobs, because they would compete for the same ones. The `Consumer` of their `Queue` object fetches for all.
  *
- * 1. Wait. A free slot calls `Consumer.receive`, and its call becomes pending. While any call is pending, the
+ * 1. Wait. A free runner calls `Consumer.receive`, and its call becomes pending. While any call is pending, the
  *    consumer searches for the first ready jobs. If there are none, it joins etcd's wait queue of idle workers.
  * 2. Claim. One transaction marks a job as running for each call, and creates its claim key under the session's
  *    lease. Only one process can win a job. Each call then gets a `Delivery`, which is a hold on that key.
- * 3. Run. The slot calls the handler with the delivery.
+ * 3. Run. The runner calls the handler with the delivery.
  * 4. Settle. One transaction applies the handler's outcome and deletes the claim key, if that still exists. If the
  *    process has died or lost its session instead, the queue's maintenance returns the job, so it may run again.
  *
- * `Queue.receive` and `Queue.workBatches` share steps 1 and 2, and do not use `runSlot`. These can delay a start:
+ * `Queue.receive` and `Queue.workBatches` share steps 1 and 2, and do not use `runJobs`. These can delay a start:
  *
  * - With `maxRunning`, a job needs a *permit* while it runs. With a rate limit, it needs a *token* to start.
  * - A *group*, such as the jobs of one tenant, has limits of its own. Its jobs become ready only within them.
@@ -61,41 +61,41 @@ import {
   type ReceiveCall,
   type ReceiveResult,
   StartToken,
-  type WorkerSlot,
+  type Runner,
 } from './receive-call.js';
 import { settle } from './settle.js';
 import type { WorkerSupervisor } from './supervisor.js';
 
-/** What the slots of one `work` call share. */
+/** What the runners of one `work` call share. */
 interface Worker {
   readonly context: QueueContext;
   readonly supervisor: WorkerSupervisor;
   /** `Consumer.receive`. With `prefetch`, a buffer of claimed jobs is in between. */
   readonly receive: Receive;
   readonly handler: JobHandler;
-  /** With `prefetch`, lets a slot start its next job while earlier jobs are being settled. */
+  /** With `prefetch`, lets a runner start its next job while earlier jobs are being settled. */
   readonly settlements: Settlements | undefined;
 }
 
-export type Receive = (options: { readonly signal: AbortSignal }, slot: WorkerSlot) => Promise<Delivery>;
+export type Receive = (options: { readonly signal: AbortSignal }, runner: Runner) => Promise<Delivery>;
 
 /** Runs jobs sequentially until the supervisor stops the worker. Never rejects. */
-export async function runSlot(worker: Worker): Promise<void> {
+export async function runJobs(worker: Worker): Promise<void> {
   const { context, supervisor, receive, settlements } = worker;
   const { runtime } = context.client;
   const { signal } = supervisor.stop;
   const isStopped = (): boolean => signal.aborted;
-  // Under a rate limit, the consumer reserves this token before a claim, and the slot spends it.
+  // Under a rate limit, the consumer reserves this token before a claim, and the runner spends it.
   const token = new StartToken(context, supervisor.tokens);
   // The consumer is shared, so it runs in the async context of whichever call started it.
   const onError = AsyncResource.bind((error: unknown) => supervisor.reportWhileWaiting(error));
-  const slot: WorkerSlot = { token, onError, stop: signal };
+  const runner: Runner = { token, onError, stop: signal };
   /** The next job, requested while the previous one is being settled, so that one request does both. */
   let next: Promise<Delivery> | undefined;
   const requestNext = (): void => {
     if (isStopped()) return;
     outsideCallbacks(() => {
-      next = receive({ signal }, slot);
+      next = receive({ signal }, runner);
     });
     // The next iteration handles errors, but rejected credentials also keep the settlement from ending.
     next?.catch((error: unknown) => isAwaitingCredentials(error) && supervisor.stopOrReport(error));
@@ -104,7 +104,7 @@ export async function runSlot(worker: Worker): Promise<void> {
   for (let failures = 0; !isStopped();) {
     let delivery: Delivery | undefined;
     try {
-      const receiving = next ?? receive({ signal }, slot);
+      const receiving = next ?? receive({ signal }, runner);
       next = undefined;
       delivery = await receiving; // steps 1 and 2
       failures = 0;
@@ -163,7 +163,7 @@ async function runAndSettle(worker: Worker, delivery: Delivery, onHandled: () =>
   );
 }
 
-// The consumer, which does steps 1 and 2 for all slots
+// The consumer, which does steps 1 and 2 for all runners
 
 /**
  * A consumer starts with `searching`. With a backlog, it alternates between `claiming` and `continuing`. When the jobs
@@ -223,17 +223,17 @@ export class Consumer {
   /** Returns undefined for a prefetch if the queue's limits change, because they may rule out prefetching. */
   receive(
     options: WaitOptions,
-    worker: WorkerSlot & { readonly isPrefetch: true },
+    runner: Runner & { readonly isPrefetch: true },
   ): Promise<Delivery | undefined>;
   /** Returns the next job. Rejects as soon as the wait is aborted, even if a claim is in flight. */
-  receive(options: WaitOptions, worker?: WorkerSlot): Promise<Delivery>;
-  async receive(options: WaitOptions, worker?: WorkerSlot): Promise<Delivery | undefined> {
+  receive(options: WaitOptions, runner?: Runner): Promise<Delivery>;
+  async receive(options: WaitOptions, runner?: Runner): Promise<Delivery | undefined> {
     const { client, layout, groups, maintenance } = this.#context;
     const wait = Wait.start(client.runtime, options, `${layout.title}: receive`);
     wait.abortOn(client.closing);
-    const keeper = worker ? undefined : keepProcessAlive(client.runtime); // a supervisor has its own
+    const keeper = runner ? undefined : keepProcessAlive(client.runtime); // a supervisor has its own
     if (wait.immediate) limitAttempt(client, wait);
-    const token = worker?.token ?? new StartToken(this.#context);
+    const token = runner?.token ?? new StartToken(this.#context);
     let endUse = (): void => {};
     try {
       wait.ended.throwIfAborted();
@@ -242,22 +242,22 @@ export class Consumer {
       for (;;) {
         const { key, outdated } = QueueLimits.of(this.#context);
         if (key || this.#context.options.groupRate) maintenance.keepLimits();
-        const call = { wait, worker, token, outdated };
+        const call = { wait, runner, token, outdated };
         const attempt = (): Promise<ReceiveResult> =>
           this.#claimer.needsPermits ? this.#waitWithPermit(call) : this.#wait(call);
         // A call with `timeoutMs: 0` must not miss jobs that maintenance is about to make ready.
         const catchUp = wait.immediate ? maintenance.catchUp : undefined;
         const result = await (catchUp ? catchUp.poll(wait, attempt) : attempt());
         if (result instanceof Delivery) {
-          // A slot spends its own token, when its handler starts.
-          if (worker?.token || token.spend() || (await token.spendLate(wait.ended, result.signal)))
+          // A runner spends its own token, when its handler starts.
+          if (runner?.token || token.spend() || (await token.spendLate(wait.ended, result.signal)))
             return result;
           await result[Symbol.asyncDispose]();
-        } else if (worker?.isPrefetch) return undefined;
+        } else if (runner?.isPrefetch) return undefined;
         else wait.clearReason(); // the call starts over under the new limits
       }
     } finally {
-      if (!worker?.token) token.refund();
+      if (!runner?.token) token.refund();
       endUse();
       keeper?.cancel();
       wait.end();
@@ -285,10 +285,10 @@ export class Consumer {
   }
 
   /** Makes the call pending. `#deliver` resolves it with a job. */
-  #wait({ wait, worker, token, outdated }: ReceiveCall, permit?: Hold): Promise<ReceiveResult> {
+  #wait({ wait, runner, token, outdated }: ReceiveCall, permit?: Hold): Promise<ReceiveResult> {
     return new Promise((resolve, reject) => {
       if (outdated.aborted) return resolve('limits changed');
-      const receive: PendingReceive = { wait, worker, token, outdated, permit, resolve, reject };
+      const receive: PendingReceive = { wait, runner, token, outdated, permit, resolve, reject };
       whenAborted(wait.ended, () => this.#abort(receive, wait.ended.reason));
       if (wait.ended.aborted) return;
       this.#pending.add(receive);
@@ -317,7 +317,7 @@ export class Consumer {
 
   // 1. Wait: the consumer searches for jobs
 
-  /** Runs until no call is pending. It continues while handlers run, if other slots are free. Never rejects. */
+  /** Runs until no call is pending. It continues while handlers run, if other runners are free. Never rejects. */
   async #fetchLoop(first: State): Promise<void> {
     let failures = 0;
     const stopListening = QueueLimits.of(this.#context).onChange(() => {
@@ -407,7 +407,7 @@ export class Consumer {
   async #join(signal: AbortSignal): Promise<State> {
     const session = await raceSignal(this.#context.client.session(), signal);
     const { immediate, all } = this.#pending;
-    if (immediate.length > 0 || !this.#pending.worker) return searching;
+    if (immediate.length > 0 || !this.#pending.runner) return searching;
     const limit = this.#claimer.searchLimit(all.length);
     const found = await this.#idleWorker.joinAndSearch(session, limit, signal);
     return found ? this.#onFound(found, session, immediate) : searching;
@@ -431,7 +431,7 @@ export class Consumer {
     this.#releaseSpares();
     if (this.#pending.all.length === 0) return searching;
     const session = await raceSignal(this.#context.client.session(), signal);
-    const position = await this.#idleWorker.waitForJobs(session, signal, this.#pending.worker?.stop);
+    const position = await this.#idleWorker.waitForJobs(session, signal, this.#pending.runner?.stop);
     if (position.jobs.length > 0) return { name: 'claiming', session, jobs: position.jobs, position };
     this.#idleWorker.leave();
     return idle;
@@ -448,7 +448,7 @@ export class Consumer {
     if (limits.size === 0) return { name: 'rechecking', jobs: found.jobs };
     const screened = found.jobs.slice(0, limits.size);
     // Isolation never delays `Queue.receive`, whose caller decides what runs concurrently.
-    const admitted = pending.worker ? this.#isolation.admit(screened) : screened;
+    const admitted = pending.runner ? this.#isolation.admit(screened) : screened;
     const isBlocked = typeof admitted === 'string';
     const jobs = isBlocked ? screened : admitted;
     const count = Math.min(jobs.length, pending.all.length, this.#claimer.shareOf(found, this.#running));
@@ -456,7 +456,7 @@ export class Consumer {
     // processes, they return one by one instead.
     if (position && !(this.#claimer.isCongested && position.joinedBacklog))
       wakeSuccessors(this.#context, position, count);
-    const receives = pending.take(count, ({ worker, token }) => !(worker && isBlocked) && token.tryReserve());
+    const receives = pending.take(count, ({ runner, token }) => !(runner && isBlocked) && token.tryReserve());
     if (receives.length > 0) return this.#claim(receives, { ...found, jobs }, limits);
     if (found.assumed) return searching;
     if (admitted === 'defer') return { name: 'deferring', jobs };
@@ -472,7 +472,7 @@ export class Consumer {
     found: Candidates,
     limits: PlannedClaim['limits'],
   ): Promise<State> {
-    const hasFreeSlots = this.#pending.all.length > 0;
+    const hasOtherCalls = this.#pending.all.length > 0;
     const leave = this.#idleWorker.moveToLeave();
     const wanted = receives.length;
     const plan = this.#claimer.plan(found, { wanted, running: this.#running, limits, leave });
@@ -486,7 +486,7 @@ export class Consumer {
     }
     this.#idleWorker.markLeft();
     if (found.jobs.length > claimed.length) this.#permits.adaptTo('some');
-    if (hasFreeSlots && plan.isShared) return idle; // the other idle workers get their share first
+    if (hasOtherCalls && plan.isShared) return idle; // the other idle workers get their share first
     return readAhead ? { name: 'continuing', readAhead } : joining;
   }
 
@@ -535,7 +535,7 @@ export class Consumer {
     try {
       const job = await readJob(this.#context, claimed, receive);
       if (job) {
-        if (receive?.wait.ended.aborted) receive.worker?.listener?.missed(runtime.now() - claimedAt);
+        if (receive?.wait.ended.aborted) receive.runner?.listener?.missed(runtime.now() - claimedAt);
         // Nothing is granted while the session is in doubt.
         if (!session.isValid()) await session.untilValid(session.signal);
       }
@@ -559,10 +559,10 @@ export class Consumer {
       if (isConclaveError(error, 'CONFLICT')) {
         receiver?.reject(error); // a newer version of Conclave wrote the job
         receiver = undefined;
-      } else if (session.isAlive()) receiver?.worker?.onError(error);
+      } else if (session.isAlive()) receiver?.runner?.onError(error);
       // Otherwise the claim was lost with the session, and another worker gets the job.
     }
-    receive?.worker?.listener?.dropped(receive.worker);
+    receive?.runner?.listener?.dropped(receive.runner);
     if (receiver) this.#pending.putBack([receiver]);
     onEnd(receiver);
   }
@@ -651,7 +651,7 @@ export class Consumer {
   /** Releases all tokens, and all permits but one, which is enough to wait with. */
   #releaseSpares(): void {
     this.#permits.adaptTo('none');
-    for (const { worker } of this.#pending.all) worker?.listener?.idle();
+    for (const { runner } of this.#pending.all) runner?.listener?.idle();
     this.#pending.keepPermits(1);
     this.#pending.refundTokens();
   }

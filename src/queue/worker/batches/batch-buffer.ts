@@ -137,15 +137,15 @@ export class BatchBuffer {
     const supervisor = this.#supervisor;
     const { signal } = this.#unneeded;
     const token = new StartToken(this.#context, supervisor.tokens);
-    const slot = { token, onError: this.#onError, stop: supervisor.stop.signal, listener: this.expected };
+    const runner = { token, onError: this.#onError, stop: supervisor.stop.signal, listener: this.expected };
     try {
-      const delivery = await this.#consumer.receive({ signal }, slot);
-      this.expected.arrived(slot, delivery);
+      const delivery = await this.#consumer.receive({ signal }, runner);
+      this.expected.arrived(runner, delivery);
       this.#failures = 0;
       supervisor.claimed();
       return { delivery, token };
     } catch (error) {
-      this.expected.dropped(slot);
+      this.expected.dropped(runner);
       token.refund();
       if (signal.aborted || supervisor.stop.signal.aborted) return undefined;
       // One error can reject all pending receives, and counts only once.

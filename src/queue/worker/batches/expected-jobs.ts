@@ -1,6 +1,6 @@
 import type { Runtime } from '../../../base/runtime.js';
 import type { Delivery } from '../delivery.js';
-import type { ClaimListener, ClaimReport, WorkerSlot } from '../receive-call.js';
+import type { ClaimListener, ClaimReport, Runner } from '../receive-call.js';
 
 /**
  * How long to wait for the next claim, in round trips. That covers acquiring a token, a permit or a group slot
@@ -14,7 +14,7 @@ export class ExpectedJobs implements ClaimListener {
   readonly #runtime: Runtime;
   readonly #onChange: () => void;
   /** The receives whose job is claimed, and is being read or validated. */
-  readonly #arriving = new Set<WorkerSlot>();
+  readonly #arriving = new Set<Runner>();
   /** The groups whose slots were freed by a recent batch, and whose next job has not arrived. */
   readonly #groups = new Set<string>();
   #groupsUntil = -Infinity;
@@ -45,18 +45,18 @@ export class ExpectedJobs implements ClaimListener {
     return this.#arriving.size > 0 ? 2 * this.#missedMs : 0;
   }
 
-  claimed(slot: WorkerSlot, { revision, readyRevision, roundTripMs, mayLeaveJobs }: ClaimReport): void {
+  claimed(runner: Runner, { revision, readyRevision, roundTripMs, mayLeaveJobs }: ClaimReport): void {
     const now = this.#runtime.now();
     this.#firstRevision ??= revision;
     const wasWaiting = readyRevision < this.#firstRevision;
-    if (wasWaiting || (this.#groups.size > 0 && now < this.#groupsUntil)) this.#arriving.add(slot);
+    if (wasWaiting || (this.#groups.size > 0 && now < this.#groupsUntil)) this.#arriving.add(runner);
     this.#graceMs = Math.max(minGraceMs, graceInRoundTrips * roundTripMs);
     const hasBacklog = mayLeaveJobs && wasWaiting;
     this.#backlogUntil = hasBacklog ? now + this.#graceMs : -Infinity;
   }
 
-  dropped(slot: WorkerSlot): void {
-    this.#arriving.delete(slot);
+  dropped(runner: Runner): void {
+    this.#arriving.delete(runner);
     this.#onChange();
   }
 
@@ -69,8 +69,8 @@ export class ExpectedJobs implements ClaimListener {
     this.#onChange();
   }
 
-  arrived(slot: WorkerSlot, { job }: Delivery): void {
-    this.#arriving.delete(slot);
+  arrived(runner: Runner, { job }: Delivery): void {
+    this.#arriving.delete(runner);
     if (job.body.group !== undefined) this.#groups.delete(job.body.group);
   }
 

@@ -3,11 +3,11 @@ import type { Timer } from '../../../base/runtime.js';
 import { QueueLimits } from '../../limits/queue-limits.js';
 import type { QueueContext } from '../../model/context.js';
 import type { Delivery } from '../delivery.js';
-import type { WorkerSlot } from '../receive-call.js';
+import type { Runner } from '../receive-call.js';
 import type { Consumer } from '../worker-loop.js';
 import { Preemption } from './preemption.js';
 
-/** How long a prefetched job may wait for a slot before it is returned to the queue. */
+/** How long a prefetched job may wait for a runner before it is returned to the queue. */
 const maxWaitMs = 250;
 /** How long a prefetched job is expected to wait at most. The margin absorbs variation between jobs. */
 const plannedWaitMs = 100;
@@ -15,7 +15,7 @@ const plannedWaitMs = 100;
 const decay = 7 / 8;
 
 interface PrefetcherOptions {
-  /** The maximum number of jobs that wait for a slot. */
+  /** The maximum number of jobs that wait for a runner. */
   readonly prefetch: number;
   readonly concurrency: number;
   /** Aborts when the worker stops. */
@@ -30,7 +30,7 @@ interface Prefetched {
 }
 
 interface Waiter {
-  readonly slot: WorkerSlot;
+  readonly runner: Runner;
   readonly resolve: (delivery: Delivery) => void;
   readonly reject: (error: unknown) => void;
 }
@@ -44,11 +44,11 @@ export class Prefetcher {
   readonly #options: PrefetcherOptions;
   readonly #depth: Depth;
   readonly #preemption: Preemption;
-  /** The jobs in claim order. It is empty while a slot is waiting. */
+  /** The jobs in claim order. It is empty while a runner is waiting. */
   readonly #buffer: Prefetched[] = [];
   readonly #waiters: Waiter[] = [];
-  /** When each busy slot got its job. */
-  readonly #busySince = new Map<WorkerSlot, number>();
+  /** When each busy runner got its job. */
+  readonly #busySince = new Map<Runner, number>();
   /** The releases in flight. Nothing is claimed until they end, because it would overtake their jobs. */
   readonly #releases = new Set<Promise<void>>();
   /** The number of pending claims, and the controller that cancels them. */
@@ -72,21 +72,21 @@ export class Prefetcher {
     });
   }
 
-  /** Returns the next job, which the slot must start immediately. Each slot passes the same object. */
-  receive(slot: WorkerSlot): Promise<Delivery> {
+  /** Returns the next job, which the runner must start immediately. Each runner passes the same object. */
+  receive(runner: Runner): Promise<Delivery> {
     return new Promise((resolve, reject) => {
-      const since = this.#busySince.get(slot);
+      const since = this.#busySince.get(runner);
       if (since !== undefined) this.#depth.finished(this.#now() - since);
-      this.#busySince.delete(slot);
+      this.#busySince.delete(runner);
 
       const [first] = this.#buffer;
       if (first && !this.#mayStart(first)) this.#reset();
       this.#options.signal.throwIfAborted();
-      const waiter = { slot, resolve, reject };
+      const waiter = { runner, resolve, reject };
       const next = this.#buffer.shift();
       if (next) this.#start(waiter, next.delivery);
       else this.#waiters.push(waiter);
-      this.#refill(slot);
+      this.#refill(runner);
     });
   }
 
@@ -103,16 +103,16 @@ export class Prefetcher {
     return runtime.now() < deadline && runtime.wallNow() <= expiresAt && delivery.isHeld();
   }
 
-  #start({ slot, resolve }: Waiter, delivery: Delivery): void {
+  #start({ runner, resolve }: Waiter, delivery: Delivery): void {
     this.#startedAt = this.#now();
-    this.#busySince.set(slot, this.#startedAt);
+    this.#busySince.set(runner, this.#startedAt);
     this.#setTimer(maxWaitMs);
     resolve(delivery);
   }
 
-  /** Claims in bulk once the buffer is half empty, and immediately for a slot that would get no job. */
-  #refill(slot: WorkerSlot | undefined = this.#waiters[0]?.slot): void {
-    if (!slot || this.#releases.size > 0) return;
+  /** Claims in bulk once the buffer is half empty, and immediately for a runner that would get no job. */
+  #refill(runner: Runner | undefined = this.#waiters[0]?.runner): void {
+    if (!runner || this.#releases.size > 0) return;
     if (QueueLimits.of(this.#context).key) return this.#claimForWaiters();
     const claims = this.#claims;
     const depth = this.#depth.value;
@@ -126,20 +126,20 @@ export class Prefetcher {
       else this.#reset(); // the limits of the queue have changed
     };
     const onFailed = (error: unknown): void => {
-      if (!signal.aborted) this.#fail(error, slot);
+      if (!signal.aborted) this.#fail(error, runner);
     };
-    const prefetch = { ...slot, token: undefined, isPrefetch: true } as const;
+    const prefetch = { ...runner, token: undefined, isPrefetch: true } as const;
     for (let i = ahead; i < depth; i++) {
       claims.count++;
       this.#options.consumer.receive({ signal }, prefetch).then(onClaimed, onFailed);
     }
   }
 
-  /** Limits count claims, so under a stored limit each slot claims only the job that it starts. */
+  /** Limits count claims, so under a stored limit each runner claims only the job that it starts. */
   #claimForWaiters(): void {
     const { consumer, signal } = this.#options;
-    for (const { slot, resolve, reject } of this.#waiters.splice(0))
-      consumer.receive({ signal }, slot).then(resolve, reject);
+    for (const { runner, resolve, reject } of this.#waiters.splice(0))
+      consumer.receive({ signal }, runner).then(resolve, reject);
   }
 
   #add(delivery: Delivery): void {
@@ -151,15 +151,15 @@ export class Prefetcher {
     if (this.#preemption.affects(delivery)) this.#reset();
   }
 
-  /** Passes on the error of a claim. A permanent error recurs when a slot needs its next job. */
-  #fail(error: unknown, slot: WorkerSlot): void {
+  /** Passes on the error of a claim. A permanent error recurs when a runner needs its next job. */
+  #fail(error: unknown, runner: Runner): void {
     const waiter = this.#waiters.shift();
     this.#reset();
     if (waiter) waiter.reject(error);
-    else slot.onError(error);
+    else runner.onError(error);
   }
 
-  /** Returns all prefetched jobs to the queue, and keeps claiming only for the slots that are waiting. */
+  /** Returns all prefetched jobs to the queue, and keeps claiming only for the runners that are waiting. */
   #reset(): void {
     const { controller } = this.#claims;
     this.#claims = { count: 0, controller: new AbortController() };
@@ -187,7 +187,7 @@ export class Prefetcher {
     const remainingMs = (this.#buffer[0]?.deadline ?? this.#startedAt + maxWaitMs) - this.#now();
     if (remainingMs > 0) return this.#setTimer(remainingMs);
     this.#preemption.close();
-    // With all slots busy, pending claims would take jobs from workers that can start them.
+    // With all runners busy, pending claims would take jobs from workers that can start them.
     if (this.#waiters.length === 0) this.#reset();
   }
 
@@ -205,7 +205,7 @@ class Depth {
   readonly #concurrency: number;
   /** The number of jobs that have finished since the latest restart. */
   #finished = 0;
-  /** The recent peak of the time that a job occupies a slot. */
+  /** The recent peak of the time that a job occupies a runner. */
   #jobMs = 0;
 
   constructor(max: number, concurrency: number) {
@@ -218,7 +218,7 @@ class Depth {
     return Math.min(this.#max, this.#finished, startable);
   }
 
-  /** Records that a job occupied its slot for `ms`. */
+  /** Records that a job occupied its runner for `ms`. */
   finished(ms: number): void {
     this.#finished++;
     // The cap lets a worker recover quickly from a single very slow job.

@@ -1,4 +1,4 @@
-/** Lets the slots of a worker move on while a bounded number of their finished jobs are being settled. */
+/** Lets the runners of a worker move on while a bounded number of their finished jobs are being settled. */
 export class Settlements {
   readonly #max: number;
   /** The settlements in flight, oldest first. */

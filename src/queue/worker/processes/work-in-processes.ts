@@ -57,10 +57,10 @@ export async function workInProcesses(
   /** Acquires a process before claiming, so that loading uses up neither an attempt nor `timeoutMs`. */
   const withProcess =
     (receiveJob: Receive): Receive =>
-    async (wait, slot) => {
+    async (wait, runner) => {
       for (let deaths = 0; ; deaths++) {
-        const child = await pool.acquire(wait.signal, slot.onError);
-        const delivery = await receiveJob(wait, slot).catch((error: unknown) => {
+        const child = await pool.acquire(wait.signal, runner.onError);
+        const delivery = await receiveJob(wait, runner).catch((error: unknown) => {
           pool.release(child);
           throw error;
         });
@@ -69,7 +69,7 @@ export async function workInProcesses(
         await delivery[Symbol.asyncDispose]();
         if (deaths === 0) continue;
         const text = `the processes of ${module.href} keep exiting before they get a job; check their stderr`;
-        slot.onError(new Error(`${title} will retry because ${text}`));
+        runner.onError(new Error(`${title} will retry because ${text}`));
         await sleep(runtime, backoffMs(runtime, deaths - 1, restartBackoff), wait);
       }
     };
