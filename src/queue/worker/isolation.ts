@@ -65,13 +65,14 @@ export class Isolation {
   }
 
   /** Returns the leading jobs that may start now, or what to do if the first one may not. */
-  admit(jobs: readonly WaitingJob[]): readonly WaitingJob[] | 'wait' | 'defer' {
+  startable(jobs: readonly WaitingJob[]): readonly WaitingJob[] | 'wait' | 'defer' {
     const { reserved } = this;
     if (reserved) return jobs[0] === reserved && !this.#isBusy() ? [reserved] : 'wait';
     if (this.#hasRun((run) => run.isSuspect && this.#excludes(run))) return 'wait';
     const firstSuspect = jobs.findIndex((job) => this.#isSuspect(job));
-    if (firstSuspect !== 0) return firstSuspect < 0 ? jobs : jobs.slice(0, firstSuspect);
-    return this.#takesSuspect() && !this.#isBusy() ? jobs.slice(0, 1) : 'defer';
+    if (firstSuspect < 0) return jobs;
+    if (firstSuspect > 0) return jobs.slice(0, firstSuspect);
+    return this.#acceptsSuspect() && !this.#isBusy() ? jobs.slice(0, 1) : 'defer';
   }
 
   /** Defers the suspects among these jobs, and reserves the first if it has waited long enough. */
@@ -82,12 +83,12 @@ export class Isolation {
     const now = runtime.wallNow();
     const deferOne = async (ready: WaitingJob, index: number): Promise<void> => {
       const waitedMs = Math.min(sinceCrashMs(ready.record, now), suspectMs);
-      const reserves = index === 0 && waitedMs >= reserveAfterMs && this.#takesSuspect();
+      const reserves = index === 0 && waitedMs >= reserveAfterMs && this.#acceptsSuspect();
       const delayMs = Math.ceil(runtime.random() * Math.max(deferMs, waitedMs / 10));
       // A correction for clock skew would move the job, so a reservation has a fixed time.
       const due = reserves ? { runAt: now + reservationMs } : { runAt: now + delayMs, delayMs };
       const job = await deferSuspect(this.#context, ready, { ...due, groupConcurrency });
-      if (job && reserves && this.#takesSuspect())
+      if (job && reserves && this.#acceptsSuspect())
         this.#process.reserved = { queue: layout.prefix, job, since: runtime.now() };
     };
     await Promise.all(jobs.filter((job) => this.#isSuspect(job)).map(deferOne));
@@ -123,7 +124,7 @@ export class Isolation {
     this.#yieldsUntil = Math.max(this.#yieldsUntil, since) + 2 * Math.min(this.#now() - since, exclusiveMs);
   }
 
-  #takesSuspect(): boolean {
+  #acceptsSuspect(): boolean {
     const isYielding = this.#yieldsFrom <= this.#now() && this.#now() < this.#yieldsUntil;
     const hasSuspect = this.#hasRun((run) => run.isSuspect && this.#now() < run.since + suspectMs);
     return !isYielding && !hasSuspect && !this.#reservation();

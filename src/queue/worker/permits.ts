@@ -49,10 +49,16 @@ export class Permits {
     });
   }
 
-  /** Adjusts the number of permits acquired in advance. Call it after a search or a claim. */
-  adaptTo(jobsLeft: 'none' | 'some'): void {
-    this.#maxAhead = jobsLeft === 'none' ? 1 : 2 * this.#maxAhead;
-    this.#admit();
+  /** Doubles the number of permits acquired in advance, after a claim that left jobs behind. */
+  acquireMoreAhead(): void {
+    this.#maxAhead *= 2;
+    this.#resumeWaiting();
+  }
+
+  /** Returns to one permit in advance, when no job can be claimed. */
+  acquireOneAhead(): void {
+    this.#maxAhead = 1;
+    this.#resumeWaiting();
   }
 
   /** Waits until this process may have another call with a permit and no job. Call `leave` when that has ended. */
@@ -75,7 +81,7 @@ export class Permits {
 
   leave(): void {
     this.#ahead--;
-    this.#admit();
+    this.#resumeWaiting();
   }
 
   /**
@@ -117,7 +123,7 @@ export class Permits {
     if (!this.#inherited.has(permit)) await permit[Symbol.asyncDispose]();
   }
 
-  #admit(): void {
+  #resumeWaiting(): void {
     while (this.#ahead < this.#maxAhead && !this.#waiting.isEmpty) this.#waiting.shift()?.();
   }
 

@@ -77,6 +77,7 @@ export async function readJob(
   }
   if (client.runtime.wallNow() > (body.expiresAt ?? Infinity))
     return drop(context, job, { kind: 'dead', reason: 'expired' });
+  // Decoding the body again makes the handler's copy.
   const value = typeof body.value === 'object' ? bodyIn(kv)?.value : body.value;
   return options.schema ? validateJob(context, { job, value, schema: options.schema }, call) : { job, value };
 }
@@ -172,8 +173,8 @@ async function interruptible<T>(
     note: undefined,
   });
   if (messages.forced || !session.isAlive()) interrupt();
-  const forget = [whenAborted(closing, interrupt)];
-  if (signal) forget.push(whenAborted(signal, interrupt));
+  const unsubscribers = [whenAborted(closing, interrupt)];
+  if (signal) unsubscribers.push(whenAborted(signal, interrupt));
   const stop = call?.runner?.stop ?? call?.wait.ended;
   const onStop = (): void => {
     // A later call inherits the job, or a caller that polls with a short timeout would never get one.
@@ -183,7 +184,7 @@ async function interruptible<T>(
     else if (timeoutMs === Infinity)
       timer = runtime.setTimer(defaultDrainTimeoutMs, interrupt, { background: true });
   };
-  if (stop) forget.push(whenAborted(stop, onStop));
+  if (stop) unsubscribers.push(whenAborted(stop, onStop));
   try {
     return await new Promise((resolve, reject) => {
       const onTimeout = (): void => {
@@ -197,7 +198,7 @@ async function interruptible<T>(
   } finally {
     timer?.cancel();
     session.forget(dependent);
-    for (const each of forget) each();
+    for (const unsubscribe of unsubscribers) unsubscribe();
   }
 }
 
@@ -244,8 +245,8 @@ export class BodyReader {
   }
 
   async #readWanted(): Promise<void> {
-    for (let [first] = this.#wanted; first; [first] = this.#wanted) {
-      const found = await this.#readSome(first.interrupted.signal).catch(() => []);
+    while (this.#wanted[0]) {
+      const found = await this.#readSome(this.#wanted[0].interrupted.signal).catch(() => []);
       this.#wanted.splice(0, found.length).forEach(({ interrupted, resolve }, i) => {
         const [claim, body] = found[i]?.kvs ?? [];
         // Without the claim, the body may belong to a later job with this id.

@@ -19,9 +19,9 @@ export interface ReceiveCall {
   readonly outdated: Cancellation;
 }
 
-/** One of the `concurrency` loops of a `work` call. */
+/** One of the `concurrency` loops of a `work` call, or one request of `workBatches` for a job. */
 export interface Runner {
-  /** The token that the worker spends when its handler starts. @default a token that the call itself spends */
+  /** The token that the runner spends when its handler starts. @default a token that the call itself spends */
   readonly token: StartToken | undefined;
   /** Makes the call return undefined instead of starting over under new limits. @default false */
   readonly isPrefetch?: boolean;
@@ -88,64 +88,67 @@ export class PendingReceives {
     return this.#all.filter(({ wait }) => wait.immediate);
   }
 
-  /** A worker asks for its next job as it settles the previous one. The caller of `receive` may never return. */
+  /** Any runner with a pending call. Unlike the caller of `Queue.receive`, it will request a job after this one. */
   get runner(): Runner | undefined {
     return this.#all.find(({ runner }) => runner)?.runner;
   }
 
-  add(receive: PendingReceive): void {
-    this.#all.push(receive);
-    if (this.#failure) noteRetry(receive, this.#title, this.#failure);
+  add(call: PendingReceive): void {
+    this.#all.push(call);
+    if (this.#failure) noteRetry(call, this.#title, this.#failure);
   }
 
-  /** Removes and returns the first `count` calls that `accepts` returns true for. */
-  take(count: number, accepts: (receive: PendingReceive) => boolean = () => true): PendingReceive[] {
-    const [taken, kept]: [PendingReceive[], PendingReceive[]] = [[], []];
-    for (const receive of this.#all) (taken.length < count && accepts(receive) ? taken : kept).push(receive);
+  /** Removes and returns the first `count` calls that `accepts` returns true for. It sees no later call. */
+  take(count: number, accepts: (call: PendingReceive) => boolean = () => true): PendingReceive[] {
+    const taken: PendingReceive[] = [];
+    const kept: PendingReceive[] = [];
+    for (const call of this.#all) {
+      if (taken.length < count && accepts(call)) taken.push(call);
+      else kept.push(call);
+    }
     this.#all = kept;
     return taken;
   }
 
   /** Returns calls that got no job to the front, because they have waited longest. */
-  putBack(receives: readonly PendingReceive[]): void {
-    this.#all.unshift(...receives.filter(({ wait }) => !wait.ended.aborted));
+  putBack(calls: readonly PendingReceive[]): void {
+    this.#all.unshift(...calls.filter(({ wait }) => !wait.ended.aborted));
   }
 
-  reject(receive: PendingReceive, error: unknown): void {
-    this.#remove(receive);
-    receive.reject(error);
+  reject(call: PendingReceive, error: unknown): void {
+    this.#remove(call);
+    call.reject(error);
   }
 
-  timeOut(receives: readonly PendingReceive[]): void {
-    for (const receive of receives) this.reject(receive, receive.wait.timeout());
+  timeOut(calls: readonly PendingReceive[]): void {
+    for (const call of calls) this.reject(call, call.wait.timeout());
   }
 
   restartOutdated(): void {
-    for (const receive of this.#all) if (receive.outdated.aborted) this.#restart(receive, 'limits changed');
+    for (const call of this.#all) if (call.outdated.aborted) this.#restart(call, 'limits changed');
   }
 
   restartLostPermits(): void {
-    for (const receive of this.#all)
-      if (receive.permit?.isHeld() === false || receive.permit?.roleLease?.ended.aborted)
-        this.#restart(receive, 'needs another permit');
+    for (const call of this.#all)
+      if (call.permit?.isHeld() === false || call.permit?.roleLease?.ended.aborted)
+        this.#restart(call, 'needs another permit');
   }
 
   /** Releases all permits but the first `count` that no claim has moved. */
   keepPermits(count: number): void {
-    for (const receive of this.#all)
-      if (receive.isPermitMoved) this.#restart(receive, 'needs another permit');
-    const spare = this.#all.filter(({ permit }) => permit).slice(count);
-    for (const receive of spare) this.#restart(receive, 'needs another permit');
+    for (const call of this.#all) if (call.isPermitMoved) this.#restart(call, 'needs another permit');
+    const surplus = this.#all.filter(({ permit }) => permit).slice(count);
+    for (const call of surplus) this.#restart(call, 'needs another permit');
   }
 
-  /** Releases all permits. Their calls get no job and request no new permit until `pause` has settled. */
-  async withoutPermits(pause: Promise<void>): Promise<void> {
-    const paused = this.take(Infinity, ({ permit }) => permit !== undefined);
-    for (const { permit } of paused) void permit?.[Symbol.asyncDispose]();
+  /** Releases all permits. Their calls get no job and request no new permit until `delay` has settled. */
+  async withoutPermits(delay: Promise<void>): Promise<void> {
+    const calls = this.take(Infinity, ({ permit }) => permit !== undefined);
+    for (const { permit } of calls) void permit?.[Symbol.asyncDispose]();
     try {
-      await pause;
+      await delay;
     } finally {
-      for (const receive of paused) this.#restart(receive, 'needs another permit');
+      for (const call of calls) this.#restart(call, 'needs another permit');
     }
   }
 
@@ -168,20 +171,20 @@ export class PendingReceives {
   setFailure(error: unknown, claiming: readonly PendingReceive[] = []): void {
     if (!error && !this.#failure) return;
     this.#failure = error;
-    for (const receive of [...claiming, ...this.#all]) {
-      if (error) noteRetry(receive, this.#title, error);
-      else receive.wait.clearReason();
+    for (const call of [...claiming, ...this.#all]) {
+      if (error) noteRetry(call, this.#title, error);
+      else call.wait.clearReason();
     }
   }
 
-  #restart(receive: PendingReceive, reason: Restart): void {
-    this.#remove(receive);
-    receive.resolve(reason);
+  #restart(call: PendingReceive, reason: Restart): void {
+    this.#remove(call);
+    call.resolve(reason);
   }
 
-  #remove(receive: PendingReceive): void {
-    this.#all = this.#all.filter((each) => each !== receive);
-    receive.token.refund();
+  #remove(call: PendingReceive): void {
+    this.#all = this.#all.filter((each) => each !== call);
+    call.token.refund();
   }
 }
 
@@ -214,7 +217,7 @@ export class StartToken {
     this.refund();
     this.#supply?.returnUnused();
     this.#supply = supply;
-    return this.#supply;
+    return supply;
   }
 
   get isReserved(): boolean {

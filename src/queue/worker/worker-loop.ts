@@ -1,21 +1,24 @@
 /**
  * A worker's loop: wait, claim, run, settle.
  *
- * `Queue.work` starts `concurrency` runners, and each runs one job at a time (`runJobs`). The runners do not fetch their
+ * `Queue.work` starts `concurrency` *runners*, and each runs one job at a time (`runJobs`). They do not fetch their
  * own jobs, because they would compete for the same ones. The `Consumer` of their `Queue` object fetches for all.
  *
- * 1. Wait. A free runner calls `Consumer.receive`, and its call becomes pending. While any call is pending, the
- *    consumer searches for the first ready jobs. If there are none, it joins etcd's wait queue of idle workers.
- * 2. Claim. One transaction marks a job as running for each call, and creates its claim key under the session's
- *    lease. Only one process can win a job. Each call then gets a `Delivery`, which is a hold on that key.
+ * 1. Wait. A free runner calls `Consumer.receive`. That *call* is *pending* until a claim is sent for it. While any
+ *    call is pending, the consumer searches for the first ready jobs. If there are none, it joins etcd's wait queue
+ *    of idle workers, the first of which watches the ready jobs (idle/).
+ * 2. Claim. One txn, with a job for each call: if the job's ready key is unchanged, replace it with a running record
+ *    and a *claim* key on the session's lease (claim.ts). Only one process can win a job. Each call then gets a
+ *    `Delivery`, which is a hold on the claim.
  * 3. Run. The runner calls the handler with the delivery.
- * 4. Settle. One transaction applies the handler's outcome and deletes the claim key, if that still exists. If the
- *    process has died or lost its session instead, the queue's maintenance returns the job, so it may run again.
+ * 4. Settle. Txn: if the claim's create revision is unchanged, delete it and store the outcome (settle.ts). If the
+ *    lease expires instead, the queue's maintenance returns the job, so it may run again.
  *
  * `Queue.receive` and `Queue.workBatches` share steps 1 and 2, and do not use `runJobs`. These can delay a start:
  *
  * - With `maxRunning`, a job needs a *permit* while it runs. With a rate limit, it needs a *token* to start.
- * - A *group*, such as the jobs of one tenant, has limits of its own. Its jobs become ready only within them.
+ * - A *group*, such as the jobs of one tenant, has limits of its own. Its jobs become ready only within them, and
+ *   each stores those limits as its *admission*. A job whose admission is outdated cannot be claimed.
  * - A *suspect* is a job that may have crashed its worker. A process runs it without other jobs of its queue.
  * - A session is *in doubt* while this process cannot be sure that its lease is alive. No job starts then.
  */
@@ -98,10 +101,13 @@ export async function runJobs(worker: Worker): Promise<void> {
       next = receive({ signal }, runner);
     });
     // The next iteration handles errors, but rejected credentials also keep the settlement from ending.
-    next?.catch((error: unknown) => isAwaitingCredentials(error) && supervisor.stopOrReport(error));
+    next?.catch((error: unknown) => {
+      if (isAwaitingCredentials(error)) supervisor.stopOrReport(error);
+    });
   };
 
-  for (let failures = 0; !isStopped();) {
+  let failures = 0;
+  while (!isStopped()) {
     let delivery: Delivery | undefined;
     try {
       const receiving = next ?? receive({ signal }, runner);
@@ -111,11 +117,15 @@ export async function runJobs(worker: Worker): Promise<void> {
       supervisor.claimed();
       // Waiting for a session in doubt would count against the job's timeout, so return the job instead.
       const isInDoubt = !delivery.isHeld() && !delivery.stopped.aborted;
-      // No I/O may come between spending the token, or checking a prefetched job, and the handler. If tokens keep
-      // expiring before they are spent, `spendLate` waits for a new one.
-      const mayStart =
-        !isInDoubt &&
-        (token.spend() || ((await token.spendLate(signal, delivery.signal)) && delivery.isHeld()));
+      let mayStart = false;
+      if (!isInDoubt) {
+        // No I/O may come between spending the token, or checking a prefetched job, and the handler.
+        mayStart = token.spend();
+        if (!mayStart) {
+          const hasNewToken = await token.spendLate(signal, delivery.signal); // the reserved token has expired
+          mayStart = hasNewToken && delivery.isHeld();
+        }
+      }
       if (!mayStart) await delivery[Symbol.asyncDispose]();
       else if (settlements) await settlements.overlap(runAndSettle.bind(undefined, worker, delivery));
       else await runAndSettle(worker, delivery, requestNext); // steps 3 and 4
@@ -127,7 +137,8 @@ export async function runJobs(worker: Worker): Promise<void> {
       // Do not back off after a lost delivery.
       if (isConclaveError(error, 'HOLD_LOST')) continue;
       token.refund();
-      await sleep(runtime, restartDelayMs(runtime, failures++, error), { signal }).catch(() => {});
+      await sleep(runtime, restartDelayMs(runtime, failures, error), { signal }).catch(() => {});
+      failures++;
     }
   }
   token.refund();
@@ -156,7 +167,9 @@ async function runAndSettle(worker: Worker, delivery: Delivery, onHandled: () =>
   await context.client.runCallback(
     () =>
       delivery.handle(run, handling).then(
-        (problem) => problem && supervisor.report(problem.error, delivery),
+        (problem) => {
+          if (problem) supervisor.report(problem.error, delivery);
+        },
         (error: unknown) => supervisor.stopOrReport(error, delivery),
       ),
     supervisor.title,
@@ -231,7 +244,7 @@ export class Consumer {
     const { client, layout, groups, maintenance } = this.#context;
     const wait = Wait.start(client.runtime, options, `${layout.title}: receive`);
     wait.abortOn(client.closing);
-    const keeper = runner ? undefined : keepProcessAlive(client.runtime); // a supervisor has its own
+    const keepAlive = runner ? undefined : keepProcessAlive(client.runtime); // a supervisor has its own
     if (wait.immediate) limitAttempt(client, wait);
     const token = runner?.token ?? new StartToken(this.#context);
     let endUse = (): void => {};
@@ -240,26 +253,28 @@ export class Consumer {
       groups.isWorker = true;
       endUse = maintenance.use();
       for (;;) {
-        const { key, outdated } = QueueLimits.of(this.#context);
-        if (key || this.#context.options.groupRate) maintenance.keepLimits();
+        const { key: storedLimits, outdated } = QueueLimits.of(this.#context);
+        if (storedLimits || this.#context.options.groupRate) maintenance.keepLimits();
         const call = { wait, runner, token, outdated };
         const attempt = (): Promise<ReceiveResult> =>
           this.#claimer.needsPermits ? this.#waitWithPermit(call) : this.#wait(call);
         // A call with `timeoutMs: 0` must not miss jobs that maintenance is about to make ready.
         const catchUp = wait.immediate ? maintenance.catchUp : undefined;
         const result = await (catchUp ? catchUp.poll(wait, attempt) : attempt());
-        if (result instanceof Delivery) {
-          // A runner spends its own token, when its handler starts.
-          if (runner?.token || token.spend() || (await token.spendLate(wait.ended, result.signal)))
-            return result;
-          await result[Symbol.asyncDispose]();
-        } else if (runner?.isPrefetch) return undefined;
-        else wait.clearReason(); // the call starts over under the new limits
+        if (!(result instanceof Delivery)) {
+          if (runner?.isPrefetch) return undefined;
+          wait.clearReason();
+          continue; // the call starts over under the new limits
+        }
+        if (runner?.token) return result; // a runner spends its own token, when its handler starts
+        if (token.spend()) return result;
+        if (await token.spendLate(wait.ended, result.signal)) return result;
+        await result[Symbol.asyncDispose](); // without a token, the job returns to the queue
       }
     } finally {
       if (!runner?.token) token.refund();
       endUse();
-      keeper?.cancel();
+      keepAlive?.cancel();
       wait.end();
     }
   }
@@ -273,8 +288,10 @@ export class Consumer {
         const permit = await this.#permits.acquire(call);
         if (permit === 'limits changed') return permit;
         const waiting = this.#wait(call, permit);
-        const release = (): unknown => this.#permits.releaseUnused(permit);
-        waiting.then((result) => result instanceof Delivery || release(), release);
+        const release = (): void => void this.#permits.releaseUnused(permit);
+        waiting.then((result) => {
+          if (!(result instanceof Delivery)) release();
+        }, release);
         const result = await waiting;
         // If the permit was lost with a session that cannot be replaced, the next acquisition reports that.
         if (result !== 'needs another permit') return result;
@@ -288,16 +305,16 @@ export class Consumer {
   #wait({ wait, runner, token, outdated }: ReceiveCall, permit?: Hold): Promise<ReceiveResult> {
     return new Promise((resolve, reject) => {
       if (outdated.aborted) return resolve('limits changed');
-      const receive: PendingReceive = { wait, runner, token, outdated, permit, resolve, reject };
-      whenAborted(wait.ended, () => this.#abort(receive, wait.ended.reason));
+      const call: PendingReceive = { wait, runner, token, outdated, permit, resolve, reject };
+      whenAborted(wait.ended, () => this.#abort(call, wait.ended.reason));
       if (wait.ended.aborted) return;
-      this.#pending.add(receive);
-      this.#onChange(receive);
+      this.#pending.add(call);
+      this.#onChange(call);
     });
   }
 
-  #abort(receive: PendingReceive, error: unknown): void {
-    this.#pending.reject(receive, error);
+  #abort(call: PendingReceive, error: unknown): void {
+    this.#pending.reject(call, error);
     this.#onChange();
   }
 
@@ -307,9 +324,14 @@ export class Consumer {
     const isNeeded = this.#pending.all.length > 0;
     if (state.name === 'stopped') {
       if (isNeeded) void this.#fetchLoop(state.next);
-    } else if (state.name === 'throttled' || state.name === 'isolating') this.#interrupt.abort(interrupted);
-    else if (!isNeeded && state.name !== 'claiming') this.#interrupt.abort(interrupted);
-    else if (state.name === 'idle' && added) {
+      return;
+    }
+    if (state.name === 'claiming') return;
+    const waitsForChange = state.name === 'throttled' || state.name === 'isolating';
+    if (waitsForChange || !isNeeded) {
+      this.#interrupt.abort(interrupted);
+    } else if (state.name === 'idle' && added) {
+      // A call with `timeoutMs: 0` needs a search now, and an idle worker must not keep a token.
       if (added.wait.immediate || added.token.isReserved) this.#interrupt.abort(interrupted);
       else this.#pending.keepPermits(1);
     }
@@ -324,7 +346,8 @@ export class Consumer {
       this.#pending.restartOutdated();
       this.#onChange();
     });
-    for (this.#state = first; this.#pending.all.length > 0;) {
+    this.#state = first;
+    while (this.#pending.all.length > 0) {
       if (this.#interrupt.signal.aborted) this.#interrupt = new AbortController();
       try {
         const state: State = this.#state;
@@ -333,7 +356,12 @@ export class Consumer {
         this.#state = next instanceof Promise ? await next : next;
         if (state.name === 'claiming') failures = 0;
       } catch (error) {
-        this.#state = error === interrupted ? searching : this.#onError(error, ++failures);
+        if (error === interrupted) {
+          this.#state = searching;
+        } else {
+          failures++;
+          this.#state = this.#onError(error, failures);
+        }
       }
       this.#pending.restartOutdated(); // those that a claim has put back
     }
@@ -379,9 +407,10 @@ export class Consumer {
     const { immediate, all } = this.#pending;
     const limit = this.#claimer.searchLimit(all.length);
     const wanted = this.#claimer.wanted(all.length);
-    const found = await (readAhead?.session === session && immediate.length === 0
-      ? readAhead.finish(signal, 1)
-      : this.#search.first(limit, signal, [get(layout.controls)], wanted));
+    const canUseReadAhead = readAhead?.session === session && immediate.length === 0;
+    const found = canUseReadAhead
+      ? await readAhead.finish(signal, 1)
+      : await this.#search.first(limit, signal, [get(layout.controls)], wanted);
     return this.#onFound(found, session, immediate);
   }
 
@@ -416,8 +445,8 @@ export class Consumer {
   /** Goes idle if the queue is empty or paused. The `immediate` calls, which have `timeoutMs: 0`, then time out. */
   #onFound(found: SearchResult, session: Session, immediate: readonly PendingReceive[]): State {
     this.#pending.setFailure(undefined);
-    const { reserved } = this.#isolation;
-    const jobs = reserved ? [reserved] : found.jobs;
+    const suspect = this.#isolation.reserved; // this process has made room for it, so it goes first
+    const jobs = suspect ? [suspect] : found.jobs;
     const pause = QueueLimits.of(this.#context).observe(found.revision, found.others[0]?.kvs);
     if (jobs.length > 0 && !pause) return { name: 'claiming', session, jobs };
     this.#isolation.caughtUp();
@@ -428,7 +457,7 @@ export class Consumer {
   /** Waits for this process's turn. The first idle worker watches the ready jobs, and the others their predecessor. */
   async #waitForJobs(signal: AbortSignal): Promise<State> {
     if (this.#pending.immediate.length > 0) return searching;
-    this.#releaseSpares();
+    this.#releasePermitsAndTokens();
     if (this.#pending.all.length === 0) return searching;
     const session = await raceSignal(this.#context.client.session(), signal);
     const position = await this.#idleWorker.waitForJobs(session, signal, this.#pending.runner?.stop);
@@ -444,23 +473,28 @@ export class Consumer {
     const { session, position } = found;
     const pending = this.#pending;
     pending.restartLostPermits();
-    const limits = this.#claimer.admissions.screen(found.jobs); // one entry for each leading job that may start
+    // The leading jobs whose admission is current, or that need none, each with the conditions of its group's limits.
+    const limits = this.#claimer.admissions.screen(found.jobs);
     if (limits.size === 0) return { name: 'rechecking', jobs: found.jobs };
     const screened = found.jobs.slice(0, limits.size);
     // Isolation never delays `Queue.receive`, whose caller decides what runs concurrently.
-    const admitted = pending.runner ? this.#isolation.admit(screened) : screened;
-    const isBlocked = typeof admitted === 'string';
-    const jobs = isBlocked ? screened : admitted;
+    const startable = pending.runner ? this.#isolation.startable(screened) : screened;
+    const areRunnersBlocked = startable === 'wait' || startable === 'defer';
+    const jobs = areRunnersBlocked ? screened : startable;
     const count = Math.min(jobs.length, pending.all.length, this.#claimer.shareOf(found, this.#running));
     // Wakes other idle workers for the remaining jobs. Under congestion, when claims keep losing to other
     // processes, they return one by one instead.
     if (position && !(this.#claimer.isCongested && position.joinedBacklog))
       wakeSuccessors(this.#context, position, count);
-    const receives = pending.take(count, ({ runner, token }) => !(runner && isBlocked) && token.tryReserve());
-    if (receives.length > 0) return this.#claim(receives, { ...found, jobs }, limits);
-    if (found.assumed) return searching;
-    if (admitted === 'defer') return { name: 'deferring', jobs };
-    return isBlocked ? { name: 'isolating' } : { name: 'throttled', session, count };
+    const calls = pending.take(count, ({ runner, token }) => {
+      if (runner && areRunnersBlocked) return false;
+      return token.tryReserve();
+    });
+    if (calls.length > 0) return this.#claim(calls, { ...found, jobs }, limits);
+    if (found.assumed) return searching; // the jobs come from an old read, and may not be worth waiting for
+    if (startable === 'defer') return { name: 'deferring', jobs };
+    if (startable === 'wait') return { name: 'isolating' };
+    return { name: 'throttled', session, count };
   }
 
   /**
@@ -468,124 +502,164 @@ export class Consumer {
    * It gets no job if other processes were faster, the queue is paused, or its limits have changed.
    */
   async #claim(
-    receives: PendingReceive[],
+    calls: readonly PendingReceive[],
     found: Candidates,
     limits: PlannedClaim['limits'],
   ): Promise<State> {
     const hasOtherCalls = this.#pending.all.length > 0;
     const leave = this.#idleWorker.moveToLeave();
-    const wanted = receives.length;
+    const wanted = calls.length;
     const plan = this.#claimer.plan(found, { wanted, running: this.#running, limits, leave });
-    const result = await this.#sendAndDeliver(receives, plan);
+    const result = await this.#sendAndDeliver(calls, plan);
     const { claimed, readAhead } = result;
-    const pauseMs = this.#claimer.record(plan, result);
+    const delayMs = this.#claimer.record(plan, result);
     if (claimed.length === 0) {
-      if (pauseMs > 0) return { name: 'backing off', ms: pauseMs };
+      if (delayMs > 0) return { name: 'backing off', ms: delayMs };
       // Under congestion, retries would slow down etcd, which would make even more claims fail.
       return found.position || this.#claimer.isCongested ? idle : { name: 'searching', readAhead };
     }
     this.#idleWorker.markLeft();
-    if (found.jobs.length > claimed.length) this.#permits.adaptTo('some');
+    if (found.jobs.length > claimed.length) this.#permits.acquireMoreAhead();
     if (hasOtherCalls && plan.isShared) return idle; // the other idle workers get their share first
     return readAhead ? { name: 'continuing', readAhead } : joining;
   }
 
   /** Sends a claim, and delivers its jobs in the background. The calls that get no job become pending again. */
-  async #sendAndDeliver(receives: PendingReceive[], plan: PlannedClaim): Promise<ClaimResult> {
-    const untrack = this.#track(plan.jobs[0], plan.session);
+  async #sendAndDeliver(calls: readonly PendingReceive[], plan: PlannedClaim): Promise<ClaimResult> {
+    const untrack = this.#track(plan.jobs[0], plan.session); // a suspect is claimed alone, so one job represents all
+    let callsWithoutJob = calls;
     try {
-      const claiming = this.#claimer.send(plan, receives);
+      const claiming = this.#claimer.send(plan, calls);
       const delivering = claiming.then(
-        ({ claimed }) => claimed.map((job) => this.#deliver(job, receives.shift())),
-        (): Promise<void>[] => [],
+        ({ claimed }) => {
+          callsWithoutJob = calls.slice(claimed.length);
+          return claimed.map((job, i) => this.#deliver(job, calls[i]));
+        },
+        (): Promise<void>[] => [], // `await claiming` throws the error
       );
+      // An aborted call must keep its permit until its job has been passed on or returned.
       const deliveredTo = async (index: number): Promise<void> => (await delivering)[index];
-      receives.forEach(({ permit }, i) => permit && this.#permits.keepUntil(permit, deliveredTo(i)));
+      calls.forEach(({ permit }, i) => {
+        if (permit) this.#permits.keepUntil(permit, deliveredTo(i));
+      });
       const delivered = delivering.then(async (jobs) => {
         await Promise.all(jobs);
       });
       plan.session.runInBackground(delivered); // `close` waits for it
       const result = await claiming;
-      this.#pending.setFailure(undefined, receives);
+      this.#pending.setFailure(undefined, callsWithoutJob);
       // The next claim would compete with the download of large values, and its jobs would overtake these.
       if (this.#context.bodies.reading) await this.#context.bodies.reading;
       return result;
     } finally {
       untrack();
-      this.#pending.putBack(receives);
+      this.#pending.putBack(callsWithoutJob);
     }
   }
 
   /**
-   * Delivers the job to `receive`. If that call was aborted, the job goes to the next pending call or back to the
-   * queue. `readJob` settles an expired or invalid job, whose call becomes pending again. Never rejects.
+   * Delivers a job to the `call` for which it was claimed. That call is not pending, and may be aborted at any
+   * `await`. Never rejects. Every path accounts for these three:
+   *
+   * - The job becomes a `Delivery`, or is settled here or by `readJob`, or was lost with the session. If `settle`
+   *   throws, it either continues in the background or leaves the job to maintenance.
+   * - The recipient is resolved, rejected, or pending again. `putBack` skips a call that `#abort` has rejected.
+   * - `onEnd` runs once: when the `Delivery` is settled, or at the bottom if none was created.
    */
-  async #deliver(claimed: ClaimedJob, receive: PendingReceive | undefined): Promise<void> {
+  async #deliver(claimed: ClaimedJob, call: PendingReceive | undefined): Promise<void> {
     const { runtime } = this.#context.client;
     const { session, messages } = claimed.ticket;
-    const untrack = this.#track(claimed, session);
-    this.#running++;
-    const onEnd = (putBack?: PendingReceive): void => {
-      this.#running--;
-      untrack();
-      this.#onChange(putBack);
-    };
+    const onEnd = this.#countAsRunning(claimed);
     const claimedAt = runtime.now();
-    let receiver = receive;
+    let recipient = call;
     try {
-      const job = await readJob(this.#context, claimed, receive);
-      if (job) {
-        if (receive?.wait.ended.aborted) receive.runner?.listener?.missed(runtime.now() - claimedAt);
-        // Nothing is granted while the session is in doubt.
+      // This settles a job that has expired or is invalid, and then returns undefined.
+      const read = await readJob(this.#context, claimed, call);
+      if (read) {
+        if (call?.wait.ended.aborted) call.runner?.listener?.missed(runtime.now() - claimedAt);
+        // Nothing is granted while the session is in doubt. The wait throws if the session is lost.
         if (!session.isValid()) await session.untilValid(session.signal);
-      }
-      // The claim may have been force-released in the meantime.
-      if (job && messages.forced) await settle(this.#context, job.job, { kind: 'returned' });
-      else if (job) {
-        if (receive?.wait.ended.aborted) {
-          [receiver] = this.#pending.take(1);
-          this.#onChange();
+        // No `await` comes between the checks below and `resolve`. From then on, the `Delivery` signals a loss.
+        if (!messages.forced) {
+          if (call?.wait.ended.aborted) recipient = this.#takeNextCall();
+          const delivery = this.#deliveryOf(read, { call, recipient }, onEnd);
+          if (recipient) recipient.resolve(delivery);
+          else await delivery[Symbol.asyncDispose](); // returns the job to the queue, and never rejects
+          return;
         }
-        // A permit without a job waits on the short role lease, which may expire while the handler runs. A call that
-        // inherits the job exchanges such a permit for the one that the claim moved to the session's lease.
-        const permit = receiver?.permit?.roleLease ? receive?.permit : receiver?.permit;
-        const delivery = this.#deliveryOf(job, receiver && { ...receiver, permit }, onEnd);
-        if (permit !== receiver?.permit) this.#permits.replace(receiver?.permit, permit);
-        if (receiver) receiver.resolve(delivery);
-        else await delivery[Symbol.asyncDispose]();
-        return;
+        // An operator has force-released the claim, so this only cleans up.
+        await settle(this.#context, read.job, { kind: 'returned' });
       }
     } catch (error) {
       if (isConclaveError(error, 'CONFLICT')) {
-        receiver?.reject(error); // a newer version of Conclave wrote the job
-        receiver = undefined;
-      } else if (session.isAlive()) receiver?.runner?.onError(error);
+        // A newer version of Conclave wrote the job, and `readJob` has requeued it.
+        recipient?.reject(error);
+        recipient = undefined;
+      } else if (session.isAlive()) recipient?.runner?.onError(error);
       // Otherwise the claim was lost with the session, and another worker gets the job.
     }
-    receive?.runner?.listener?.dropped(receive.runner);
-    if (receiver) this.#pending.putBack([receiver]);
-    onEnd(receiver);
+    call?.runner?.listener?.dropped(call.runner);
+    if (recipient) this.#pending.putBack([recipient]);
+    onEnd(recipient);
   }
 
-  /** Creates a delivery whose settlement releases its permit, and lets the next job of its group become ready. */
-  #deliveryOf({ job, value }: ReadJob, receiver: PendingReceive | undefined, onEnd: () => void): Delivery {
+  /** Counts a job as running until the returned function is called, with the call that is pending again, if any. */
+  #countAsRunning(job: ClaimedJob): (pendingAgain?: PendingReceive) => void {
+    const untrack = this.#track(job, job.ticket.session);
+    this.#running++;
+    return (pendingAgain) => {
+      this.#running--;
+      untrack();
+      this.#onChange(pendingAgain);
+    };
+  }
+
+  /** Removes the oldest pending call, if any, so that it can inherit the job of an aborted call. */
+  #takeNextCall(): PendingReceive | undefined {
+    const [next] = this.#pending.take(1);
+    this.#onChange();
+    return next;
+  }
+
+  /**
+   * Creates a delivery whose settlement releases its permit, and lets the next job of its group become ready.
+   *
+   * A permit without a job may be on the *role lease*, a second lease that expires if the process stalls. A running
+   * job must not lose its permit, so the claim moved the permit of `call` to the session's lease. Another
+   * recipient, whose own permit was created on the role lease, therefore inherits the moved permit with the job.
+   *
+   * @throws SessionLostError, in which case no delivery exists
+   */
+  #deliveryOf(
+    { job, value }: ReadJob,
+    { call, recipient }: Record<'call' | 'recipient', PendingReceive | undefined>,
+    onEnd: () => void,
+  ): Delivery {
     const { options, onGroup } = this.#context;
-    // The producer may have been configured with fewer slots.
+    const ownPermit = recipient?.permit;
+    const permit = ownPermit?.roleLease ? call?.permit : ownPermit;
+    // The producer may have a lower `groupConcurrency`, and so have made too few of the group's jobs ready.
     if (options.groupConcurrency > 1) onGroup(job.body.group);
-    return Delivery.of(this.#context, job, value, {
-      waitedMs: receiver?.wait.waitedMs() ?? 0,
+    const delivery = Delivery.of(this.#context, job, value, {
+      waitedMs: recipient?.wait.waitedMs() ?? 0,
       timeoutMs: job.body.timeoutMs ?? options.timeoutMs,
-      profile: this.#claimer.profileFor(receiver),
-      permit: receiver?.permit,
+      profile: this.#claimer.profileFor(permit),
+      permit,
       onEnd: ({ groupToFill }) => {
-        void receiver?.permit?.release().catch(() => {});
+        void permit?.release().catch(() => {});
         onGroup(groupToFill);
         onEnd();
       },
     });
+    // This releases the recipient's own permit, and keeps the aborted call from releasing the inherited one.
+    if (permit !== ownPermit) this.#permits.replace(ownPermit, permit);
+    return delivery;
   }
 
-  /** Records that the session may have a claim on the job, until the returned function is called. */
+  /**
+   * Records that the session may have a claim on the job, until the returned function is called. That keeps suspects
+   * and other jobs apart, and keeps an outage or a shutdown from counting as a crash of the job.
+   */
   #track(job: Pick<ClaimedJob, 'record'> | undefined, session: Session): () => void {
     const untrack = job && this.#isolation.track(job);
     const unmark = markIfInterrupted(this.#context, session);
@@ -606,17 +680,19 @@ export class Consumer {
     if (poll) return this.#pending.pollForToken(poll).then(() => searching);
     QueueLimits.of(this.#context).watch();
     const requested = new Map<unknown, number>();
-    for (const receive of this.#pending.all) {
-      const { token } = receive;
+    for (const call of this.#pending.all) {
+      const { token } = call;
       const supply = token.currentSupply();
       const before = requested.get(supply) ?? 0;
       if (!supply || before === count) continue;
       requested.set(supply, before + 1);
       token
-        .reserve((error) => noteRetry(receive, this.#context.layout.title, error))
+        .reserve((error) => noteRetry(call, this.#context.layout.title, error))
         .then(
-          (isReserved) => isReserved && this.#onChange(receive),
-          (error: unknown) => this.#abort(receive, error),
+          (isReserved) => {
+            if (isReserved) this.#onChange(call);
+          },
+          (error: unknown) => this.#abort(call, error),
         );
     }
     await this.#idleWorker.join(session, signal);
@@ -643,14 +719,14 @@ export class Consumer {
   /** Waits without a permit or a position among the idle workers, so that others can proceed. */
   async #waitForIsolation(signal: AbortSignal): Promise<State> {
     this.#idleWorker.leave();
-    this.#releaseSpares();
+    this.#releasePermitsAndTokens();
     await this.#pending.withoutPermits(sleep(this.#context.client.runtime, isolationPollMs, { signal }));
     return searching;
   }
 
   /** Releases all tokens, and all permits but one, which is enough to wait with. */
-  #releaseSpares(): void {
-    this.#permits.adaptTo('none');
+  #releasePermitsAndTokens(): void {
+    this.#permits.acquireOneAhead();
     for (const { runner } of this.#pending.all) runner?.listener?.idle();
     this.#pending.keepPermits(1);
     this.#pending.refundTokens();
@@ -659,7 +735,7 @@ export class Consumer {
   /** Backs off after a transient error. Any other error rejects all pending calls. */
   #onError(error: unknown, failures: number): State {
     if (!isTransient(this.#context.client, error, 'COMPACTED')) {
-      for (const receive of this.#pending.all) this.#pending.reject(receive, error);
+      for (const call of this.#pending.all) this.#pending.reject(call, error);
       return searching;
     }
     this.#pending.setFailure(error);
