@@ -1,14 +1,23 @@
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { allDocuments, document, manual } from './documents.js';
+import { allDocuments, type Document, document, manual } from './documents.js';
 import { deadLinks, relativeLinks } from './links.js';
 import { root } from './program.js';
+
+/** Whether a page remains only for the links of released manuals. The site omits such pages. */
+const isMoved = ({ text }: Document): boolean => /^# .+\n\nMoved to /.test(text);
 
 it('every relative link points to an existing file and heading', () => {
   const documents = allDocuments();
   expect(documents.flatMap(relativeLinks).length).toBeGreaterThan(30);
   expect(deadLinks(documents, (path) => existsSync(join(root, path)))).toEqual([]);
+});
+
+it('no page links to a page that has moved', () => {
+  const documents = allDocuments();
+  const moved = documents.filter(isMoved).map(({ file }) => file);
+  expect(deadLinks(documents, (path) => !moved.includes(path))).toEqual([]);
 });
 
 // The test of the tarball checks this too, but only after a build and an installation.
@@ -20,7 +29,7 @@ it('the manual links only to files that package.json publishes', () => {
 });
 
 it('docs/README.md, from which the site is built, lists every page of docs/', () => {
-  const pages = manual().filter(({ file }) => file.startsWith('docs/'));
+  const pages = manual().filter((page) => page.file.startsWith('docs/') && !isMoved(page));
   const listed = relativeLinks(pages.find(({ file }) => file === 'docs/README.md')!);
   const unlisted = pages
     .map(({ file }) => file.replace('docs/', ''))

@@ -40,23 +40,23 @@ async function serve(listener: RequestListener): Promise<{ readonly url: string;
 describe('while processes start, pause and crash', () => {
   it.concurrent('cron: one of three replicas processes each occurrence, even after one is killed', async () => {
     const each = { "'0 3 * * *'": "'* * * * * *'" }; // every second
-    const replicas = [1, 2, 3].map(() => programs.start('cron', {}, each));
+    const replicas = [1, 2, 3].map(() => programs.start('guide/queues/schedules', {}, each));
     const occurrences = (): string[] =>
-      replicas.flatMap(({ stdout }) => [...stdout.matchAll(/^invoices@(\S+Z)/gm)].map(([, at]) => at!));
-    const chores = conclave.queue('chores');
-    await until(async () => (await chores.inspect()).workers === 3, 'all three have started');
+      replicas.flatMap(({ stdout }) => [...stdout.matchAll(/^nightly@(\S+Z)/gm)].map(([, at]) => at!));
+    const digests = conclave.queue('digests');
+    await until(async () => (await digests.inspect()).workers === 3, 'all three have started');
     await until(() => occurrences().length >= 2, 'two occurrences have run');
 
     // Kill it between jobs, because a job that was printed but not yet acknowledged would correctly run
     // again.
-    await chores.pause();
-    await until(async () => (await chores.inspect()).running.length === 0, 'none is running');
+    await digests.pause();
+    await until(async () => (await digests.inspect()).running.length === 0, 'none is running');
     const [first, ...others] = replicas.sort((a, b) => b.stdout.length - a.stdout.length);
     first!.child.kill('SIGKILL');
     await first!.ended;
     await revokeSessions(conclave, first!);
     const before = occurrences().length;
-    await chores.resume();
+    await digests.resume();
     await until(() => occurrences().length >= before + 2, 'the others continue');
 
     expect(occurrences()).toEqual([...new Set(occurrences())]);
@@ -72,9 +72,9 @@ describe('while processes start, pause and crash', () => {
       cursors.add(after);
       response.end(JSON.stringify(articles.filter(({ id }) => id > after)));
     });
-    const paused = programs.start('polling-leader', { FEED_URL: feed.url }, withTtl(10_000));
+    const paused = programs.start('guide/elections#5', { FEED_URL: feed.url }, withTtl(10_000));
     await paused.printed('1: one\n');
-    const other = programs.start('polling-leader', { FEED_URL: feed.url });
+    const other = programs.start('guide/elections#5', { FEED_URL: feed.url });
     await vi.waitFor(
       async () => expect(await conclave.election('feed').candidates()).toHaveLength(2),
       pollOptions,
@@ -206,7 +206,7 @@ describe('a deploy lets a running request finish', () => {
     using feed = await OutsideService.start(() => [{ id: 7, title: 'seven' }]);
     const delay = feed.delayNext();
     const changes = inDeploy('shutdownOnSignals(', `${longTimeout} }`);
-    const leader = programs.start('polling-leader', { FEED_URL: feed.urlFor('leader') }, changes);
+    const leader = programs.start('guide/elections#5', { FEED_URL: feed.urlFor('leader') }, changes);
     await until(() => delay.call !== undefined, 'the request is in flight');
 
     leader.child.kill('SIGTERM');
@@ -274,7 +274,7 @@ describe('while etcd is intermittently unavailable', () => {
     await using own = await Cluster.start();
     const others = new RecipePrograms({ endpoint: own.endpoints[0]! });
     onTestFinished(() => others[Symbol.asyncDispose](), 30_000); // also runs if the test times out
-    const { program: shop, url } = await others.serve('feature-flags');
+    const { program: shop, url } = await others.serve('guide/configuration#2');
     const shown = async (user: number): Promise<string> => (await fetch(`${url}/${user}`)).text();
     const users = Array.from({ length: 50 }, (_, user) => user);
     const newOnes = async (): Promise<number[]> => {
@@ -283,7 +283,7 @@ describe('while etcd is intermittently unavailable', () => {
     };
     expect(await newOnes()).toEqual([]);
 
-    await runSnippet(commandsOf('feature-flags'), new URL(own.endpoints[0]!).host);
+    await runSnippet(commandsOf('guide/configuration'), new URL(own.endpoints[0]!).host);
     await vi.waitFor(async () => expect(await newOnes()).not.toEqual([]), pollOptions);
     const some = await newOnes();
     expect(some.length).toBeLessThan(15);
