@@ -5,7 +5,7 @@ import { nameCall } from '../../base/name-call.js';
 import { noResponse, Wait, type WaitOptions, withOwnSignal } from '../../base/wait.js';
 import { isSpaceExceeded } from '../../store/request/outcome.js';
 import type { ClientContext } from '../context/client-context.js';
-import { bypassSlot, type LocalQueue, type LocalSlot, type LocalWait } from '../context/local-queue.js';
+import { bypassSeat, type LocalQueue, type LocalSeat, type LocalWait } from '../context/local-queue.js';
 import { limitAttempt, sessionForWait } from '../context/with-wait.js';
 import { withLeaseCapacity } from '../session/lease-pool.js';
 import type { Session } from '../session/session.js';
@@ -108,7 +108,7 @@ export class Acquirer {
    * Joins the wait queue and waits until the ticket is admitted.
    *
    * On timeout, abort or session loss, the call rejects immediately with `WaitTimeoutError`, the signal's
-   * reason or `SessionLostError`. In the background, the ticket is then handed to the next local waiter or
+   * reason or `SessionLostError`. In the background, the ticket is then passed on to the next local waiter or
    * removed, no later than the end of the session. This also applies if the request that creates the ticket
    * is still in flight.
    */
@@ -154,8 +154,8 @@ export class Acquirer {
       }
       this.#observer?.mayWait(this.#options.waitQueues, spec, this.client.runtime);
       const session = await sessionForWait(this.client, wait);
-      const slot = await this.#slot(session, spec, wait);
-      return await this.#grant(await this.#enter(session, spec, wait, slot), slot, wait, make);
+      const seat = await this.#seat(session, spec, wait);
+      return await this.#grant(await this.#enter(session, spec, wait, seat), seat, wait, make);
     } finally {
       wait.end();
     }
@@ -177,12 +177,12 @@ export class Acquirer {
       const session = await wait.race(this.client.session());
       wait.abortOn(session.signal);
       const queue = this.#queue(session);
-      const slot = queue ? await queue.tryToEnter(wait.ended) : bypassSlot;
-      if (!slot) return undefined;
-      const ticket = await this.#tryEnter(session, spec, wait, slot);
-      if (ticket) return await this.#grant(ticket, slot, wait, make);
-      slot.foundHeld();
-      void slot.end();
+      const seat = queue ? await queue.tryToEnter(wait.ended) : bypassSeat;
+      if (!seat) return undefined;
+      const ticket = await this.#tryEnter(session, spec, wait, seat);
+      if (ticket) return await this.#grant(ticket, seat, wait, make);
+      seat.foundHeld();
+      void seat.end();
       return undefined;
     } catch (error) {
       if (signal?.aborted || !(error instanceof WaitTimeoutError)) throw nameCall(error, what, signal);
@@ -237,9 +237,9 @@ export class Acquirer {
     return queuesLocally && waitQueue && this.client.queues.of(session, waitQueue.prefix, queuesLocally);
   }
 
-  #slot(session: Session, spec: TicketSpec, wait: Wait): LocalSlot | Promise<LocalSlot> {
+  #seat(session: Session, spec: TicketSpec, wait: Wait): LocalSeat | Promise<LocalSeat> {
     const queue = this.#queue(session);
-    if (!queue) return bypassSlot;
+    if (!queue) return bypassSeat;
     if (wait.mayTimeOut) wait.setReason(queue.waitReason());
     return queue.enter(wait.ended, (ticket) => ticket.serves(spec, this.#options.waitQueues));
   }
@@ -251,15 +251,15 @@ export class Acquirer {
     return { waitQueues, home, title, session, roleLease, spec, views, lock: this.#lock };
   }
 
-  async #enter(session: Session, spec: TicketSpec, wait: Wait, slot: LocalSlot): Promise<Ticket> {
-    const admission: Admission = this.#options.admission ?? ((ticket) => untilRuleAdmits(ticket, wait, slot));
+  async #enter(session: Session, spec: TicketSpec, wait: Wait, seat: LocalSeat): Promise<Ticket> {
+    const admission: Admission = this.#options.admission ?? ((ticket) => untilRuleAdmits(ticket, wait, seat));
     const options = { keys: this.#options.waitQueues.length, signal: wait.ended, retriesUnavailable: true };
     const create = (): Promise<Ticket> =>
       withLeaseCapacity(session, options, (owner) =>
         createTicket(this.#request(owner, spec, this.#options.roleLeaseOf?.(owner)), options),
       );
     let creating: Promise<Ticket>;
-    if (slot.ticket) creating = Promise.resolve(slot.ticket);
+    if (seat.ticket) creating = Promise.resolve(seat.ticket);
     else if (!this.#options.isThrottled) creating = create();
     else creating = session.store.throttle.run({ signal: wait.ended, timeoutMs: Infinity }, create);
     try {
@@ -272,7 +272,7 @@ export class Acquirer {
         creating = outcome.replacement;
       }
     } catch (error) {
-      this.#abandon(session, leftoverTicket(creating, wait), slot);
+      this.#abandon(session, leftoverTicket(creating, wait), seat);
       throw error;
     }
   }
@@ -281,7 +281,7 @@ export class Acquirer {
     session: Session,
     spec: TicketSpec,
     wait: Wait,
-    slot: LocalSlot,
+    seat: LocalSeat,
   ): Promise<Ticket | undefined> {
     const options = { keys: this.#options.waitQueues.length, signal: wait.ended };
     const creating = session.store.throttle.run({ signal: wait.ended }, () =>
@@ -292,7 +292,7 @@ export class Acquirer {
     try {
       return await wait.race(creating);
     } catch (error) {
-      this.#abandon(session, leftoverTicket(creating, wait), slot);
+      this.#abandon(session, leftoverTicket(creating, wait), seat);
       throw error;
     }
   }
@@ -303,22 +303,22 @@ export class Acquirer {
    * @throws the wait's abort reason if the wait was aborted in the meantime. If `close` aborted it, `close`
    *   has already signaled all holds to stop and would miss a hold created afterward
    */
-  async #grant<H extends Hold>(ticket: Ticket, slot: LocalSlot, wait: Wait, make: MakeHold<H>): Promise<H> {
+  async #grant<H extends Hold>(ticket: Ticket, seat: LocalSeat, wait: Wait, make: MakeHold<H>): Promise<H> {
     try {
       if (ticket.entries.some(({ waitQueue }) => waitQueue.delay))
-        await wait.race(untilLockDelaysPass(ticket, wait, () => slot.blocked()));
+        await wait.race(untilLockDelaysPass(ticket, wait, () => seat.blocked()));
       if (!ticket.session.isValid()) wait.setReason(noResponse);
       // The session check and the abort check must run in the same tick in which the hold is registered.
       while (!ticket.session.isValid()) await ticket.session.untilValid(wait.ended);
       wait.ended.throwIfAborted();
-      let holding = slot;
+      let holding = seat;
       const hold = make(new Grant(ticket, wait.waitedMs(), (held) => releaseTicket(held, holding)));
-      holding = slot.granted();
+      holding = seat.granted();
       return hold;
     } catch (error) {
       // If etcd only lacked space for the lock-delay marker, the next task can still use the ticket.
-      const left = Promise.resolve(ticket);
-      this.#abandon(ticket.session, isSpaceExceeded(error) ? left : leftoverTicket(left, wait), slot);
+      const leftover = Promise.resolve(ticket);
+      this.#abandon(ticket.session, isSpaceExceeded(error) ? leftover : leftoverTicket(leftover, wait), seat);
       throw error;
     }
   }
@@ -341,10 +341,10 @@ export class Acquirer {
     }
   }
 
-  /** Ends the slot in the background, once it is known whether a ticket is left over. */
-  #abandon(session: Session, left: Promise<Ticket | undefined>, slot: LocalSlot): void {
-    slot.leaving();
-    session.runInBackground(left.then((ticket) => slot.end(ticket)));
+  /** Ends the seat in the background, once it is known whether a ticket is left over. */
+  #abandon(session: Session, leftover: Promise<Ticket | undefined>, seat: LocalSeat): void {
+    seat.leaving();
+    session.runInBackground(leftover.then((ticket) => seat.end(ticket)));
   }
 
   /** Finds a hold of an enclosing callback on any of these wait queues. */
@@ -392,9 +392,9 @@ export class Acquirer {
   }
 }
 
-function untilRuleAdmits(ticket: Ticket, wait: Wait, slot: LocalSlot): Promise<'admitted'> {
+function untilRuleAdmits(ticket: Ticket, wait: Wait, seat: LocalSeat): Promise<'admitted'> {
   const onBlocked = (older: Blockers, waitQueue: WaitQueue): void => {
-    slot.blocked();
+    seat.blocked();
     if (!wait.mayTimeOut) return;
     const held = describeBlockers(older, ticket.session.options.runtime.wallNow());
     wait.setReason(ticket.entries.length > 1 ? `${waitQueue.title} is ${held}` : held);
@@ -423,13 +423,13 @@ async function leftoverTicket(
  * new one at the back of the wait queue. This is fair to other processes and cheaper than a separate release
  * and acquire.
  */
-async function releaseTicket(ticket: Ticket, slot: LocalSlot): Promise<boolean> {
+async function releaseTicket(ticket: Ticket, seat: LocalSeat): Promise<boolean> {
   let next: Ticket | undefined;
-  slot.leaving();
-  const removing = slot.hasSuccessor(ticket) ? requeueTicket(ticket) : removeTicket(ticket);
+  seat.leaving();
+  const removing = seat.canPassOn(ticket) ? requeueTicket(ticket) : removeTicket(ticket);
   whenAborted(ticket.awaitingCredentials, () => {
     ticket.session.runInBackground(Promise.allSettled([removing]).then(() => {}));
-    void slot.end(); // local contenders get their own `AuthError`, instead of waiting behind this release
+    void seat.end(); // local contenders get their own `AuthError`, instead of waiting behind this release
   });
   try {
     const removal = await removing;
@@ -439,7 +439,7 @@ async function releaseTicket(ticket: Ticket, slot: LocalSlot): Promise<boolean> 
     ticket.session.runInBackground(leaveWaitQueue(ticket));
     throw error;
   } finally {
-    void slot.end(next);
+    void seat.end(next);
   }
 }
 

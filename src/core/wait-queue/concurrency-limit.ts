@@ -13,7 +13,7 @@ export class ConcurrencyLimit {
   }
 
   /**
-   * Calls `work` once a slot is free, or synchronously if one is.
+   * Calls `work` once fewer calls than the limit are running, or synchronously if that is already so.
    *
    * @throws the signal's reason if it aborts while the call is queued; any error from `work`
    */
@@ -23,12 +23,13 @@ export class ConcurrencyLimit {
       () => new asyncMutex.Semaphore(this.#limit),
       async (semaphore) => {
         const isFull = semaphore.isLocked();
-        const slot = semaphore.acquire();
+        const acquiring = semaphore.acquire();
         try {
-          if (isFull) await raceSignal(slot, signal);
+          if (isFull) await raceSignal(acquiring, signal);
           return await work();
         } finally {
-          void slot.then(([, release]) => release());
+          // async-mutex cannot cancel one waiter, so an aborted call also acquires, and releases immediately.
+          void acquiring.then(([, release]) => release());
         }
       },
     );

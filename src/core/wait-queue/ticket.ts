@@ -37,7 +37,7 @@ export interface TicketSpec {
   /**
    * Distinguishes tickets that use the same rule for different purposes.
    *
-   * @default the ticket cannot be handed over to a request with another spec
+   * @default the ticket cannot be passed on to a request with another spec
    */
   readonly intent?: string;
   /** The requested mode or weight, for a `LockObserver`. */
@@ -198,7 +198,7 @@ export class Ticket {
     return this.entries.some((entry) => waitQueues.some(({ prefix }) => prefix === entry.waitQueue.prefix));
   }
 
-  /** Checks whether this ticket can be handed over to a request with `spec` for the same wait queues. */
+  /** Checks whether this ticket can be passed on to a request with `spec` for the same wait queues. */
   serves(spec: TicketSpec, waitQueues: readonly WaitQueue[]): boolean {
     const areSame = waitQueues.every(
       ({ delay }, i) => delay?.delayMs === this.request.waitQueues[i]?.delay?.delayMs,

@@ -137,7 +137,7 @@ export const coreMutants: readonly Mutant[] = [
   {
     name: 'the position of an aborted task is not passed to waiting local tasks',
     file: 'src/core/context/local-queue.ts',
-    find: 'left !== undefined && this.canHandOver(slot, left);',
+    find: 'leftover !== undefined && this.canPassOn(seat, leftover);',
     replace: 'false;',
     test: 'lock-7',
     simulation: { workload: 'mutex', size: 'micro', rule: 'I11' },
@@ -145,8 +145,8 @@ export const coreMutants: readonly Mutant[] = [
   {
     name: 'a ticket that has left the wait queue is handed over',
     file: 'src/core/context/local-queue.ts',
-    find: 'if (canHandOver) this.#admitNext(left);',
-    replace: 'if (left) this.#admitNext(left);',
+    find: 'if (canPassOn) this.#seatNext(leftover);',
+    replace: 'if (leftover) this.#seatNext(leftover);',
     test: 'lock-9',
   },
   {
@@ -211,8 +211,8 @@ export const coreMutants: readonly Mutant[] = [
   {
     name: 'a local successor is admitted before etcd responds',
     file: 'src/core/hold/acquirer.ts',
-    find: 'slot.hasSuccessor(ticket) ? requeueTicket(ticket)',
-    replace: 'slot.hasSuccessor(ticket) ? (void requeueTicket(ticket), { existed: true, next: undefined })',
+    find: 'seat.canPassOn(ticket) ? requeueTicket(ticket)',
+    replace: 'seat.canPassOn(ticket) ? (void requeueTicket(ticket), { existed: true, next: undefined })',
     test: 'lock-33',
     simulation: { workload: 'mutex', size: 'micro', rule: 'liveness' },
   },
