@@ -100,7 +100,8 @@ export class Acquirer {
     this.title = options.title;
     this.#options = options;
     this.#lock = options.lock && { namespace: client.namespace, ...options.lock };
-    if (options.isApplicationLock ?? options.lock) this.#observer = lockObservers.get(client.runtime);
+    const isApplicationLock = options.isApplicationLock ?? options.lock !== undefined;
+    if (isApplicationLock) this.#observer = lockObservers.get(client.runtime);
     this.#what = `${options.title} (${options.waitQueues.map(({ prefix }) => prefix).join(', ')})`;
   }
 
@@ -127,12 +128,13 @@ export class Acquirer {
 
   #reported<H extends Hold | undefined>(spec: TicketSpec, acquire: () => Promise<H>): Promise<H> {
     const lock = this.#lock;
-    const waiting =
-      lock && TracedActivity.start('wait', this.client.runtime, () => ({ ...lock, isGranted: false }));
+    const activity = lock
+      ? TracedActivity.start('wait', this.client.runtime, () => ({ ...lock, isGranted: false }))
+      : undefined;
     const acquiring = acquire();
     this.#observer?.acquiring(this.#options.waitQueues, spec, acquiring);
-    waiting?.endWith(acquiring, (hold) => {
-      waiting.facts.isGranted = hold !== undefined;
+    activity?.endWith(acquiring, (hold) => {
+      activity.facts.isGranted = hold !== undefined;
     });
     return acquiring;
   }
@@ -142,9 +144,9 @@ export class Acquirer {
     try {
       const turning = this.client.runtime.untilLoopTurns?.();
       if (turning) await wait.race(turning);
-      const held = this.#enclosingHold(spec);
-      if (held?.reentrantGrant) return await this.#join(held.reentrantGrant, wait, make);
-      if (held) throw this.#alreadyHeld(held);
+      const enclosing = this.#enclosingHold(spec);
+      if (enclosing?.reentrantGrant) return await this.#reenter(enclosing.reentrantGrant, wait, make);
+      if (enclosing) throw this.#alreadyHeld(enclosing);
       if (wait.immediate) {
         const hold = await this.#tryAcquire(spec, { signal: options.signal }, make);
         if (hold) return hold;
@@ -154,8 +156,9 @@ export class Acquirer {
       }
       this.#observer?.mayWait(this.#options.waitQueues, spec, this.client.runtime);
       const session = await sessionForWait(this.client, wait);
-      const seat = await this.#seat(session, spec, wait);
-      return await this.#grant(await this.#enter(session, spec, wait, seat), seat, wait, make);
+      const seat = await this.#waitForSeat(session, spec, wait);
+      const ticket = await this.#waitInEtcd(session, spec, wait, seat);
+      return await this.#grant(ticket, seat, wait, make);
     } finally {
       wait.end();
     }
@@ -172,21 +175,24 @@ export class Acquirer {
     try {
       const turning = this.client.runtime.untilLoopTurns?.(); // a local grant or rejection needs no I/O
       if (turning) await wait.race(turning);
-      const held = this.#enclosingHold(spec);
-      if (held) return held.reentrantGrant && (await this.#join(held.reentrantGrant, wait, make));
+      const enclosing = this.#enclosingHold(spec);
+      if (enclosing?.reentrantGrant) return await this.#reenter(enclosing.reentrantGrant, wait, make);
+      if (enclosing) return undefined;
       const session = await wait.race(this.client.session());
       wait.abortOn(session.signal);
-      const queue = this.#queue(session);
+      const queue = this.#localQueue(session);
       const seat = queue ? await queue.tryToEnter(wait.ended) : bypassSeat;
       if (!seat) return undefined;
-      const ticket = await this.#tryEnter(session, spec, wait, seat);
+      const ticket = await this.#tryInEtcd(session, spec, wait, seat);
       if (ticket) return await this.#grant(ticket, seat, wait, make);
       seat.foundHeld();
       void seat.end();
       return undefined;
     } catch (error) {
-      if (signal?.aborted || !(error instanceof WaitTimeoutError)) throw nameCall(error, what, signal);
-      throw new UnavailableError(error.message, { cause: error });
+      // This call waits for no holder, so its own timeout means that etcd did not respond.
+      const hasTimedOut = !signal?.aborted && error instanceof WaitTimeoutError;
+      if (hasTimedOut) throw new UnavailableError(error.message, { cause: error });
+      throw nameCall(error, what, signal);
     } finally {
       wait.end();
     }
@@ -231,14 +237,15 @@ export class Acquirer {
     return wait;
   }
 
-  #queue(session: Session): LocalQueue | undefined {
+  #localQueue(session: Session): LocalQueue | undefined {
     const { waitQueues, queuesLocally } = this.#options;
     const [waitQueue] = waitQueues;
-    return queuesLocally && waitQueue && this.client.queues.of(session, waitQueue.prefix, queuesLocally);
+    if (!queuesLocally || !waitQueue) return undefined;
+    return this.client.queues.of(session, waitQueue.prefix, queuesLocally);
   }
 
-  #seat(session: Session, spec: TicketSpec, wait: Wait): LocalSeat | Promise<LocalSeat> {
-    const queue = this.#queue(session);
+  #waitForSeat(session: Session, spec: TicketSpec, wait: Wait): LocalSeat | Promise<LocalSeat> {
+    const queue = this.#localQueue(session);
     if (!queue) return bypassSeat;
     if (wait.mayTimeOut) wait.setReason(queue.waitReason());
     return queue.enter(wait.ended, (ticket) => ticket.serves(spec, this.#options.waitQueues));
@@ -251,7 +258,8 @@ export class Acquirer {
     return { waitQueues, home, title, session, roleLease, spec, views, lock: this.#lock };
   }
 
-  async #enter(session: Session, spec: TicketSpec, wait: Wait, seat: LocalSeat): Promise<Ticket> {
+  /** Inherits or creates a ticket, and returns it once it is admitted. Ends the seat if it throws. */
+  async #waitInEtcd(session: Session, spec: TicketSpec, wait: Wait, seat: LocalSeat): Promise<Ticket> {
     const admission: Admission = this.#options.admission ?? ((ticket) => untilRuleAdmits(ticket, wait, seat));
     const options = { keys: this.#options.waitQueues.length, signal: wait.ended, retriesUnavailable: true };
     const create = (): Promise<Ticket> =>
@@ -277,7 +285,8 @@ export class Acquirer {
     }
   }
 
-  async #tryEnter(
+  /** Creates a ticket only if it is admitted immediately. Ends the seat if it throws. */
+  async #tryInEtcd(
     session: Session,
     spec: TicketSpec,
     wait: Wait,
@@ -305,20 +314,23 @@ export class Acquirer {
    */
   async #grant<H extends Hold>(ticket: Ticket, seat: LocalSeat, wait: Wait, make: MakeHold<H>): Promise<H> {
     try {
-      if (ticket.entries.some(({ waitQueue }) => waitQueue.delay))
-        await wait.race(untilLockDelaysPass(ticket, wait, () => seat.blocked()));
+      const hasDelay = ticket.entries.some(({ waitQueue }) => waitQueue.delay);
+      if (hasDelay) await wait.race(untilLockDelaysPass(ticket, wait, () => seat.blocked()));
       if (!ticket.session.isValid()) wait.setReason(noResponse);
       // The session check and the abort check must run in the same tick in which the hold is registered.
       while (!ticket.session.isValid()) await ticket.session.untilValid(wait.ended);
       wait.ended.throwIfAborted();
-      let holding = seat;
-      const hold = make(new Grant(ticket, wait.waitedMs(), (held) => releaseTicket(held, holding)));
-      holding = seat.granted();
+      // A hold can be lost as it is created, so its release needs a seat before `granted` returns one.
+      let seatToEnd = seat;
+      const grant = new Grant(ticket, wait.waitedMs(), (released) => releaseTicket(released, seatToEnd));
+      const hold = make(grant);
+      seatToEnd = seat.granted();
       return hold;
     } catch (error) {
       // If etcd only lacked space for the lock-delay marker, the next task can still use the ticket.
-      const leftover = Promise.resolve(ticket);
-      this.#abandon(ticket.session, isSpaceExceeded(error) ? leftover : leftoverTicket(leftover, wait), seat);
+      const created = Promise.resolve(ticket);
+      const leftover = isSpaceExceeded(error) ? created : leftoverTicket(created, wait);
+      this.#abandon(ticket.session, leftover, seat);
       throw error;
     }
   }
@@ -329,11 +341,11 @@ export class Acquirer {
    *
    * @throws ClosedError
    */
-  async #join<H extends Hold>(held: Grant, wait: Wait, make: MakeHold<H>): Promise<H> {
+  async #reenter<H extends Hold>(grant: Grant, wait: Wait, make: MakeHold<H>): Promise<H> {
     wait.ended.throwIfAborted();
-    const hold = make(held);
+    const hold = make(grant);
     try {
-      await held.ticket.session.untilValid(wait.ended);
+      await grant.ticket.session.untilValid(wait.ended);
       return hold;
     } catch (error) {
       await hold[Symbol.asyncDispose]();
@@ -350,16 +362,17 @@ export class Acquirer {
   /** Finds a hold of an enclosing callback on any of these wait queues. */
   #enclosingHold(spec: TicketSpec): EnclosingHold | undefined {
     const { waitQueues, isReentrant } = this.#options;
-    const held = heldInContext
+    const enclosing = heldInContext
       .around()
       .find(({ grant }) => grant.ticket.isInAnyOf(this.client.store, waitQueues));
-    if (!held) return undefined;
-    if (held.loss) throw held.loss;
-    const { ticket } = held.grant;
-    const isSame = held.spec === spec && ticket.entries.length === waitQueues.length;
-    const isAll = waitQueues.every((waitQueue) => ticket.isInAnyOf(this.client.store, [waitQueue]));
-    const reentrantGrant = isReentrant === true && isSame && isAll ? held.grant : undefined;
-    return { ticket, isSameRequest: isSame && isAll, reentrantGrant };
+    if (!enclosing) return undefined;
+    if (enclosing.loss) throw enclosing.loss;
+    const { ticket } = enclosing.grant;
+    const isInAll = waitQueues.every((waitQueue) => ticket.isInAnyOf(this.client.store, [waitQueue]));
+    const hasSameWaitQueues = isInAll && ticket.entries.length === waitQueues.length;
+    const isSameRequest = enclosing.spec === spec && hasSameWaitQueues;
+    const reentrantGrant = isReentrant === true && isSameRequest ? enclosing.grant : undefined;
+    return { ticket, isSameRequest, reentrantGrant };
   }
 
   #alreadyHeld({ ticket: { entries, createRevision }, isSameRequest }: EnclosingHold): AlreadyHeldError {
@@ -396,8 +409,8 @@ function untilRuleAdmits(ticket: Ticket, wait: Wait, seat: LocalSeat): Promise<'
   const onBlocked = (older: Blockers, waitQueue: WaitQueue): void => {
     seat.blocked();
     if (!wait.mayTimeOut) return;
-    const held = describeBlockers(older, ticket.session.options.runtime.wallNow());
-    wait.setReason(ticket.entries.length > 1 ? `${waitQueue.title} is ${held}` : held);
+    const reason = describeBlockers(older, ticket.session.options.runtime.wallNow());
+    wait.setReason(ticket.entries.length > 1 ? `${waitQueue.title} is ${reason}` : reason);
   };
   return untilAdmitted(ticket, wait.ended, onBlocked);
 }

@@ -167,7 +167,7 @@ export const coreMutants: readonly Mutant[] = [
   {
     name: 'a reentrant hold is granted while the session is in doubt',
     file: 'src/core/hold/acquirer.ts',
-    find: 'await held.ticket.session.untilValid(wait.ended);\n',
+    find: 'await grant.ticket.session.untilValid(wait.ended);\n',
     replace: '',
     test: 'lock-86',
   },
@@ -190,22 +190,22 @@ export const coreMutants: readonly Mutant[] = [
   {
     name: 'a reader reenters a write lock',
     file: 'src/core/hold/acquirer.ts',
-    find: 'const isSame = held.spec === spec && ticket',
-    replace: 'const isSame = ticket',
+    find: 'enclosing.spec === spec && hasSameWaitQueues',
+    replace: 'hasSameWaitQueues',
     test: 'lock-90',
   },
   {
     name: 'a mutex reenters a multi-lock',
     file: 'src/core/hold/acquirer.ts',
-    find: 'held.spec === spec && ticket.entries.length === waitQueues.length',
-    replace: 'held.spec === spec',
+    find: 'isInAll && ticket.entries.length === waitQueues.length',
+    replace: 'isInAll',
     test: 'lock-88',
   },
   {
     name: 'a multi-lock reenters a different multi-lock of the same size',
     file: 'src/core/hold/acquirer.ts',
-    find: '&& isSame && isAll ?',
-    replace: '&& isSame ?',
+    find: '&& isSameRequest ?',
+    replace: '&& enclosing.spec === spec && ticket.entries.length === waitQueues.length ?',
     test: 'lock-89',
   },
   {
