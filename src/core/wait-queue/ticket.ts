@@ -44,19 +44,20 @@ export interface TicketSpec {
   readonly fields?: TicketFields;
 }
 
-export function ticketSpec(rule: Rule | RuleBySettings, intent: TicketFields = {}): TicketSpec {
-  const fields = { ...intent, rule: rule.id };
+export function ticketSpec(rule: Rule | RuleBySettings, requested: TicketFields = {}): TicketSpec {
+  const fields = { ...requested, rule: rule.id };
   return {
     rule,
     fields,
-    intent: JSON.stringify(intent),
+    intent: JSON.stringify(requested),
     ticketValue: ({ options: { holder, runtime } }) => encodeTicket(holder, runtime.wallNow(), fields),
   };
 }
 
 /** Checks whether a ticket created for one spec can be used for the other. */
 function isSameIntent(a: TicketSpec, b: TicketSpec): boolean {
-  return a === b || (a.rule === b.rule && a.intent !== undefined && a.intent === b.intent);
+  if (a === b) return true;
+  return a.rule === b.rule && a.intent !== undefined && a.intent === b.intent;
 }
 
 /** The spec for exclusive access. Used by mutexes, shards and each wait queue of a multi-lock. */
@@ -144,7 +145,7 @@ export class Ticket {
   /** True if the request that created the ticket got a response, so no duplicate of it can be in flight. */
   readonly #gotResponse: boolean;
   readonly #createdAt: number;
-  #isGone = false;
+  #isRemoved = false;
   /** True if the hold on this ticket was lost. Removing the ticket then leaves its lock-delay markers. */
   isLost = false;
   /** The ids of the tickets directly behind this one, in order. Set only once this ticket is first. */
@@ -200,10 +201,10 @@ export class Ticket {
 
   /** Checks whether this ticket can be passed on to a request with `spec` for the same wait queues. */
   serves(spec: TicketSpec, waitQueues: readonly WaitQueue[]): boolean {
-    const areSame = waitQueues.every(
+    const hasSameDelays = waitQueues.every(
       ({ delay }, i) => delay?.delayMs === this.request.waitQueues[i]?.delay?.delayMs,
     );
-    return areSame && isSameIntent(spec, this.request.spec);
+    return hasSameDelays && isSameIntent(spec, this.request.spec);
   }
 
   /**
@@ -241,8 +242,8 @@ export class Ticket {
   removeMessages(kinds: readonly MessageKind[] = ['ask', 'forced']): TxnOp {
     const { key, createRevision } = this;
     const home = this.entries.find(({ waitQueue }) => waitQueue.prefix === this.request.home);
-    const isLast = compare.createRevision(home?.key ?? key, '<', createRevision + 1n);
-    return txn({ if: [isLast], then: kinds.map((kind) => remove(this.messageKey(kind))) });
+    const isNameNotReused = compare.createRevision(home?.key ?? key, '<', createRevision + 1n);
+    return txn({ if: [isNameNotReused], then: kinds.map((kind) => remove(this.messageKey(kind))) });
   }
 
   /**
@@ -252,18 +253,25 @@ export class Ticket {
    * @param isSettled true if no duplicate of the removal request can be in flight
    */
   markRemoved(isSettled: boolean): void {
-    if (this.#isGone) return;
-    this.#isGone = true;
+    if (this.#isRemoved) return;
+    this.#isRemoved = true;
     const { names, messages } = this.session;
     messages.end(this.key);
-    const { waitQueues, roleLease } = this.request;
+    const { roleLease } = this.request;
     if (roleLease) roleLease.hasRemovals = true;
-    const waitQueue = namePoolOf(this.request);
+    const namePool = namePoolOf(this.request);
+    const isReusable = this.#allowsNameReuse() && isSettled;
+    if (namePool !== undefined && isReusable) names.recycle(namePool, ticketNameIn(this.key));
+  }
+
+  /** Checks that nothing from before the removal can confuse this ticket with a later one of the same name. */
+  #allowsNameReuse(): boolean {
     const ageMs = this.session.options.runtime.now() - this.#createdAt;
-    const mayHaveBeenSeen = ageMs >= nameReuseLimitMs && waitQueues.some((each) => each.isReleasableByKey);
-    if (waitQueue === undefined || !isSettled || !this.#gotResponse || mayHaveBeenSeen) return;
-    if (this.isLost) return; // the next ticket would mistake this one's lock-delay marker for its own
-    names.recycle(waitQueue, ticketNameIn(this.key));
+    const mayHaveBeenSeen =
+      ageMs >= nameReuseLimitMs && this.request.waitQueues.some((each) => each.isReleasableByKey);
+    if (mayHaveBeenSeen) return false;
+    if (this.isLost) return false; // the next ticket would mistake this one's lock-delay marker for its own
+    return this.#gotResponse;
   }
 
   /**
@@ -281,21 +289,23 @@ export class Ticket {
 
 /** Returns the prefix of the wait queue whose ticket names the request reuses, if it reuses any. */
 export function namePoolOf({ waitQueues, home }: TicketRequest): string | undefined {
-  return waitQueues.every(({ reusesNames }) => reusesNames) ? (home ?? waitQueues[0]?.prefix) : undefined;
+  if (!waitQueues.every(({ reusesNames }) => reusesNames)) return undefined;
+  return home ?? waitQueues[0]?.prefix;
 }
 
 export function readsOf(waitQueues: readonly WaitQueue[]): readonly GetOp[] {
   return waitQueues.flatMap((waitQueue) => waitQueue.reads());
 }
 
+/** Decodes the results of `readsOf`, and pairs each wait queue with its state. */
 export function statesOf(
   waitQueues: readonly WaitQueue[],
   { revision, results }: WaitQueueReads,
 ): readonly (readonly [WaitQueue, WaitQueueState])[] {
-  let next = 0;
+  let end = 0;
   return waitQueues.map((waitQueue) => {
-    const first = next;
-    next += waitQueue.reads().length;
-    return [waitQueue, waitQueue.stateOf(revision, kvsOf(results.slice(first, next)))];
+    const start = end;
+    end += waitQueue.reads().length;
+    return [waitQueue, waitQueue.stateOf(revision, kvsOf(results.slice(start, end)))];
   });
 }

@@ -46,10 +46,12 @@ export class WaitQueueViews {
   }
 
   /** Records that a ticket creation is listing the wait queue, until `creating` settles. */
-  markListing({ prefix }: WaitQueue, creating: Promise<unknown>): void {
-    const unmark = (): boolean => this.#listing.delete(prefix);
+  trackListing({ prefix }: WaitQueue, creating: Promise<unknown>): void {
+    const forget = (): void => {
+      this.#listing.delete(prefix);
+    };
     this.#listing.add(prefix);
-    creating.then(unmark, unmark);
+    creating.then(forget, forget);
   }
 
   view(waitQueue: WaitQueue): RangeView<WaitQueueState> {

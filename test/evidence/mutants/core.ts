@@ -33,8 +33,8 @@ export const coreMutants: readonly Mutant[] = [
   {
     name: 'proxy retries: an advanced epoch means that no ticket was created',
     file: 'src/core/wait-queue/create-ticket.ts',
-    find: 'isTry || session.store.mayDuplicate',
-    replace: 'isTry',
+    find: 'isConditional || session.store.mayDuplicate',
+    replace: 'isConditional',
     test: 'duplicate-8',
   },
   {
@@ -798,16 +798,16 @@ export const coreMutants: readonly Mutant[] = [
       'return createOnce(request, waitQueues.map((each) => each.keyOf(session.nextTicketName(request.title))), options);',
     also: {
       file: 'src/core/wait-queue/create-ticket.ts',
-      find: 'const settled = await (isSpaceExceeded(error) ? settleOverQuota(request, keys, error) : find());',
-      replace: 'const settled = undefined;',
+      find: 'const ticket = isSpaceExceeded(error) ? await settleOverQuota(request, keys, error) : await find();',
+      replace: 'const ticket = undefined;',
     },
     simulation: { workload: 'mutex', size: 'micro', rule: 'liveness' },
   },
   {
     name: 'the unknown outcome of a take is not resolved',
     file: 'src/core/wait-queue/create-ticket.ts',
-    find: 'const settled = await (isSpaceExceeded(error) ? settleOverQuota(request, keys, error) : find());',
-    replace: 'const settled = undefined;',
+    find: 'const ticket = isSpaceExceeded(error) ? await settleOverQuota(request, keys, error) : await find();',
+    replace: 'const ticket = undefined;',
     test: 'lock-28',
     simulation: { workload: 'mutex', size: 'micro', rule: 'available' },
   },
@@ -1204,7 +1204,7 @@ export const coreMutants: readonly Mutant[] = [
   {
     name: 'the name of a lost ticket is reused',
     file: 'src/core/wait-queue/ticket.ts',
-    find: 'if (this.isLost) return;',
+    find: 'if (this.isLost) return false;',
     replace: '',
     test: 'hold-limit-delay',
   },
