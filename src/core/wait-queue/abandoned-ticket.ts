@@ -29,7 +29,8 @@ export async function removeAbandoned(
   const name = ticketNameIn(keys[0] ?? '');
   const then = [
     ...removals,
-    ...(['ask', 'forced'] as const).map((kind) => remove(messageKey(session.key, kind, name))),
+    remove(messageKey(session.key, 'ask', name)),
+    remove(messageKey(session.key, 'forced', name)),
   ];
   const attempt = (): Promise<unknown> =>
     store.commitAlone({ then }, { timeoutMs: session.requestTimeoutMs, signal });
@@ -37,7 +38,7 @@ export async function removeAbandoned(
     const removal = retry(options.runtime, attempt, { signal, shouldRetry: isUnavailableOrUnknown });
     await session.revived.ignoreDuring(keys, removal);
   } catch {
-    roleLease?.end();
+    roleLease?.end(); // its expiry removes the ticket
     const removal = retry(options.runtime, attempt, {
       signal,
       backoff: deniedBackoff,

@@ -44,7 +44,7 @@ export class TicketWriter {
       },
     });
     return writing.catch((error: unknown) => {
-      throw isConclaveError(error, 'SESSION_LOST') ? this.#gone(error) : error;
+      throw isConclaveError(error, 'SESSION_LOST') ? this.#goneError(error) : error;
     });
   }
 
@@ -66,22 +66,20 @@ export class TicketWriter {
       { timeoutMs: session.requestTimeoutMs, signal: session.signal },
     );
     session.options.runtime.probe('ticket.rewritten');
-    if (response.succeeded) return this.#setModRevision(response.header.revision);
+    if (response.succeeded) {
+      this.#modRevision = response.header.revision;
+      return this.#modRevision;
+    }
     const [kv] = response.responses[0].kvs;
-    if (kv?.createRevision !== createRevision) throw this.#gone();
+    if (kv?.createRevision !== createRevision) throw this.#goneError();
     // The change came from a delayed duplicate, the `heldSince` update or a transfer of leadership. Overwrite
     // it if the value differs.
-    this.#setModRevision(kv.modRevision);
+    this.#modRevision = kv.modRevision;
     if (equalBytes(kv.value, toBytes(value))) return kv.modRevision;
     return this.#writeOnce(value);
   }
 
-  #setModRevision(modRevision: bigint): bigint {
-    this.#modRevision = modRevision;
-    return modRevision;
-  }
-
-  #gone(cause?: Error): HoldLostError {
+  #goneError(cause?: Error): HoldLostError {
     const { title, key, createRevision } = this.#ticket;
     const facts = { key, fencingToken: createRevision };
     const why = cause ? `: ${cause.message}` : '';

@@ -47,8 +47,8 @@ export const coreMutants: readonly Mutant[] = [
   {
     name: 'proxy retries: a missing ticket counts as released without evidence',
     file: 'src/core/wait-queue/remove-ticket.ts',
-    find: 'result.next ? result : attempt(ticket, attempts)',
-    replace: 'result',
+    find: 'return attempt(ticket, attempts);',
+    replace: 'return result;',
     test: 'duplicate-3',
   },
   {
@@ -923,7 +923,7 @@ export const coreMutants: readonly Mutant[] = [
   {
     name: 'a release deletes the tickets of other clients',
     file: 'src/core/wait-queue/remove-ticket.ts',
-    find: 'if: [mine], then: opsToRemove(ticket, entry), else: []',
+    find: 'if: [ticketExists], then: opsToRemove(ticket, entry), else: []',
     replace:
       'if: [], then: [remove({ key: Buffer.from(entry.waitQueue.prefix), end: Buffer.from(`${entry.waitQueue.prefix}~`) })], else: []',
     test: 'lock-32',
