@@ -59,7 +59,10 @@ export class DeletionWatch implements WatchListener {
 
   ended(error: ConclaveError): void {
     this.#watch = undefined;
-    if (!(error instanceof CompactedError)) return this.listener.fail(error);
+    if (!(error instanceof CompactedError)) {
+      this.listener.fail(error);
+      return;
+    }
     this.changedAt = 0n; // a replaced cluster may be at a lower revision
     this.#store.runtime.probe('line.compacted');
     this.#watch = this.#open();

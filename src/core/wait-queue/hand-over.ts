@@ -31,6 +31,7 @@ function idOf(key: string, createRevision: bigint): string {
   return `${ticketNameIn(key)}@${createRevision}`;
 }
 
+/** Captures the ticket name, the lease id with which the name starts, and the create revision. */
 const idPattern = /^(([0-9a-f]{1,16})-\d+)@(\d{1,18})$/;
 
 /** Returns the ids of consecutive tickets, up to the first that another kind of client created. */
@@ -56,22 +57,27 @@ export function opsToHandOver(ticket: Ticket): readonly Op[] {
   const ours = handOverKey(session.key);
   const theirs = handOverKey(sessionKey(session.options.namespace, BigInt(`0x${lease}`)));
   const isWaiting = compare.createRevision(entry.waitQueue.keyOf(name), '=', BigInt(createRevision));
+  const readsNotices = compare.createRevision(theirs, '>', 0n);
   const notify = txn({
-    if: [isWaiting, compare.createRevision(theirs, '>', 0n)],
+    if: [isWaiting, readsNotices],
     then: [put(theirs, JSON.stringify({ tickets: successors }), { ignoreLease: true })],
   });
   if (session.messages.hasHandOverKey || ours === theirs) return [notify]; // a key can be put only once
   return [notify, put(ours, '{}', { lease: session.leaseId })];
 }
 
-/** Returns whether a notice admits this ticket. If so, the ticket inherits the remaining successors. */
+/**
+ * Accepts a notice that is addressed to this ticket, which then takes over the remaining successors.
+ *
+ * @returns true if a notice admitted the ticket
+ */
 export async function acceptHandOver(ticket: Ticket): Promise<boolean> {
   const { messages, session, key, createRevision } = ticket;
   const { runtime } = session.options;
   // The deletion that woke the waiter and the notice are separate messages, which etcd sends in either order.
   if (runtime.afterThisTurn) await new Promise<void>((resume) => runtime.afterThisTurn?.(resume));
-  const [first, ...successors] = messages.handOver ?? [];
-  if (first !== idOf(key, createRevision) || messages.forced || !mayHandOver(ticket)) return false;
+  const [addressee, ...successors] = messages.handOver ?? [];
+  if (addressee !== idOf(key, createRevision) || messages.forced || !mayHandOver(ticket)) return false;
   ticket.successors = successors;
   runtime.probe('hand-over.accepted');
   return true;

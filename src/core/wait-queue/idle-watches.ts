@@ -37,12 +37,22 @@ export class IdleWatches {
   /** Takes ownership of a watch, and ends it unless `take` returns it in time. */
   keep(waitQueue: WaitQueue, watch: DeletionWatch): void {
     const kept = this.#waitQueues.get(waitQueue.prefix) ?? [];
-    if (watch.hasFailed || (kept.length === 0 && this.#waitQueues.size >= maxWaitQueues)) return watch.end();
-    const end = (): void => this.#remove(waitQueue, (each) => each === watch)?.end();
+    const hasRoom = kept.length > 0 || this.#waitQueues.size < maxWaitQueues;
+    if (watch.hasFailed || !hasRoom) {
+      watch.end();
+      return;
+    }
+    const end = (): void => {
+      const removed = this.#remove(waitQueue, (each) => each === watch);
+      removed?.end();
+    };
     watch.listener = { wake: () => {}, fail: end };
     kept.push({ watch, timer: this.#runtime.setTimer(idleMs, end, { background: true }) });
     this.#waitQueues.set(waitQueue.prefix, kept);
-    if (kept.length > maxPerWaitQueue) this.#remove(waitQueue, () => true)?.end();
+    if (kept.length > maxPerWaitQueue) {
+      const oldest = this.#remove(waitQueue, () => true);
+      oldest?.end();
+    }
   }
 
   /** Returns the watch on this key, if one is kept. The caller then owns it. */
@@ -54,7 +64,8 @@ export class IdleWatches {
   #remove({ prefix }: WaitQueue, matches: (watch: DeletionWatch) => boolean): DeletionWatch | undefined {
     const kept = this.#waitQueues.get(prefix) ?? [];
     const index = kept.findIndex(({ watch }) => matches(watch));
-    const [idle] = index < 0 ? [] : kept.splice(index, 1);
+    if (index < 0) return undefined;
+    const [idle] = kept.splice(index, 1);
     if (kept.length === 0) this.#waitQueues.delete(prefix);
     idle?.timer.cancel();
     return idle?.watch;

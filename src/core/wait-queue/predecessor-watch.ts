@@ -15,11 +15,11 @@ export interface Predecessor {
 }
 
 interface Watched {
-  readonly ticket: Predecessor;
+  readonly predecessor: Predecessor;
   readonly watch: DeletionWatch;
 }
 
-interface Waiting {
+interface PendingWait {
   /** The revision up to which the caller already knows the state. */
   readonly revision: bigint;
   readonly resolve: (changedAt: bigint) => void;
@@ -38,7 +38,7 @@ export class PredecessorWatch implements Resyncable, DeletionListener {
   /** A revision at which the waiter must recheck, regardless of its predecessors. */
   #recheckAt = 0n;
   #failure: { readonly reason: unknown } | undefined;
-  #waiting: Waiting | undefined;
+  #pendingWait: PendingWait | undefined;
 
   /** @param signal must belong to one call; aborts the wait with its reason */
   constructor(ticket: Ticket, signal: Signal) {
@@ -55,34 +55,43 @@ export class PredecessorWatch implements Resyncable, DeletionListener {
    * @returns a revision that reflects the change
    * @throws AuthError or ClosedError if the watch fails permanently; the signal's reason
    */
-  untilGone(tickets: readonly Predecessor[], revision: bigint): Promise<bigint> {
-    const before = this.#watches;
-    this.#watches = tickets.map(
-      (ticket) => before.find((each) => isSame(each.ticket, ticket)) ?? this.#watch(ticket, revision),
-    );
-    for (const each of before) if (!this.#watches.includes(each)) each.watch.end();
+  untilGone(predecessors: readonly Predecessor[], revision: bigint): Promise<bigint> {
+    this.#watchOnly(predecessors, revision);
     return new Promise((resolve, reject) => {
-      this.#waiting = { revision, resolve, reject };
+      this.#pendingWait = { revision, resolve, reject };
       this.wake();
     });
   }
 
-  #watch(ticket: Predecessor, seenAt: bigint): Watched {
+  #watchOnly(predecessors: readonly Predecessor[], seenAt: bigint): void {
+    const previous = this.#watches;
+    this.#watches = predecessors.map((predecessor) => {
+      const existing = previous.find((each) => isSame(each.predecessor, predecessor));
+      if (existing) return existing;
+      return { predecessor, watch: this.#reuseOrOpenWatch(predecessor, seenAt) };
+    });
+    for (const each of previous) {
+      if (!this.#watches.includes(each)) each.watch.end();
+    }
+  }
+
+  #reuseOrOpenWatch({ waitQueue, key }: Predecessor, seenAt: bigint): DeletionWatch {
     const { request, session } = this.ticket;
-    const idle = request.views.idleWatches.take(ticket.waitQueue, ticket.key);
-    if (idle) idle.listener = this;
-    return { ticket, watch: idle ?? new DeletionWatch(session.store, ticket.key, seenAt, this) };
+    const idle = request.views.idleWatches.take(waitQueue, key);
+    if (!idle) return new DeletionWatch(session.store, key, seenAt, this);
+    idle.listener = this;
+    return idle;
   }
 
   /** Settles the pending wait if the watched tickets may have changed. */
   wake(): void {
-    if (!this.#waiting) return;
-    const { revision, resolve, reject } = this.#waiting;
+    if (!this.#pendingWait) return;
+    const { revision, resolve, reject } = this.#pendingWait;
     const changes = this.#watches.map(({ watch }) => watch.changedAt);
+    const mayAllBeGone = changes.every((at) => at > revision);
     if (this.#failure) reject(this.#failure.reason);
     else if (this.#recheckAt > revision) resolve(this.#recheckAt);
-    else if (changes.every((at) => at > revision))
-      resolve(changes.reduce((latest, at) => (at > latest ? at : latest)));
+    else if (mayAllBeGone) resolve(changes.reduce((latest, at) => (at > latest ? at : latest)));
   }
 
   recheck(revision: bigint): void {
@@ -103,18 +112,21 @@ export class PredecessorWatch implements Resyncable, DeletionListener {
     const watches = this.#watches; // the watched tickets may change before the response arrives
     const tickets = [
       ...entries.map(({ key }) => ({ key, createRevision })),
-      ...watches.map(({ ticket }) => ticket),
+      ...watches.map(({ predecessor }) => predecessor),
     ];
     return {
       reads: tickets.map(({ key }) => get(key, { keysOnly: true })),
       keyCount: tickets.length,
-      // Rejected candidates that stayed until their turn would each block the role for a TTL.
-      onRejected: this.ticket.request.roleLease && ((error) => this.fail(error)),
+      // Rejected candidates that stayed until they were first would each block the role for a TTL.
+      onRejected: this.ticket.request.roleLease ? (error) => this.fail(error) : undefined,
       onResult: (revision, results) => {
         const exists = (ticket: { readonly createRevision: bigint }, i: number): boolean =>
           results[i]?.kvs[0]?.createRevision === ticket.createRevision;
-        if (!tickets.every(exists)) this.recheck(revision);
-        else for (const { watch } of watches) watch.confirmExistsAt(revision);
+        if (tickets.every(exists)) {
+          for (const { watch } of watches) watch.confirmExistsAt(revision);
+        } else {
+          this.recheck(revision);
+        }
       },
     };
   }
@@ -125,7 +137,7 @@ export class PredecessorWatch implements Resyncable, DeletionListener {
    */
   keepWatches(): void {
     const { idleWatches } = this.ticket.request.views;
-    for (const { ticket, watch } of this.#watches) idleWatches.keep(ticket.waitQueue, watch);
+    for (const { predecessor, watch } of this.#watches) idleWatches.keep(predecessor.waitQueue, watch);
     this.#watches = [];
   }
 

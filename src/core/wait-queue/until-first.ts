@@ -19,9 +19,9 @@ const maxTicketsToSort = 64;
  * Resolves when the ticket is first in all its wait queues.
  *
  * In each wait queue, this function watches the immediate predecessor. When that ticket is removed, it
- * re-reads the wait queues, because the predecessor may have given up while older tickets remain. Only such a
- * read or a hand-over notice can admit the ticket, because both confirm at one revision that the ticket still
- * exists in all its wait queues.
+ * sends a *check*, which re-reads the wait queues, because the predecessor may have given up while older
+ * tickets remain. Only a check or a hand-over notice can admit the ticket, because both confirm at one revision
+ * that the ticket still exists in all its wait queues.
  *
  * @throws the same errors as `untilAdmitted`
  */
@@ -30,37 +30,43 @@ export async function untilFirst(ticket: Ticket, signal: Signal, onBlocked: OnBl
   let blocked: readonly TicketEntry[] = ticket.entries.filter(({ isFirst }) => !isFirst);
   if (blocked.length === 0) return 'admitted';
   session.options.runtime.probe('ticket.waiting');
-  const predecessors = new PredecessorWatch(ticket, signal);
-  messages.onForced = (revision) => predecessors.recheck(revision);
+  const watch = new PredecessorWatch(ticket, signal);
+  messages.onForced = (revision) => watch.recheck(revision);
   if (isTakingTurns(ticket)) session.messages.takingTurns++;
   try {
     let changedAt = createRevision;
-    const initial = messages.forced ? undefined : aheadAtCreation(ticket, onBlocked);
-    if (initial) changedAt = await predecessors.untilGone([initial], createRevision);
+    if (!messages.forced) {
+      reportBlockersAtCreation(ticket, onBlocked);
+      const initial = predecessorAtCreation(ticket);
+      if (initial) changedAt = await watch.untilGone([initial], createRevision);
+    }
     while (true) {
       await untilLoopTurns(ticket, signal);
-      if (session.messages.hasHandOverKey && mayHandOver(ticket) && (await acceptHandOver(ticket))) {
-        predecessors.keepWatches();
-        return 'admitted';
+      if (session.messages.hasHandOverKey && mayHandOver(ticket)) {
+        const isAccepted = await acceptHandOver(ticket);
+        if (isAccepted) {
+          watch.keepWatches();
+          return 'admitted';
+        }
       }
-      const ahead = await checkAhead(ticket, { blocked, atLeast: changedAt, onBlocked }, signal);
-      if (!ahead || messages.forced) return await ticket.explainGone(signal);
-      ({ blocked } = ahead);
+      const check = await checkAhead(ticket, { blocked, atLeast: changedAt, onBlocked }, signal);
+      if (!check || messages.forced) return await ticket.explainGone(signal);
+      blocked = check.blocked;
       if (blocked.length === 0) {
-        if (ticket.entries.length > 1 || ahead.ticketCount > maxTicketsToSort) return 'admitted';
-        predecessors.keepWatches();
-        ticket.successors = ahead.successors;
+        if (allowsTakingTurns(ticket, check)) {
+          watch.keepWatches();
+          ticket.successors = check.successors;
+        }
         return 'admitted';
       }
       await untilLoopTurns(ticket, signal);
-      changedAt = ahead.isReported
-        ? await predecessors.untilGone(ahead.before, ahead.revision)
-        : ahead.revision;
+      if (check.isReported) changedAt = await watch.untilGone(check.predecessors, check.revision);
+      else changedAt = check.revision; // the next check reads the holder to report
     }
   } finally {
     if (isTakingTurns(ticket)) session.messages.takingTurns--;
     messages.onForced = undefined;
-    predecessors.end();
+    watch.end();
   }
 }
 
@@ -70,7 +76,8 @@ export async function untilFirst(ticket: Ticket, signal: Signal, onBlocked: OnBl
  */
 function untilLoopTurns({ session }: Ticket, signal: Signal): Promise<void> | undefined {
   const turning = session.options.runtime.untilLoopTurns?.();
-  return turning && raceSignal(turning, signal);
+  if (!turning) return undefined;
+  return raceSignal(turning, signal);
 }
 
 /** Checks whether the client waited in the same short wait queue a moment ago. See `readStrategyOf`. */
@@ -78,12 +85,19 @@ function isTakingTurns({ entries: [entry] }: Ticket): boolean {
   return entry?.ahead !== undefined;
 }
 
-/** Reports the holder and returns the predecessor, if the transaction that created the ticket read them. */
-function aheadAtCreation({ entries: [entry] }: Ticket, onBlocked: OnBlocked): Predecessor | undefined {
-  if (!entry?.ahead) return undefined;
-  const { predecessor, oldest } = entry.ahead;
-  onBlocked(blockersOf(predecessor, oldest), entry.waitQueue);
-  return predecessorIn(entry.waitQueue, predecessor);
+/** Checks whether the client's next ticket may take turns, which needs a single, short wait queue. */
+function allowsTakingTurns({ entries }: Ticket, { ticketCount }: CheckResult): boolean {
+  return entries.length === 1 && ticketCount <= maxTicketsToSort;
+}
+
+/** Reports the tickets ahead, if the transaction that created the ticket read them. */
+function reportBlockersAtCreation({ entries: [entry] }: Ticket, onBlocked: OnBlocked): void {
+  if (entry?.ahead) onBlocked(blockersOf(entry.ahead.predecessor, entry.ahead.oldest), entry.waitQueue);
+}
+
+/** Returns the predecessor, if the transaction that created the ticket read it. */
+function predecessorAtCreation({ entries: [entry] }: Ticket): Predecessor | undefined {
+  return entry?.ahead ? predecessorIn(entry.waitQueue, entry.ahead.predecessor) : undefined;
 }
 
 function blockersOf(predecessor: KeyValue, oldest: KeyValue): Blockers {
@@ -98,17 +112,18 @@ function predecessorIn(waitQueue: WaitQueue, { key, createRevision }: KeyValue):
 interface CheckOptions {
   /** The entries that had, or may have had, older tickets at the last check. */
   readonly blocked: readonly TicketEntry[];
+  /** The lowest revision that the check may read. */
   readonly atLeast: bigint;
   readonly onBlocked: OnBlocked;
 }
 
-/** The state kept while waiting. */
-interface Ahead {
+/** What a check found. The waiter retains it, so it must not refer to the response. */
+interface CheckResult {
   readonly revision: bigint;
   /** The entries that still have older tickets. */
   readonly blocked: readonly TicketEntry[];
   /** The immediate predecessor of each blocked entry. */
-  readonly before: readonly Predecessor[];
+  readonly predecessors: readonly Predecessor[];
   /** The length of the first wait queue that was blocked before this check. */
   readonly ticketCount: number;
   /** See `Ticket.successors`. */
@@ -125,7 +140,7 @@ async function checkAhead(
   ticket: Ticket,
   { blocked, atLeast, onBlocked }: CheckOptions,
   signal: Signal,
-): Promise<Ahead | undefined> {
+): Promise<CheckResult | undefined> {
   const { createRevision, entries, session, request } = ticket;
   const successorCount = isTakingTurns(ticket) && mayHandOver(ticket) ? maxSuccessors : 0;
   const reads = [
@@ -140,18 +155,23 @@ async function checkAhead(
     { signal, backoff: fastBackoff, shouldRetry: request.roleLease ? isUnavailable : isUnreachable },
   );
   const found = results.map(({ kvs }) => kvs[0]);
-  if (!entries.every((_, i) => found[i]?.createRevision === createRevision)) return undefined;
-  const before = found.slice(entries.length, -1);
-  const [predecessor] = before;
-  const [next] = blocked;
-  const [oldest, ...younger] = results.at(-1)?.kvs ?? [];
-  const isReported = predecessor !== undefined && oldest !== undefined && next !== undefined;
-  if (isReported) onBlocked(blockersOf(predecessor, oldest), next.waitQueue);
+  const ticketExists = entries.every((_, i) => found[i]?.createRevision === createRevision);
+  if (!ticketExists) return undefined;
+  const predecessors = found.slice(entries.length, -1); // undefined for an entry that is now first
+  // The oldest tickets were read only for the first blocked entry.
+  const [entry] = blocked;
+  const [predecessor] = predecessors;
+  const oldestResult = results.at(-1);
+  const [oldest, ...younger] = oldestResult?.kvs ?? [];
+  const isReported = predecessor !== undefined && oldest !== undefined && entry !== undefined;
+  if (isReported) onBlocked(blockersOf(predecessor, oldest), entry.waitQueue);
   return {
     revision,
-    blocked: blocked.filter((_, i) => before[i]),
-    before: blocked.flatMap(({ waitQueue }, i) => (before[i] ? [predecessorIn(waitQueue, before[i])] : [])),
-    ticketCount: results.at(-1)?.count ?? 0,
+    blocked: blocked.filter((_, i) => predecessors[i] !== undefined),
+    predecessors: blocked.flatMap(({ waitQueue }, i) =>
+      predecessors[i] ? [predecessorIn(waitQueue, predecessors[i])] : [],
+    ),
+    ticketCount: oldestResult?.count ?? 0,
     successors: predecessor ? [] : successorsIn(younger),
     isReported,
   };
