@@ -39,13 +39,13 @@ export class Front {
   }
 
   /** Returns the ticket to watch on standby, or undefined if this position must watch the wait queue. */
-  predecessorOf(position: number): KeyValue | undefined {
+  peerToWatchFrom(position: number): KeyValue | undefined {
     if (position < this.#standbyFrom) return undefined;
-    const predecessor = this.#state.tickets.slice(0, position).findLast((ticket) => this.#isPeer(ticket));
-    if (!predecessor || isMarked(predecessor)) return undefined;
+    const peer = this.#state.tickets.slice(0, position).findLast((ticket) => this.#isPeer(ticket));
+    if (!peer || isMarked(peer)) return undefined;
     // A ticket that is older than the limit may have been admitted under a higher one, and would mark nothing.
-    const mayHold = this.#state.settings.some(({ modRevision }) => modRevision > predecessor.createRevision);
-    return mayHold ? undefined : predecessor;
+    const mayHold = this.#state.settings.some(({ modRevision }) => modRevision > peer.createRevision);
+    return mayHold ? undefined : peer;
   }
 
   /**
@@ -55,37 +55,44 @@ export class Front {
    * @param ticketsPerMs how fast the wait queue moves
    */
   toMarkFrom(position: number, ticketsPerMs = 0): readonly KeyValue[] {
-    const lead = Math.floor(ticketsPerMs * wakeMs);
+    // The wait queue moves by this many tickets while a session wakes, so the marks must reach further back.
+    const extraTickets = Math.floor(ticketsPerMs * wakeMs);
     const unmarked = (from: number, sessions: number): readonly KeyValue[] =>
       this.#state.tickets
-        .slice(from, this.#positionBehind(sessions) + lead)
+        .slice(from, this.#positionBehind(sessions) + extraTickets)
         .filter((ticket) => !isMarked(ticket) && this.#isPeer(ticket));
-    return unmarked(position, markedSessions.min).length > 0 ? unmarked(0, markedSessions.max) : [];
+    const hasTooFewMarks = unmarked(position, markedSessions.min).length > 0;
+    return hasTooFewMarks ? unmarked(0, markedSessions.max) : [];
   }
 
-  /** Returns the tickets to mark if admission has overtaken the marks, because the woken sessions stalled. */
+  /** Returns the tickets to mark if the holders have overtaken the marks, because the woken sessions stalled. */
   overdueMarks(): readonly KeyValue[] {
     const lastMarked = this.#state.tickets.findLastIndex(isMarked);
-    return lastMarked >= 0 && lastMarked + 1 < this.#firstWaiter ? this.toMarkFrom(lastMarked) : [];
+    const areMarksOvertaken = lastMarked >= 0 && lastMarked + 1 < this.#firstWaiter;
+    return areMarksOvertaken ? this.toMarkFrom(lastMarked) : [];
   }
 
   /** Counts the sessions behind the newest ticket of this lease that are certain to check for stalls. */
   checkersAfter(leaseId: bigint): number {
-    const peers = this.#state.tickets
+    const leases = this.#state.tickets
       .slice(this.#standbyFrom)
       .filter((ticket) => this.#isPeer(ticket))
       .map(({ lease }) => lease);
-    return new Set(peers.slice(peers.lastIndexOf(leaseId) + 1)).size;
+    const leasesBehind = leases.slice(leases.lastIndexOf(leaseId) + 1);
+    return new Set(leasesBehind).size;
   }
 
   /** Returns the first position with this many sessions waiting ahead of it, or Infinity. */
   #positionBehind(sessions: number): number {
     const leases = new Set<bigint>();
-    const last = this.#state.tickets.findIndex(
-      (ticket, position) =>
-        position >= this.#firstWaiter && this.#isPeer(ticket) && leases.add(ticket.lease).size === sessions,
-    );
-    return last < 0 ? Infinity : last + 1;
+    const { tickets } = this.#state;
+    for (let position = this.#firstWaiter; position < tickets.length; position++) {
+      const ticket = tickets[position];
+      if (!ticket || !this.#isPeer(ticket)) continue;
+      leases.add(ticket.lease);
+      if (leases.size === sessions) return position + 1;
+    }
+    return Infinity;
   }
 
   #isPeer(ticket: KeyValue): boolean {

@@ -13,6 +13,8 @@ import { evaluate, type Verdict } from './verdict.js';
 /** How long stalled sessions can keep the sessions behind them on standby. */
 const stallCheckMs = 1_000;
 
+const noKeys: readonly KeyValue[] = [];
+
 type WaitMode = 'watching' | 'standby';
 
 export interface WaitListener {
@@ -25,12 +27,12 @@ interface Waiter extends WaitListener {
   readonly ticket: Ticket;
   readonly resolve: (verdict: Verdict) => void;
   /** The first known position of the ticket, and when this session saw it. */
-  joined?: { readonly position: number; readonly at: number };
+  firstSeen?: { readonly position: number; readonly at: number };
 }
 
 interface Subscription {
   /** The keys that the session watches on standby. Empty while it watches the whole wait queue. */
-  readonly watched: readonly KeyValue[];
+  readonly standbyKeys: readonly KeyValue[];
   readonly ended: Cancellation;
 }
 
@@ -71,28 +73,48 @@ export class SessionWaiters {
     this.#waiters.add(waiter);
     ticket.messages.onForced = () => this.#update();
     try {
-      if (!this.#advance(ticket.entries[0]?.initialState ?? unread)) this.#update([waiter]);
+      this.#evaluateNewWaiter(waiter);
       return await raceSignal(verdict, signal);
     } finally {
       ticket.messages.onForced = undefined;
-      if (this.#waiters.delete(waiter)) this.#update([], [waiter]);
-      if (this.#waiters.size === 0) {
-        this.#stallChecks?.abort(undefined);
-        this.#stallChecks = undefined;
-      }
+      this.#remove(waiter);
     }
+  }
+
+  /** True if some session may be on standby, and may therefore depend on this session's marks. */
+  get #wasStandbyAllowed(): boolean {
+    return this.#standbyAllowedAt > 0n;
+  }
+
+  get #isOnStandby(): boolean {
+    return this.#subscription !== undefined && this.#subscription.standbyKeys.length > 0;
   }
 
   get #leaseId(): bigint {
     return this.#request.roleLease?.id ?? this.#request.session.leaseId;
   }
 
-  /** @returns false if the state is not new */
-  #advance(state: WaitQueueState): boolean {
-    if (state.revision <= this.#state.revision) return false;
+  /** The creation of its ticket may have read a newer state, which then applies to all waiters. */
+  #evaluateNewWaiter(waiter: Waiter): void {
+    const initialState = waiter.ticket.entries[0]?.initialState ?? unread;
+    if (this.#isNewer(initialState)) this.#advance(initialState);
+    else this.#update([waiter]);
+  }
+
+  #remove(waiter: Waiter): void {
+    const hadNoVerdict = this.#waiters.delete(waiter);
+    if (hadNoVerdict) this.#update([], [waiter]);
+    if (this.#waiters.size === 0) this.#stopStallChecks();
+  }
+
+  #isNewer(state: WaitQueueState): boolean {
+    return state.revision > this.#state.revision;
+  }
+
+  #advance(state: WaitQueueState): void {
+    if (!this.#isNewer(state)) return;
     this.#state = state;
     this.#update([...this.#waiters]);
-    return true;
   }
 
   /**
@@ -103,19 +125,30 @@ export class SessionWaiters {
    */
   #update(due: readonly Waiter[] = [], aborted: readonly Waiter[] = []): void {
     const state = this.#state;
-    const finished = [...aborted, ...due.filter((waiter) => this.#decide(waiter))];
-    const front =
-      this.#standbyAllowedAt > 0n || hasManySessions(state)
-        ? new Front(this.#request.spec.rule, state)
-        : undefined;
-    if (front?.allowsStandby) this.#standbyAllowedAt = state.revision;
-    if (front) for (const waiter of finished) this.#passOn(front, waiter);
-    const watched = front ? this.#standbyKeys(front) : [];
-    if (front && watched.length > 0) this.#mark(front.overdueMarks());
-    this.#report(watched.length > 0 ? 'standby' : 'watching');
-    this.#subscribe(watched);
-    if (this.#standbyAllowedAt > 0n && this.#waiters.size > 0 && !this.#stallChecks)
-      void detached(() => this.#checkForStalls((this.#stallChecks = new Cancellation())));
+    const finished = [...aborted, ...this.#deliverVerdicts(due)];
+    let standbyKeys = noKeys;
+    if (this.#wasStandbyAllowed || hasManySessions(state)) {
+      const front = new Front(this.#request.spec.rule, state);
+      if (front.allowsStandby) this.#standbyAllowedAt = state.revision;
+      for (const waiter of finished) this.#wakeNextSessions(front, waiter);
+      standbyKeys = this.#standbyKeys(front);
+      if (standbyKeys.length > 0) this.#mark(front.overdueMarks());
+    }
+    this.#report(standbyKeys.length > 0 ? 'standby' : 'watching');
+    this.#subscribe(standbyKeys);
+    if (this.#wasStandbyAllowed && this.#waiters.size > 0) this.#startStallChecks();
+  }
+
+  #startStallChecks(): void {
+    if (this.#stallChecks) return;
+    const stopped = new Cancellation();
+    this.#stallChecks = stopped;
+    void detached(() => this.#checkForStalls(stopped));
+  }
+
+  #stopStallChecks(): void {
+    this.#stallChecks?.abort(undefined);
+    this.#stallChecks = undefined;
   }
 
   /**
@@ -125,16 +158,19 @@ export class SessionWaiters {
   async #checkForStalls(signal: Signal): Promise<void> {
     const { session, spec, views } = this.#request;
     // These reads do not advance the state, which would end the standby several positions early.
-    let read = unread;
-    const front = (): Front =>
-      new Front(spec.rule, read.revision > this.#state.revision ? read : this.#state);
-    for (let skipped = 0; ;) {
+    let lastRead = unread;
+    const front = (): Front => new Front(spec.rule, this.#isNewer(lastRead) ? lastRead : this.#state);
+    let skipped = 0;
+    while (true) {
       await sleep(session.options.runtime, stallCheckMs, { signal, background: true }).catch(() => {});
       if (signal.aborted) return;
-      if (this.#subscription?.watched.length) {
-        if (skipped++ < front().checkersAfter(this.#leaseId)) continue;
+      if (this.#isOnStandby) {
+        if (skipped < front().checkersAfter(this.#leaseId)) {
+          skipped++;
+          continue;
+        }
         skipped = 0;
-        read = await views.readCurrent(this.#waitQueue).catch(() => read);
+        lastRead = await views.readCurrent(this.#waitQueue).catch(() => lastRead);
       }
       const missing = front().toMarkFrom(0);
       this.#mark(missing.filter(({ createRevision }) => createRevision <= this.#standbyAllowedAt));
@@ -150,21 +186,31 @@ export class SessionWaiters {
     }
   }
 
-  /** @returns true if the waiter got its verdict */
-  #decide(waiter: Waiter): boolean {
-    const verdict = evaluate(waiter.ticket, this.#state, waiter.onBlocked);
-    if (!waiter.joined && this.#state.revision >= waiter.ticket.createRevision)
-      waiter.joined = { position: this.#positionOf(waiter.ticket), at: this.#now() };
-    if (verdict === 'blocked') return false;
-    waiter.resolve(verdict);
-    return this.#waiters.delete(waiter);
+  /** Resolves and removes the waiters that are no longer blocked, and returns them. */
+  #deliverVerdicts(waiters: readonly Waiter[]): readonly Waiter[] {
+    const finished: Waiter[] = [];
+    for (const waiter of waiters) {
+      const verdict = evaluate(waiter.ticket, this.#state, waiter.onBlocked);
+      this.#recordFirstPosition(waiter);
+      if (verdict === 'blocked') continue;
+      waiter.resolve(verdict);
+      const wasWaiting = this.#waiters.delete(waiter);
+      if (wasWaiting) finished.push(waiter);
+    }
+    return finished;
+  }
+
+  #recordFirstPosition(waiter: Waiter): void {
+    if (waiter.firstSeen || this.#state.revision < waiter.ticket.createRevision) return;
+    waiter.firstSeen = { position: this.#positionOf(waiter.ticket), at: this.#now() };
   }
 
   /** Wakes the next sessions in place of a waiter that has finished. */
-  #passOn(front: Front, { ticket, joined }: Waiter): void {
+  #wakeNextSessions(front: Front, { ticket, firstSeen }: Waiter): void {
     const position = this.#positionOf(ticket);
-    if (!joined || position < 0 || ticket.createRevision > this.#standbyAllowedAt) return;
-    const ticketsPerMs = (joined.position - position) / Math.max(1, this.#now() - joined.at);
+    if (!firstSeen || position < 0) return;
+    if (ticket.createRevision > this.#standbyAllowedAt) return; // no session stands by behind it
+    const ticketsPerMs = (firstSeen.position - position) / Math.max(1, this.#now() - firstSeen.at);
     this.#mark(front.toMarkFrom(position, ticketsPerMs));
   }
 
@@ -183,14 +229,14 @@ export class SessionWaiters {
   /** Returns the keys to watch on standby, or none if the session must watch the whole wait queue. */
   #standbyKeys(front: Front): readonly KeyValue[] {
     const waiting = [...this.#waiters].map(({ ticket }) => ticket);
-    if (waiting.length === 0 || waiting.some(({ messages }) => messages.forced)) return [];
+    if (waiting.length === 0 || waiting.some(({ messages }) => messages.forced)) return noKeys;
     const positions = waiting.map((ticket) => this.#positionOf(ticket));
-    const predecessor = front.predecessorOf(Math.min(...positions));
-    if (!predecessor) return [];
+    const peer = front.peerToWatchFrom(Math.min(...positions));
+    if (!peer) return noKeys;
     // A lower limit can reject a ticket anywhere in the wait queue, unless it requests only one permit.
     const { tickets, settings } = this.#state;
     const isWeighted = positions.some((at) => tickets[at] && contentOf(tickets[at])?.weight !== 1);
-    return isWeighted ? [predecessor, ...settings] : [predecessor];
+    return isWeighted ? [peer, ...settings] : [peer];
   }
 
   /** Returns -1 if the ticket is gone, or is newer than the state. */
@@ -198,15 +244,18 @@ export class SessionWaiters {
     return positionOf(this.#state.tickets, key, createRevision);
   }
 
-  #subscribe(watched: readonly KeyValue[]): void {
+  /** Replaces the subscription unless it already watches the same keys, and ends it if no waiter is left. */
+  #subscribe(standbyKeys: readonly KeyValue[]): void {
     const current = this.#subscription;
     const isNeeded = this.#waiters.size > 0;
-    if (isNeeded && current && areSameVersions(current.watched, watched)) return;
+    if (isNeeded && current && haveSameModRevisions(current.standbyKeys, standbyKeys)) return;
     current?.ended.abort(undefined);
-    const next = isNeeded ? { watched, ended: new Cancellation() } : undefined;
+    this.#subscription = undefined;
+    if (!isNeeded) return;
+    const next = { standbyKeys, ended: new Cancellation() };
     this.#subscription = next;
-    if (!next) return;
-    (watched.length > 0 ? this.#standBy(next) : this.#watch(next)).catch((error: unknown) => {
+    const running = standbyKeys.length > 0 ? this.#standBy(next) : this.#watchWaitQueue(next);
+    running.catch((error: unknown) => {
       if (next.ended.aborted) return;
       this.#subscription = undefined;
       for (const { resolve } of this.#waiters) resolve({ error });
@@ -214,17 +263,17 @@ export class SessionWaiters {
     });
   }
 
-  async #standBy({ watched, ended }: Subscription): Promise<void> {
-    const onResync = (state: WaitQueueState): void => void this.#advance(state);
+  async #standBy({ standbyKeys, ended }: Subscription): Promise<void> {
+    const onResync = (state: WaitQueueState): void => this.#advance(state);
     await standBy(
       this.#request,
-      { waitQueue: this.#waitQueue, state: this.#state, watched, onResync },
+      { waitQueue: this.#waitQueue, state: this.#state, watched: standbyKeys, onResync },
       ended,
     );
-    if (!ended.aborted) this.#subscribe([]);
+    if (!ended.aborted) this.#subscribe(noKeys);
   }
 
-  async #watch({ ended }: Subscription): Promise<void> {
+  async #watchWaitQueue({ ended }: Subscription): Promise<void> {
     const view = this.#request.views.view(this.#waitQueue);
     try {
       await view.subscribe(this.#state, (state) => this.#advance(state), ended);
@@ -243,9 +292,13 @@ export class SessionWaiters {
 
 function hasManySessions({ tickets }: WaitQueueState): boolean {
   const leases = new Set<bigint>();
-  return tickets.some(({ lease }) => leases.add(lease).size >= minSessionsAhead);
+  for (const { lease } of tickets) {
+    leases.add(lease);
+    if (leases.size >= minSessionsAhead) return true;
+  }
+  return false;
 }
 
-function areSameVersions(a: readonly KeyValue[], b: readonly KeyValue[]): boolean {
+function haveSameModRevisions(a: readonly KeyValue[], b: readonly KeyValue[]): boolean {
   return a.length === b.length && a.every(({ modRevision }, i) => modRevision === b[i]?.modRevision);
 }

@@ -1,4 +1,5 @@
 import type { Signal } from '../../base/cancellation.js';
+import { chunks } from '../../base/collections.js';
 import { raceSignal } from '../../base/wait.js';
 import { maxBatchOps } from '../../store/request/txn-limit.js';
 import type { Session } from '../session/session.js';
@@ -45,8 +46,9 @@ export async function standBy(
       const checkGap = async (startedAt: bigint): Promise<void> => {
         if (startedAt <= state.revision) return;
         const read = await views.reads.read([get(key, { keysOnly: true })]);
-        if (read.revision < startedAt || read.results[0]?.kvs[0]?.modRevision !== modRevision)
-          wake(undefined);
+        const coversGap = read.revision >= startedAt;
+        const isUnchanged = read.results[0]?.kvs[0]?.modRevision === modRevision;
+        if (!coversGap || !isUnchanged) wake(undefined);
       };
       const created = (startedAt: bigint): void => void checkGap(startedAt).catch(wake);
       watches.push(session.store.listen(key, {}, { created, events: wake, ended: wake }));
@@ -71,8 +73,8 @@ export async function markTickets(session: Session, tickets: readonly KeyValue[]
       then: [put(key, '', { ignoreValue: true, ignoreLease: true })],
     }),
   );
-  while (marks.length > 0) {
-    const request = txn({ then: marks.splice(0, maxBatchOps) });
+  for (const then of chunks(marks, maxBatchOps)) {
+    const request = txn({ then });
     await store.commitAlone(request, { timeoutMs: session.requestTimeoutMs, signal }).catch(() => {});
   }
 }
