@@ -7,8 +7,8 @@ import type { KeyValue } from '../../store/model/results.js';
 export class LockDelayClock {
   readonly #seen = new Map<string, FirstSeen>();
 
-  /** Returns the monotonic time at which the marker of this crash was first seen. */
-  since(key: string, marker: KeyValue, now: number): number {
+  /** Starts the clock for this crash unless it is running, and returns the monotonic time of its start. */
+  startOnce(key: string, marker: KeyValue, now: number): number {
     const crash = crashOf(marker);
     const earlier = this.#seen.get(key);
     if (earlier?.crash === crash) return earlier.at;

@@ -53,18 +53,18 @@ export class LockDelay {
   readonly #runtime: Runtime;
   readonly #delayClock: LockDelayClock;
 
-  constructor(runtime: Runtime, key: string, delayMs: number, seen: LockDelayClock) {
+  constructor(runtime: Runtime, key: string, delayMs: number, delayClock: LockDelayClock) {
     this.#runtime = runtime;
     this.key = key;
     this.delayMs = delayMs;
-    this.#delayClock = seen;
+    this.#delayClock = delayClock;
   }
 
   read(): GetOp {
     return get(this.key);
   }
 
-  isUnmarked(): Compare {
+  hasNoMarker(): Compare {
     return compare.createRevision(this.key, '=', 0n);
   }
 
@@ -76,15 +76,15 @@ export class LockDelay {
    * Returns the operation that writes the marker when a ticket is created. It writes only if the wait queue
    * is empty and has no marker, because the new ticket is then the holder.
    */
-  mark(tickets: KeyRange, ticketKey: Uint8Array): TxnOp {
+  opToWriteMarker(tickets: KeyRange, ticketKey: Uint8Array): TxnOp {
     return txn({
-      if: [compare.createRevision(tickets, '=', 0n), this.isUnmarked()],
+      if: [compare.createRevision(tickets, '=', 0n), this.hasNoMarker()],
       then: [put(this.key, ticketKey)],
     });
   }
 
   /** Returns the part of a release that removes the marker if it belongs to this ticket. */
-  unmark(ticketKey: string): TxnOp {
+  opToRemoveMarker(ticketKey: string): TxnOp {
     return txn({ if: [compare.value(this.key, '=', ticketKey)], then: [remove(this.key)] });
   }
 
@@ -94,13 +94,13 @@ export class LockDelay {
    * @param onWaiting called with the wait reason
    * @throws the signal's reason; ConflictError if another client removed the ticket; ResourceExhaustedError
    */
-  async pass(ticket: AdmittedTicket, signal: Signal, onWaiting: (what: string) => void): Promise<void> {
+  async pass(ticket: AdmittedTicket, signal: Signal, onWaiting: (reason: string) => void): Promise<void> {
     if (isMarkerOf(ticket, this.markerIn(ticket.settings))) return;
-    let marker = await this.#tryMark(ticket, this.isUnmarked(), signal);
+    let marker = await this.#tryWriteMarker(ticket, this.hasNoMarker(), signal);
     while (!isMarkerOf(ticket, marker)) {
       if (marker) await this.#waitOut(ticket.session, marker, signal, onWaiting);
       const unchanged = compare.modRevision(this.key, '=', marker?.modRevision ?? 0n);
-      marker = await this.#tryMark(ticket, unchanged, signal);
+      marker = await this.#tryWriteMarker(ticket, unchanged, signal);
     }
     this.#delayClock.forget(this.key);
   }
@@ -113,11 +113,15 @@ export class LockDelay {
    */
   async endIfElapsed(session: Session, settings: readonly KeyValue[]): Promise<boolean> {
     const marker = this.markerIn(settings);
-    if (marker && this.#remainingMs(marker) > 0) {
-      await this.#attachLease(session, marker);
-      return false;
+    if (marker) {
+      const remainingMs = this.#startOrReadClock(marker);
+      if (remainingMs > 0) {
+        await this.#attachLease(session, marker);
+        return false;
+      }
+      const isRemoved = await this.#changeMarker(session, marker, remove(this.key));
+      if (!isRemoved) return false;
     }
-    if (marker && !(await this.#changeMarker(session, marker, remove(this.key)))) return false;
     this.#delayClock.forget(this.key);
     return true;
   }
@@ -126,22 +130,27 @@ export class LockDelay {
     session: Session,
     marker: KeyValue,
     signal: Signal,
-    onWaiting: (what: string) => void,
+    onWaiting: (reason: string) => void,
   ): Promise<void> {
     const crashed = toText(marker.value);
     this.#runtime.probe('delay.waiting');
     onWaiting(
       `the previous holder (${crashed}) did not release it, and the lock delay is ${this.delayMs} ms`,
     );
+    const remainingMs = this.#startOrReadClock(marker);
     // `close` waits for background work, so the lease is attached even if the caller times out and exits.
-    if (this.#remainingMs(marker) > 0) session.runInBackground(this.#attachLease(session, marker));
-    await sleep(this.#runtime, this.#remainingMs(marker), { signal });
+    if (remainingMs > 0) session.runInBackground(this.#attachLease(session, marker));
+    await sleep(this.#runtime, this.#startOrReadClock(marker), { signal });
   }
 
-  /** Call it only for a marker whose ticket is known to be gone, because the first call starts the clock. */
-  #remainingMs(marker: KeyValue): number {
+  /**
+   * Returns the milliseconds that remain of the delay. Call it only for a marker whose ticket is known to be
+   * gone, because the first call starts the clock.
+   */
+  #startOrReadClock(marker: KeyValue): number {
     const now = this.#runtime.now();
-    return Math.max(0, this.#delayClock.since(this.key, marker, now) + this.delayMs - now);
+    const startedAt = this.#delayClock.startOnce(this.key, marker, now);
+    return Math.max(0, startedAt + this.delayMs - now);
   }
 
   /** Makes etcd delete the marker after the delay. Never rejects, because the next contender tries again. */
@@ -173,18 +182,18 @@ export class LockDelay {
    * Tries to write the marker, and returns the resulting marker. Delayed duplicates are harmless, because
    * they require the ticket to exist and write the same value.
    */
-  async #tryMark(
+  async #tryWriteMarker(
     { session, key, createRevision }: AdmittedTicket,
     condition: Compare,
     signal: Signal,
   ): Promise<KeyValue | undefined> {
-    const mine = compare.createRevision(key, '=', createRevision);
+    const ticketExists = compare.createRevision(key, '=', createRevision);
     const reads = [get(this.key), get(key)] as const;
     const response = await retry(
       this.#runtime,
       () =>
         session.store.commitAlone(
-          { if: [mine, condition], then: [put(this.key, key), ...reads], else: reads },
+          { if: [ticketExists, condition], then: [put(this.key, key), ...reads], else: reads },
           { timeoutMs: session.requestTimeoutMs },
         ),
       {

@@ -179,7 +179,7 @@ export class WaitQueue {
 
   opsToEnter(ticket: PutOp): readonly Op[] {
     const entering = this.#opsToEnter?.(ticket) ?? [ticket];
-    return this.delay ? [...entering, this.delay.mark(this.#tickets, ticket.key)] : entering;
+    return this.delay ? [...entering, this.delay.opToWriteMarker(this.#tickets, ticket.key)] : entering;
   }
 
   rejection(state: WaitQueueState): Error | undefined {
@@ -192,12 +192,15 @@ export class WaitQueue {
    */
   opsToLeave(ticketKey: string): readonly Op[] {
     const leaving = this.#opsToLeave?.(ticketKey) ?? [];
-    return this.delay ? [...leaving, this.delay.unmark(ticketKey)] : leaving;
+    return this.delay ? [...leaving, this.delay.opToRemoveMarker(ticketKey)] : leaving;
   }
 
   /** Returns conditions that are true if the wait queue is empty and has no lock-delay marker. */
   emptyConditions(): readonly Compare[] {
-    return [compare.createRevision(this.#tickets, '=', 0n), ...(this.delay ? [this.delay.isUnmarked()] : [])];
+    return [
+      compare.createRevision(this.#tickets, '=', 0n),
+      ...(this.delay ? [this.delay.hasNoMarker()] : []),
+    ];
   }
 
   /** Returns a condition that is true if no existing ticket was created after `revision`. */

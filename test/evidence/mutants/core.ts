@@ -837,15 +837,15 @@ export const coreMutants: readonly Mutant[] = [
   {
     name: 'a take overwrites a crash marker',
     file: 'src/core/wait-queue/lock-delay.ts',
-    find: "if: [compare.createRevision(tickets, '=', 0n), this.isUnmarked()],",
+    find: "if: [compare.createRevision(tickets, '=', 0n), this.hasNoMarker()],",
     replace: "if: [compare.createRevision(tickets, '=', 0n)],",
     test: 'lock-60',
   },
   {
     name: 'a waiter writes the lock delay marker as if it were the holder',
     file: 'src/core/wait-queue/lock-delay.ts',
-    find: "if: [compare.createRevision(tickets, '=', 0n), this.isUnmarked()],",
-    replace: 'if: [this.isUnmarked()],',
+    find: "if: [compare.createRevision(tickets, '=', 0n), this.hasNoMarker()],",
+    replace: 'if: [this.hasNoMarker()],',
     test: 'lock-62',
   },
   {
@@ -858,7 +858,7 @@ export const coreMutants: readonly Mutant[] = [
   {
     name: 'the lock delay is skipped',
     file: 'src/core/wait-queue/lock-delay.ts',
-    find: 'await sleep(this.#runtime, this.#remainingMs(marker), { signal });',
+    find: 'await sleep(this.#runtime, this.#startOrReadClock(marker), { signal });',
     replace: '',
     test: 'lock-60',
     simulation: { workload: 'mutex', size: 'micro', rule: 'delay' },
@@ -866,8 +866,8 @@ export const coreMutants: readonly Mutant[] = [
   {
     name: 'tryAcquire ends a lock delay that has not elapsed',
     file: 'src/core/wait-queue/lock-delay.ts',
-    find: 'if (marker && this.#remainingMs(marker) > 0) {',
-    replace: 'if (marker && this.#remainingMs(marker) < 0) {',
+    find: 'if (remainingMs > 0) {',
+    replace: 'if (remainingMs < 0) {',
     test: 'delay-own-clock',
   },
   {
@@ -880,7 +880,7 @@ export const coreMutants: readonly Mutant[] = [
   {
     name: 'a delayed marker write is not guarded by its ticket',
     file: 'src/core/wait-queue/lock-delay.ts',
-    find: 'if: [mine, condition],',
+    find: 'if: [ticketExists, condition],',
     replace: 'if: [condition],',
     test: 'lock-68',
   },
@@ -1143,7 +1143,7 @@ export const coreMutants: readonly Mutant[] = [
   {
     name: 'tryAcquire ignores a crash marker',
     file: 'src/core/wait-queue/wait-queue.ts',
-    find: "'=', 0n), ...(this.delay ? [this.delay.isUnmarked()] : [])]",
+    find: "'=', 0n), ...(this.delay ? [this.delay.hasNoMarker()] : [])]",
     replace: "'=', 0n)]",
     test: 'lock-63',
   },
