@@ -109,7 +109,11 @@ export function amongTheFirst(limit: number): Rule {
 /** Stops as soon as the limit is exceeded, because there may be thousands of waiters. */
 function fits(older: readonly KeyValue[], mine: KeyValue, limit: number): boolean {
   let total = weightOf(mine);
-  return older.every((ticket) => (total += weightOf(ticket)) <= limit);
+  for (const ticket of older) {
+    total += weightOf(ticket);
+    if (total > limit) return false;
+  }
+  return true;
 }
 
 /**
@@ -185,14 +189,13 @@ export function divide(
  * ticket counts as a holder if it would have fit under the previous limit.
  */
 export function dividePermits({ tickets, settings }: WaitQueueContents): HoldersAndWaiters {
-  const before = countIn(settings, limitBefore) ?? 0;
+  const previousLimit = countIn(settings, limitBefore) ?? 0;
   const changedAt = limitRevisionIn(settings);
-  return partition(
-    tickets,
-    (mine, older) =>
-      isAdmittedNow(withinLimit, older, mine, settings) ||
-      (mine.createRevision < changedAt && totalWeight(older) + weightOf(mine) <= before),
-  );
+  return partition(tickets, (mine, older) => {
+    if (isAdmittedNow(withinLimit, older, mine, settings)) return true;
+    const predatesChange = mine.createRevision < changedAt;
+    return predatesChange && totalWeight(older) + weightOf(mine) <= previousLimit;
+  });
 }
 
 function partition(
@@ -201,16 +204,18 @@ function partition(
 ): HoldersAndWaiters {
   const holders: KeyValue[] = [];
   const waiters: KeyValue[] = [];
-  tickets.forEach((mine, position) =>
-    (isHolder(mine, tickets.slice(0, position)) ? holders : waiters).push(mine),
-  );
+  tickets.forEach((mine, position) => {
+    const older = tickets.slice(0, position);
+    if (isHolder(mine, older)) holders.push(mine);
+    else waiters.push(mine);
+  });
   return { holders, waiters };
 }
 
 /** Like `isAdmitted`, but returns false for a ticket that can never be admitted. */
-export function isAdmittedNow(...waitQueue: Parameters<typeof isAdmitted>): boolean {
+export function isAdmittedNow(...args: Parameters<typeof isAdmitted>): boolean {
   try {
-    return isAdmitted(...waitQueue);
+    return isAdmitted(...args);
   } catch (error) {
     if (error instanceof ConflictError) return false;
     throw error;

@@ -37,7 +37,7 @@ export interface TicketInfo {
  * The format version of tickets. Clients of different versions can share wait queues during a rolling deploy
  * as long as it is the same.
  */
-const version = 1;
+const formatVersion = 1;
 
 /** The optional fields of a ticket's value. Each kind of wait queue uses its own subset. */
 export interface TicketFields {
@@ -80,7 +80,7 @@ export interface TicketFields {
 }
 
 export function encodeTicket(holder: Holder, wallNow: number, fields: TicketFields = {}): string {
-  return JSON.stringify({ v: version, holder, since: wallNow, ...fields });
+  return JSON.stringify({ v: formatVersion, holder, since: wallNow, ...fields });
 }
 
 /** The value has no format version, so that earlier releases expect no session behind it, as for etcdctl. */
@@ -124,7 +124,7 @@ const parseOnce = weakMemo((kv: KeyValue) => parse(kv.value));
  */
 export function readContent(kv: KeyValue): Content | undefined {
   const content = parseOnce(kv);
-  if (content) checkFormat(kv.key, content.v, version);
+  if (content) checkFormat(kv.key, content.v, formatVersion);
   return content;
 }
 
@@ -186,7 +186,7 @@ function parse(bytes: Uint8Array): Content | undefined {
     const content: unknown = JSON.parse(toText(bytes));
     if (typeof content !== 'object' || content === null) return undefined;
     const { v, holder, since, heldSince, mode, weight, rule, worker, progress, parties, entered, backup } =
-      content as Fields;
+      content as UncheckedFields;
     if (typeof v !== 'number') return undefined;
     return {
       v,
@@ -209,7 +209,7 @@ function parse(bytes: Uint8Array): Content | undefined {
   }
 }
 
-function electionFields(fields: Fields): TicketFields {
+function electionFields(fields: UncheckedFields): TicketFields {
   const { value, priority, transferTo, confirmsTransfer, isSuccessor, joined } = fields;
   return {
     ...(typeof value === 'string' && { value }),
@@ -221,7 +221,7 @@ function electionFields(fields: Fields): TicketFields {
   };
 }
 
-function rateFields({ keepMs, outsideMs, rate: stored }: Fields): TicketFields {
+function rateFields({ keepMs, outsideMs, rate: stored }: UncheckedFields): TicketFields {
   const rate = rateIn(stored);
   return {
     ...(typeof keepMs === 'number' && keepMs >= 0 && { keepMs }),
@@ -233,9 +233,8 @@ function rateFields({ keepMs, outsideMs, rate: stored }: Fields): TicketFields {
 /** Returns undefined unless the stored value is a valid rate. */
 export function rateIn(stored: unknown): TicketFields['rate'] {
   const { max, perMs } = (stored ?? {}) as { readonly max?: unknown; readonly perMs?: unknown };
-  return typeof max === 'number' && typeof perMs === 'number' && max > 0 && perMs > 0
-    ? { max, perMs }
-    : undefined;
+  if (typeof max !== 'number' || typeof perMs !== 'number') return undefined;
+  return max > 0 && perMs > 0 ? { max, perMs } : undefined;
 }
 
-type Fields = Partial<Record<keyof Content, unknown>>;
+type UncheckedFields = Partial<Record<keyof Content, unknown>>;

@@ -2,6 +2,10 @@ import { type WaitQueueState, positionOf } from './wait-queue.js';
 import { isAdmitted } from './rules.js';
 import type { OnBlocked, Ticket } from './ticket.js';
 
+/**
+ * What one state of a wait queue means for a ticket: it must keep waiting, its rule admits it, it no longer
+ * exists, or its wait fails with an error.
+ */
 export type Verdict = 'blocked' | 'admitted' | 'gone' | { readonly error: unknown };
 
 /** Evaluates a ticket's rule on one state of its wait queue. */

@@ -78,7 +78,7 @@ export interface WaitQueueSpec {
 
 /**
  * A wait queue: tickets ordered by create revision under one etcd prefix. Every blocking primitive consists
- * of tickets in a wait queue and an admission rule.
+ * of tickets in a wait queue and a rule that admits them.
  *
  * This is an immutable value that builds the parts of transactions on the wait queue.
  */
@@ -159,8 +159,11 @@ export class WaitQueue {
 
   /** Returns a read of the newest ticket that is older than `createRevision`. */
   predecessorQuery(createRevision: bigint): GetOp {
-    const older = { maxCreateRevision: createRevision - 1n };
-    return get(this.#tickets, { ...older, limit: 1, sort: ['create', 'descend'] });
+    return get(this.#tickets, {
+      maxCreateRevision: createRevision - 1n,
+      limit: 1,
+      sort: ['create', 'descend'],
+    });
   }
 
   /**
@@ -212,10 +215,10 @@ export class WaitQueue {
   onlyTicketConditions(ticketKey: string): readonly Compare[] {
     const { key, end } = this.#tickets;
     const mine = Buffer.from(ticketKey);
-    const next = new Uint8Array([...mine, 0]);
+    const afterMine = new Uint8Array([...mine, 0]);
     return [
       compare.createRevision({ key, end: mine }, '=', 0n),
-      compare.createRevision({ key: next, end }, '=', 0n),
+      compare.createRevision({ key: afterMine, end }, '=', 0n),
     ];
   }
 
@@ -225,12 +228,12 @@ export class WaitQueue {
    */
   wouldAdmit(rule: Rule | RuleBySettings, value: Uint8Array, state: WaitQueueState): boolean {
     if (this.delay?.markerIn(state.settings)) return false;
-    const next = state.revision + 1n;
+    const nextRevision = state.revision + 1n;
     const mine = {
       key: this.#tickets.key,
       value,
-      createRevision: next,
-      modRevision: next,
+      createRevision: nextRevision,
+      modRevision: nextRevision,
       version: 1n,
       lease: 0n,
     };
@@ -246,8 +249,12 @@ export class WaitQueue {
     const range = this.#tickets;
     const tickets: KeyValue[] = [];
     const settings: KeyValue[] = [];
-    for (const kv of kvs) (isIn(range, kv.key) ? tickets : settings).push(kv);
-    return { revision, tickets: tickets.sort(compareTickets), settings };
+    for (const kv of kvs) {
+      if (isIn(range, kv.key)) tickets.push(kv);
+      else settings.push(kv);
+    }
+    tickets.sort(compareTickets);
+    return { revision, tickets, settings };
   }
 }
 
@@ -274,8 +281,9 @@ export function compareTickets(a: KeyValue, b: KeyValue): number {
  * @param tickets must be sorted
  */
 export function positionOf(tickets: readonly KeyValue[], key: string, createRevision: bigint): number {
-  let position = countWhile(tickets, (ticket) => ticket.createRevision < createRevision);
-  for (; tickets[position]?.createRevision === createRevision; position++) {
+  const olderCount = countWhile(tickets, (ticket) => ticket.createRevision < createRevision);
+  // Tickets that were created in one transaction share a create revision.
+  for (let position = olderCount; tickets[position]?.createRevision === createRevision; position++) {
     const ticket = tickets[position];
     if (ticket && toText(ticket.key) === key) return position;
   }

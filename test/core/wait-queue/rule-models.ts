@@ -13,7 +13,7 @@ interface WaitQueue {
 }
 
 /**
- * An independent model of an admission rule, written from the documentation. It shares no code with the
+ * An independent model of a wait queue rule, written from the documentation. It shares no code with the
  * library.
  */
 export interface ModelRule {

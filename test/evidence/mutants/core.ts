@@ -982,8 +982,8 @@ export const coreMutants: readonly Mutant[] = [
   {
     name: 'every ticket counts as one permit',
     file: 'src/core/wait-queue/rules.ts',
-    find: '(total += weightOf(ticket)) <= limit',
-    replace: '(total += 1) <= limit',
+    find: 'total += weightOf(ticket);',
+    replace: 'total += 1;',
     test: 'lock-126',
     simulation: { workload: 'semaphore', size: 'micro', rule: 'I1' },
   },
@@ -1158,7 +1158,7 @@ export const coreMutants: readonly Mutant[] = [
   {
     name: 'an upgrade ignores tickets whose keys sort after its own',
     file: 'src/core/wait-queue/wait-queue.ts',
-    find: "compare.createRevision({ key: next, end }, '=', 0n),",
+    find: "compare.createRevision({ key: afterMine, end }, '=', 0n),",
     replace: '',
     test: 'lock-116',
     simulation: { workload: 'rw-lock', size: 'micro', rule: 'I1' },
@@ -1166,8 +1166,8 @@ export const coreMutants: readonly Mutant[] = [
   {
     name: 'a wait queue is ordered by key instead of by age',
     file: 'src/core/wait-queue/wait-queue.ts',
-    find: 'tickets: tickets.sort(compareTickets), settings',
-    replace: 'tickets, settings',
+    find: 'tickets.sort(compareTickets);',
+    replace: '',
     test: 'lock-10',
     simulation: { workload: 'rw-lock', size: 'micro', rule: 'I10' },
   },
