@@ -9,7 +9,7 @@ import { bypassSeat, type LocalQueue, type LocalSeat, type LocalWait } from '../
 import { limitAttempt, sessionForWait } from '../context/with-wait.js';
 import { withLeaseCapacity } from '../session/lease-pool.js';
 import type { Session } from '../session/session.js';
-import { untilAdmitted } from '../wait-queue/admission.js';
+import { untilAdmitted } from '../wait-queue/until-admitted.js';
 import { createTicket, createUnlessDelayed } from '../wait-queue/create-ticket.js';
 import { leaveWaitQueue, removeTicket, requeueTicket } from '../wait-queue/remove-ticket.js';
 import {

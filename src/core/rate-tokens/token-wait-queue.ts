@@ -3,7 +3,7 @@ import type { Timer } from '../../base/runtime.js';
 import { raceSignal } from '../../base/wait.js';
 import type { ClientContext } from '../context/client-context.js';
 import { withLeaseCapacity } from '../session/lease-pool.js';
-import { isAdmittedImmediately, untilWaitQueueAdmits } from '../wait-queue/admission.js';
+import { isAdmittedImmediately, untilWaitQueueAdmits } from '../wait-queue/until-admitted.js';
 import { type CreateTicketOptions, createTicket, createTicketIf } from '../wait-queue/create-ticket.js';
 import { leaveWaitQueue } from '../wait-queue/remove-ticket.js';
 import type { WaitListener } from '../wait-queue/session-waiters.js';

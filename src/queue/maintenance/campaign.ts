@@ -6,7 +6,7 @@ import type { ClientContext } from '../../core/context/client-context.js';
 import { Acquirer } from '../../core/hold/acquirer.js';
 import { Hold } from '../../core/hold/hold.js';
 import type { Session } from '../../core/session/session.js';
-import { untilAdmitted } from '../../core/wait-queue/admission.js';
+import { untilAdmitted } from '../../core/wait-queue/until-admitted.js';
 import type { Ticket, TicketSpec } from '../../core/wait-queue/ticket.js';
 import { WaitQueue } from '../../core/wait-queue/wait-queue.js';
 import { prefix as keysUnder } from '../../store/model/operations.js';
