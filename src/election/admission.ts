@@ -3,7 +3,7 @@ import { Cancellation, type Signal } from '../base/cancellation.js';
 import { weakMemo } from '../base/collections.js';
 import { Registry } from '../base/registry.js';
 import { raceSignal } from '../base/wait.js';
-import type { Admission } from '../core/hold/acquirer.js';
+import type { WaitStrategy } from '../core/hold/acquirer.js';
 import { describeBlockers } from '../core/hold/wait-messages.js';
 import type { Session } from '../core/session/session.js';
 import type { Ticket } from '../core/wait-queue/ticket.js';
@@ -20,7 +20,7 @@ const candidatesOf = weakMemo<Session, Registry<WaitingCandidates>>(() => new Re
 export function candidateAdmission(
   waitQueue: WaitQueue,
   { mayYield }: { readonly mayYield: boolean },
-): Admission {
+): WaitStrategy {
   return async (ticket, wait) => {
     // Being first is not enough, because the ticket may be first out of order.
     const { session, request } = ticket;

@@ -91,7 +91,7 @@ export class Election {
       waitQueues: [this.#waitQueue],
       title: this.#waitQueue.title,
       lock: { kind: 'election', name: placeName(place) },
-      admission: candidateAdmission(this.#waitQueue, { mayYield: this.#format === namedFormat }),
+      waitStrategy: candidateAdmission(this.#waitQueue, { mayYield: this.#format === namedFormat }),
     });
   }
 

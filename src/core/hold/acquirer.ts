@@ -52,7 +52,7 @@ export interface AcquirerOptions {
   /** Whether `acquire` waits for the `Throttle`, because any call may start it in the background. @default false */
   readonly isThrottled?: boolean;
   /** Replaces the standard way to wait. @default waits until the spec's rule admits the ticket */
-  readonly admission?: Admission;
+  readonly waitStrategy?: WaitStrategy;
   /** Receives the wait of each call when it starts. */
   readonly onWait?: ((wait: Wait) => void) | undefined;
 }
@@ -61,7 +61,7 @@ export interface AcquirerOptions {
  * Waits until a ticket is admitted, or starts to exchange it for another ticket, with which the wait
  * continues. If the exchange rejects, it must leave no ticket behind.
  */
-export type Admission = (
+export type WaitStrategy = (
   ticket: Ticket,
   wait: Wait,
 ) => Promise<'admitted' | { readonly replacement: Promise<Ticket> }>;
@@ -260,7 +260,8 @@ export class Acquirer {
 
   /** Inherits or creates a ticket, and returns it once it is admitted. Ends the seat if it throws. */
   async #waitInEtcd(session: Session, spec: TicketSpec, wait: Wait, seat: LocalSeat): Promise<Ticket> {
-    const admission: Admission = this.#options.admission ?? ((ticket) => untilRuleAdmits(ticket, wait, seat));
+    const waitStrategy: WaitStrategy =
+      this.#options.waitStrategy ?? ((ticket) => untilRuleAdmits(ticket, wait, seat));
     const options = { keys: this.#options.waitQueues.length, signal: wait.ended, retriesUnavailable: true };
     const create = (): Promise<Ticket> =>
       withLeaseCapacity(session, options, (owner) =>
@@ -275,7 +276,7 @@ export class Acquirer {
         wait.setReason(noResponse);
         const ticket = await wait.race(creating);
         wait.clearReason();
-        const outcome = await admission(ticket, wait);
+        const outcome = await waitStrategy(ticket, wait);
         if (outcome === 'admitted') return ticket;
         creating = outcome.replacement;
       }

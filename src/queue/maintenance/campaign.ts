@@ -110,7 +110,7 @@ export class Campaign {
       views: client.idleViews,
       isThrottled: true,
       roleLeaseOf: (session) => session.roleLease(),
-      admission: (ticket, wait) => this.#untilFirst(ticket, wait, attempt),
+      waitStrategy: (ticket, wait) => this.#untilFirst(ticket, wait, attempt),
     });
     this.#hadTicket = false;
     try {
