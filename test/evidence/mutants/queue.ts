@@ -753,8 +753,8 @@ export const queueMutants: readonly Mutant[] = [
   {
     name: 'queue: a contended claim forgets the job that its duplicate took',
     file: 'src/queue/worker/claim.ts',
-    find: 'isDuplicate: () => true',
-    replace: 'isDuplicate: () => false',
+    find: 'mayBeDuplicate: () => true',
+    replace: 'mayBeDuplicate: () => false',
     test: 'claim-overtaken',
   },
   {
