@@ -893,7 +893,7 @@ export const queueMutants: readonly Mutant[] = [
   {
     name: 'queue: a shared settlement does not compare the claims',
     file: 'src/queue/worker/settle.ts',
-    find: 'batch.compares.push(...move.if);',
+    find: 'shared.compares.push(...move.if);',
     replace: '',
     test: 'settle-together',
   },
@@ -914,7 +914,7 @@ export const queueMutants: readonly Mutant[] = [
   {
     name: 'queue: a permit is released while the settlement of its job waits for space',
     file: 'src/queue/worker/settle.ts',
-    find: 'if (!isPostponed) end();',
+    find: 'if (!continuesInBackground) end();',
     replace: 'end();',
     test: 'queue-permit-settling',
   },
