@@ -865,8 +865,8 @@ export const queueMutants: readonly Mutant[] = [
   {
     name: 'queue: an idle worker misses the events between two waits',
     file: 'src/queue/worker/idle/position-watch.ts',
-    find: 'return this.#report(key, revision, events); open.startedAt = revision;',
-    replace: 'return this.#report(key, revision, events);',
+    find: 'return; } open.reportsAfter = revision;',
+    replace: 'return; }',
     test: 'idle-between-waits',
   },
   {

@@ -16,7 +16,7 @@ import { IdleWait } from './idle-wait.js';
 import { PositionWatch } from './position-watch.js';
 import { type IdleContext, type IdlePosition, maxNeighbors, positionIn } from './position.js';
 
-/** A process's ticket in the wait queue of idle workers. It only marks a position, and is never admitted. */
+/** A process's ticket in the wait queue of idle workers. It only marks a position, and never becomes a hold. */
 export class IdleWorker {
   readonly #context: IdleContext;
   readonly #spec: TicketSpec;
@@ -46,8 +46,8 @@ export class IdleWorker {
   }
 
   /**
-   * Joins, and searches in the same transaction. Its reads are ordered with the rest of their batch, because the
-   * wait ignores the events of that revision.
+   * Joins, and searches in the same transaction. Its reads are ordered with the rest of their group commit, because
+   * the wait ignores the events of that revision.
    *
    * @returns undefined if the process already had a position, or if the response was lost
    */
@@ -96,7 +96,7 @@ export class IdleWorker {
     }
   }
 
-  /** Returns the move with which a claim leaves the wait queue. It spares a newer ticket of the same name. */
+  /** Returns the move with which a claim leaves the wait queue. It never removes a newer ticket of the same name. */
   moveToLeave(): Move {
     if (!this.#ticket) return { if: [], then: [] };
     const { key, createRevision } = this.#ticket;

@@ -8,7 +8,7 @@ import type { QueueContext } from '../../model/context.js';
 import type { Search, SearchResult, WaitingJob } from '../../model/search.js';
 import { maxSpares } from '../claim.js';
 
-/** The number of tickets that a worker reads on each side of its own, and of workers that claim at once. */
+/** The number of tickets that a worker reads on each side of its own, and of workers that claim concurrently. */
 export const maxNeighbors: number = maxSpares;
 /** The number of jobs that a worker reads. If there are more, they are not shared out. */
 export const maxSharedJobs = 256;
@@ -23,6 +23,7 @@ export interface IdlePosition {
   readonly revision: bigint;
   /** How long the read took. */
   readonly roundTripMs: number;
+  /** The key that pauses the queue, if it is paused. */
   readonly pause: KeyValue | undefined;
   /** Empty while the queue is paused. */
   readonly jobs: readonly WaitingJob[];
@@ -30,6 +31,7 @@ export interface IdlePosition {
   readonly workers: number;
   /** Whether the first job was already waiting when this worker joined. */
   readonly joinedBacklog: boolean;
+  /** Whether another worker has woken this one, or marked it as stalled. */
   readonly isWoken: boolean;
   /** The nearest sleeping worker ahead. Without one, this worker is first. */
   readonly predecessor: KeyValue | undefined;
@@ -41,7 +43,10 @@ export interface IdlePosition {
   readonly index: number | undefined;
 }
 
-/** The version of a ticket is its worker's state. Other workers advance it by rewriting the ticket. */
+/**
+ * The version of a ticket is its worker's state. Other workers advance it by rewriting the ticket. A worker that is not
+ * asleep claims a job or goes to the back. The others leave jobs for a woken worker, but not for a stalled one.
+ */
 export const ticketVersions = { asleep: 1n, woken: 2n, stalled: 3n } as const;
 
 function isAsleep(ticket: KeyValue): boolean {
@@ -58,7 +63,9 @@ export async function readPosition(
   const sentAt = client.runtime.now();
   const reads = [get(layout.controls), ...waitQueue.neighborQueries(ticket.createRevision, maxNeighbors)];
   const found = await readAtLeast(ticket.createRevision, search.first(maxSharedJobs, signal, reads));
-  return positionIn(context, ticket, { ...found, sentAt }) ?? ticket.explainGone(signal);
+  const position = positionIn(context, ticket, { ...found, sentAt });
+  if (!position) return ticket.explainGone(signal);
+  return position;
 }
 
 /** Decodes a search that also read the controls and the neighbors. Returns undefined if the ticket is gone. */
@@ -67,25 +74,27 @@ export function positionIn(
   ticket: Ticket,
   { revision, jobs, others, sentAt }: SearchResult & { readonly sentAt: number },
 ): IdlePosition | undefined {
-  const [controls, [self, ...ahead] = [], behind = []] = others.map(({ kvs }) => kvs);
-  const pause = QueueLimits.of(context).observe(revision, controls);
+  const [controls, selfAndOlder, newer] = others;
+  const [self, ...ahead] = selfAndOlder?.kvs ?? [];
+  const behind = newer?.kvs ?? []; // a worker that is joining does not read them
+  const pause = QueueLimits.of(context).observe(revision, controls?.kvs);
   if (self?.createRevision !== ticket.createRevision) return undefined;
-  const tickets = others[1]?.count ?? 1;
+  const ticketCount = selfAndOlder?.count ?? 1; // all tickets, because etcd counts before it filters
   const stalled = [...ahead, ...behind].filter(({ version }) => version >= ticketVersions.stalled);
-  const arrivedAt = jobs[0]?.modRevision ?? revision;
+  const firstJobRevision = jobs[0]?.modRevision ?? revision;
   return {
     revision,
     roundTripMs: context.client.runtime.now() - sentAt,
     pause,
     jobs: pause ? [] : jobs,
-    workers: tickets - stalled.length,
-    joinedBacklog: arrivedAt < ticket.createRevision,
+    workers: ticketCount - stalled.length,
+    joinedBacklog: firstJobRevision < ticket.createRevision,
     isWoken: !isAsleep(self),
     predecessor: ahead.find(isAsleep),
     claiming: [...ahead, self, ...behind].filter(
-      (each) => each.version === ticketVersions.woken && each.modRevision > arrivedAt,
+      (each) => each.version === ticketVersions.woken && each.modRevision > firstJobRevision,
     ),
     successors: behind.filter(isAsleep),
-    index: behind.length < maxNeighbors ? tickets - behind.length - 1 : undefined,
+    index: behind.length < maxNeighbors ? ticketCount - behind.length - 1 : undefined,
   };
 }

@@ -13,16 +13,17 @@ import { maxNeighbors, type IdlePosition, ticketVersions } from './position.js';
 export function wakeSuccessors({ client }: QueueContext, position: IdlePosition, count: number): void {
   if (position.isWoken || position.predecessor) return;
   const { jobs, claiming, successors } = position;
-  const left = jobs.slice(count + claiming.length, (maxNeighbors + 2) * count);
+  const remaining = jobs.slice(count + claiming.length, (maxNeighbors + 2) * count);
   // Jobs are claimed from the front, so the nth job from the end is ready only if at least n are. The more
-  // jobs busy workers claim meanwhile, the fewer workers are woken.
-  const then = successors.flatMap((ticket, i) => {
-    const job = left.at(-1 - (i + 1) * count);
-    return job
-      ? [advance(ticket, ticketVersions.woken, compare.modRevision(job.key, '=', job.modRevision))]
-      : [];
+  // jobs busy workers claim in the meantime, the fewer workers are woken.
+  const wakeUps = successors.flatMap((ticket, i) => {
+    const jobsNeeded = (i + 1) * count + 1; // `count` for each woken worker, and one for the worker that becomes first
+    const job = remaining.at(-jobsNeeded);
+    if (!job) return [];
+    const isStillReady = compare.modRevision(job.key, '=', job.modRevision);
+    return [advance(ticket, ticketVersions.woken, isStillReady)];
   });
-  if (then.length > 0) client.store.commitAlone({ then }).catch(() => {});
+  if (wakeUps.length > 0) client.store.commitAlone({ then: wakeUps }).catch(() => {});
 }
 
 /**
@@ -49,11 +50,12 @@ export function announceLimits(context: QueueContext): void {
     if (limits) await wakeAll(context, limits.createRevision);
   };
   const shouldRetry = (error: unknown): boolean => isUnreachableOrUnknown(error) && !client.closing.aborted;
-  void client.track(
-    retry(client.runtime, announce, { signal: client.closed, shouldRetry, isBackground: true }).catch(
-      () => {},
-    ),
-  );
+  const announcing = retry(client.runtime, announce, {
+    signal: client.closed,
+    shouldRetry,
+    isBackground: true,
+  });
+  void client.track(announcing.catch(() => {}));
 }
 
 /** Rewrites a ticket unchanged, up to a version. A late request does not affect a newer ticket of that name. */
