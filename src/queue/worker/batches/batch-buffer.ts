@@ -28,7 +28,7 @@ export class BatchBuffer {
   readonly #supervisor: WorkerSupervisor;
   readonly #onChange: () => void;
   readonly #onError: (error: unknown) => void;
-  readonly #pauses: Preemption;
+  readonly #preemption: Preemption;
   readonly #jobs: (Job & { readonly arrivedAt: number })[] = [];
   readonly #releases = new Set<Promise<void>>();
   /** The number of jobs that are requested and have not arrived. */
@@ -38,7 +38,7 @@ export class BatchBuffer {
   #failures = 0;
   #lastError: unknown;
   /** The backoff after `#lastError`. */
-  #delayMs = 0;
+  #backoffMs = 0;
 
   /** @param onChange called when a job has arrived or left, or a receive has failed */
   constructor(context: QueueContext, consumer: Consumer, supervisor: WorkerSupervisor, onChange: () => void) {
@@ -47,7 +47,7 @@ export class BatchBuffer {
     this.#supervisor = supervisor;
     this.#onChange = onChange;
     this.expected = new ExpectedJobs(context.client.runtime, onChange);
-    this.#pauses = new Preemption(context, 'pause', () => this.#releasePaused());
+    this.#preemption = new Preemption(context, 'pause', () => this.#releasePaused());
     // The consumer is shared, so it runs in the async context of whichever call started it.
     this.#onError = AsyncResource.bind((error: unknown) => supervisor.reportWhileWaiting(error));
   }
@@ -70,6 +70,7 @@ export class BatchBuffer {
   /** Requests jobs until `size` of them are buffered or pending. */
   fillTo(size: number): void {
     if (this.size === 0) this.expected.batchEmpty();
+    // `#add` counts its job as pending before it returns.
     while (this.#pending < Math.min(size - this.size, maxPending)) void this.#add(this.#claim());
   }
 
@@ -85,8 +86,12 @@ export class BatchBuffer {
       const { delivery, token } = job;
       // An expired job is dead-lettered by its next claim.
       const isExpired = now > (delivery.job.body.expiresAt ?? Infinity);
-      if (isExpired || delivery.isCancelled || !delivery.isHeld()) this.#release(job);
-      else if (token.spend()) batch.push(delivery);
+      if (isExpired || delivery.isCancelled || !delivery.isHeld()) {
+        this.#release(job);
+        continue;
+      }
+      const isSpent = token.spend();
+      if (isSpent) batch.push(delivery);
       else void this.#add(this.#renewToken(delivery, token));
     }
     return batch.sort(inQueueOrder);
@@ -102,7 +107,7 @@ export class BatchBuffer {
 
   /** Like `clear`, for a worker that has stopped. */
   close(): Promise<void> {
-    this.#pauses.close();
+    this.#preemption.close();
     return this.clear();
   }
 
@@ -112,20 +117,22 @@ export class BatchBuffer {
     this.#pending++;
     const job = await arriving;
     this.#pending--;
-    if (job && signal.aborted) this.#release(job);
-    else if (job) this.#keep(job);
+    if (job) {
+      if (signal.aborted) this.#release(job);
+      else this.#keep(job);
+    }
     this.#onChange();
   }
 
   #keep(job: Job): void {
-    this.#pauses.cover(job.delivery);
-    if (this.#pauses.affects(job.delivery)) this.#release(job);
+    this.#preemption.cover(job.delivery);
+    if (this.#preemption.affects(job.delivery)) this.#release(job);
     else this.#jobs.push({ ...job, arrivedAt: this.#context.client.runtime.now() });
   }
 
   #releasePaused(): void {
     for (const job of this.#jobs.splice(0)) {
-      if (this.#pauses.affects(job.delivery)) this.#release(job);
+      if (this.#preemption.affects(job.delivery)) this.#release(job);
       else this.#jobs.push(job);
     }
     this.#onChange();
@@ -151,10 +158,11 @@ export class BatchBuffer {
       // One error can reject all pending receives, and counts only once.
       if (error !== this.#lastError) {
         this.#lastError = error;
-        this.#delayMs = restartDelayMs(client.runtime, this.#failures++, error);
+        this.#backoffMs = restartDelayMs(client.runtime, this.#failures, error);
+        this.#failures++;
         supervisor.stopOrReport(error);
       }
-      await sleep(client.runtime, this.#delayMs, { signal }).catch(() => {});
+      await sleep(client.runtime, this.#backoffMs, { signal }).catch(() => {});
       return undefined;
     }
   }
@@ -184,5 +192,7 @@ export class BatchBuffer {
 
 /** Claims return jobs in queue order, but an asynchronous schema delivers them in any order. */
 function inQueueOrder({ job: a }: Delivery, { job: b }: Delivery): number {
-  return b.body.priority - a.body.priority || (a.readyKey < b.readyKey ? -1 : 1);
+  const byPriority = b.body.priority - a.body.priority;
+  if (byPriority) return byPriority;
+  return a.readyKey < b.readyKey ? -1 : 1;
 }

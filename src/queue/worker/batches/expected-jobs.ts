@@ -6,8 +6,8 @@ import type { ClaimListener, ClaimReport, Runner } from '../receive-call.js';
  * How long to wait for the next claim, in round trips. That covers acquiring a token, a permit or a group slot
  * that is free, so a longer silence means that a limit is reached.
  */
-const graceInRoundTrips = 8;
-const minGraceMs = 10;
+const claimGapRoundTrips = 8;
+const minClaimGapMs = 10;
 
 /** Predicts whether more jobs are about to join the batch that is filling. No guarantee depends on it. */
 export class ExpectedJobs implements ClaimListener {
@@ -17,11 +17,14 @@ export class ExpectedJobs implements ClaimListener {
   readonly #arriving = new Set<Runner>();
   /** The groups whose slots were freed by a recent batch, and whose next job has not arrived. */
   readonly #groups = new Set<string>();
+  /** The time until which the next jobs of `#groups` are expected. */
   #groupsUntil = -Infinity;
+  /** The time until which more of the jobs that were already waiting are expected. */
   #backlogUntil = -Infinity;
   /** The revision of the batch's first claim. Jobs that become ready later are no reason to wait. */
   #firstRevision: bigint | undefined;
-  #graceMs = minGraceMs;
+  /** How long to wait for the next claim. */
+  #claimGapMs = minClaimGapMs;
   /** The duration of the longest validation that has missed its batch. */
   #missedMs = 0;
 
@@ -49,10 +52,11 @@ export class ExpectedJobs implements ClaimListener {
     const now = this.#runtime.now();
     this.#firstRevision ??= revision;
     const wasWaiting = readyRevision < this.#firstRevision;
-    if (wasWaiting || (this.#groups.size > 0 && now < this.#groupsUntil)) this.#arriving.add(runner);
-    this.#graceMs = Math.max(minGraceMs, graceInRoundTrips * roundTripMs);
+    const expectsGroups = this.#groups.size > 0 && now < this.#groupsUntil;
+    if (wasWaiting || expectsGroups) this.#arriving.add(runner);
+    this.#claimGapMs = Math.max(minClaimGapMs, claimGapRoundTrips * roundTripMs);
     const hasBacklog = mayLeaveJobs && wasWaiting;
-    this.#backlogUntil = hasBacklog ? now + this.#graceMs : -Infinity;
+    this.#backlogUntil = hasBacklog ? now + this.#claimGapMs : -Infinity;
   }
 
   dropped(runner: Runner): void {
@@ -87,6 +91,6 @@ export class ExpectedJobs implements ClaimListener {
 
   batchHandled(deliveries: readonly Delivery[]): void {
     for (const { job } of deliveries) if (job.body.group !== undefined) this.#groups.add(job.body.group);
-    this.#groupsUntil = this.#runtime.now() + this.#graceMs;
+    this.#groupsUntil = this.#runtime.now() + this.#claimGapMs;
   }
 }

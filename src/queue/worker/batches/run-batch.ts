@@ -54,7 +54,10 @@ export async function runBatch(deliveries: readonly Delivery[], run: BatchRun): 
 
   const stopped = new Cancellation();
   const stopping = new Cancellation();
-  const forget = [abortOn(stopped, [drain.ending, unwanted]), abortOn(stopping, [drain.stopping, stopped])];
+  const unsubscribes = [
+    abortOn(stopped, [drain.ending, unwanted]),
+    abortOn(stopping, [drain.stopping, stopped]),
+  ];
   const call = async (): Promise<undefined> => {
     await handler(deliveries, { signal: stopped.signal, stopping: stopping.signal });
     return undefined;
@@ -65,14 +68,14 @@ export async function runBatch(deliveries: readonly Delivery[], run: BatchRun): 
     error,
   }));
   if (unwanted.aborted) detachCallback(running);
-  for (const each of forget) each();
+  for (const unsubscribe of unsubscribes) unsubscribe();
   // As in `work`, a handler is expected to throw once it has been signaled to stop.
   const isExpected = stopped.aborted || isCausedByDrain(failure?.error, drain.stopping);
-  const isReported = failure && (!isExpected || failure.error instanceof FailJob);
+  const mustReport = failure && (!isExpected || failure.error instanceof FailJob);
   finish(failure);
   onHandled();
   await Promise.all(settled);
-  if (isReported) supervisor.report(failure.error);
+  if (mustReport) supervisor.report(failure.error);
 }
 
 /** Wraps the error, because any value can be thrown, including undefined. */
@@ -98,8 +101,8 @@ async function handleJob(
     if (!problem) return;
     // The error of the batch is reported once, unless it is this job's own timeout.
     const isOfBatch = failure && problem.error === failure.error;
-    if (!isOfBatch || (delivery.unwanted.aborted && delivery.unwanted.reason === problem.error))
-      supervisor.report(problem.error, delivery);
+    const isOwnAbort = delivery.unwanted.aborted && delivery.unwanted.reason === problem.error;
+    if (!isOfBatch || isOwnAbort) supervisor.report(problem.error, delivery);
   } catch (error) {
     supervisor.stopOrReport(error, delivery);
   }
@@ -108,14 +111,15 @@ async function handleJob(
 /** Aborts when no job is left to work on, unless the handler has settled them all. */
 function whenAllUnwanted(deliveries: readonly Delivery[]): Cancellation {
   const all = new Cancellation();
-  const left = new Set(deliveries);
-  let first: Cancellation | undefined;
+  const remaining = new Set(deliveries);
+  let firstUnwanted: Cancellation | undefined;
   for (const delivery of deliveries) {
     const { unwanted, over } = delivery;
     const remove = (): void => {
-      if (!left.delete(delivery)) return;
-      if (unwanted.aborted) first ??= unwanted;
-      if (first && left.size === 0) all.abort(first.reason);
+      if (!remaining.has(delivery)) return;
+      remaining.delete(delivery);
+      if (unwanted.aborted) firstUnwanted ??= unwanted;
+      if (firstUnwanted && remaining.size === 0) all.abort(firstUnwanted.reason);
     };
     whenAborted(unwanted, remove);
     whenAborted(over, remove);

@@ -78,7 +78,7 @@ export async function workBatches(
     maxBatchSize: fullSize,
     waitMs: Math.min(maxWaitMs, tokenMs),
     concurrency,
-    freeFillMs: maxRunning < Infinity ? 0 : tokenMs,
+    minFillMs: maxRunning < Infinity ? 0 : tokenMs,
   };
   return supervisor.run(concurrency * maxBatchSize, () => [
     new BatchWorker(context, consumer, supervisor, settings).run(),
@@ -91,7 +91,7 @@ interface Settings {
   readonly waitMs: number;
   readonly concurrency: number;
   /** How long the shared limits let a batch fill, however fast its handler is. */
-  readonly freeFillMs: number;
+  readonly minFillMs: number;
 }
 
 /** Decides when to claim jobs and when to start a batch. */
@@ -103,7 +103,8 @@ class BatchWorker {
   /** The batches whose jobs are not all settled. */
   readonly #batches = new Set<Promise<void>>();
   /** The number of handlers that may start. */
-  #free: number;
+  #freeHandlers: number;
+  /** When the latest handler started. */
   #startedAt = -Infinity;
   /** How long the latest handler took. */
   #handlerMs = Infinity;
@@ -115,7 +116,7 @@ class BatchWorker {
     this.#supervisor = supervisor;
     this.#settings = settings;
     this.#buffer = new BatchBuffer(context, consumer, supervisor, () => this.#wakeAfterThisTurn());
-    this.#free = settings.concurrency;
+    this.#freeHandlers = settings.concurrency;
   }
 
   /** Runs batches until the worker stops and their jobs are settled. Never rejects. */
@@ -138,24 +139,18 @@ class BatchWorker {
 
   /** Does what is due. @returns the time until more is due, unless a job arrives or a handler finishes */
   #advance(): number {
-    const { maxBatchSize, waitMs, freeFillMs } = this.#settings;
+    const { maxBatchSize } = this.#settings;
     const buffer = this.#buffer;
     const now = this.#context.client.runtime.now();
-    if (this.#free === 0) {
-      if (this.#handlerMs < lingerMs && now < this.#startedAt + lingerMs)
-        return this.#startedAt + lingerMs - now;
+    if (this.#freeHandlers === 0) {
+      const lingersUntil = this.#startedAt + lingerMs;
+      if (this.#handlerMs < lingerMs && now < lingersUntil) return lingersUntil - now;
       void buffer.clear();
       return Infinity;
     }
-    const { oldestAt, expected } = buffer;
-    const fillMs = Math.min(maxFillMs, Math.max(freeFillMs, fillShare * this.#handlerMs));
-    const dueAt = Math.max(
-      oldestAt + (buffer.startsWithCrashed ? 0 : waitMs),
-      Math.min(oldestAt + fillMs, expected.until),
-      oldestAt + Math.min(longestWaitMs, expected.validationMs),
-    );
+    const dueAt = this.#dueAt();
     if (buffer.size < maxBatchSize && now < dueAt) {
-      buffer.fillTo(this.#free * maxBatchSize);
+      buffer.fillTo(this.#freeHandlers * maxBatchSize);
       return dueAt - now;
     }
     const deliveries = buffer.take(maxBatchSize);
@@ -163,14 +158,25 @@ class BatchWorker {
     return 0;
   }
 
+  /** Returns when the buffered jobs start even if their batch is not full, or Infinity if there are none. */
+  #dueAt(): number {
+    const { waitMs, minFillMs } = this.#settings;
+    const { oldestAt, expected, startsWithCrashed } = this.#buffer;
+    const fillMs = Math.min(maxFillMs, Math.max(minFillMs, fillShare * this.#handlerMs));
+    const newJobsUntil = startsWithCrashed ? oldestAt : oldestAt + waitMs;
+    const expectedJobsUntil = Math.min(oldestAt + fillMs, expected.until);
+    const validationsUntil = oldestAt + Math.min(longestWaitMs, expected.validationMs);
+    return Math.max(newJobsUntil, expectedJobsUntil, validationsUntil);
+  }
+
   #start(deliveries: readonly Delivery[]): void {
     const { client } = this.#context;
-    this.#free--;
+    this.#freeHandlers--;
     const startedAt = client.runtime.now();
     this.#startedAt = startedAt;
     // The next claim is requested in the turn that settles this batch, so that one request does both.
     const onHandled = (): void => {
-      this.#free++;
+      this.#freeHandlers++;
       this.#handlerMs = client.runtime.now() - startedAt;
       this.#buffer.expected.batchHandled(deliveries);
       this.#wake();

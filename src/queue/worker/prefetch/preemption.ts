@@ -9,7 +9,7 @@ import type { Delivery } from '../delivery.js';
 
 type Preemptors = 'pause' | 'pause or priority';
 
-/** The rank of a pause, which is above every priority. */
+/** An event preempts the jobs whose priority is below its *rank*. The rank of a ready job is its priority. */
 const pauseRank = Infinity;
 
 /**
@@ -23,7 +23,7 @@ export class Preemption {
   #watches: Watch[] = [];
   #groupWatch: Watch | undefined;
   /** The priority above which the lanes are watched, or Infinity if nothing is watched. */
-  #priority = Infinity;
+  #watchedAbove = Infinity;
   /** The latest revision at which a job of each priority became ready, or the queue was paused. */
   readonly #revisionByRank = new Map<number, bigint>();
   /** The groups that were paused since the watches started, and still are. Undefined if groups are not watched. */
@@ -41,9 +41,13 @@ export class Preemption {
     const priority = this.#priorityOf(delivery);
     const needsGroups = delivery.group !== undefined && QueueLimits.of(this.#context).key !== undefined;
     if (needsGroups && !this.#pausedGroups) this.#watchGroups(oldest);
-    if (priority >= this.#priority) return;
+    const isCovered = priority >= this.#watchedAbove;
+    if (!isCovered) this.#watchAbove(priority, oldest);
+  }
+
+  #watchAbove(priority: number, oldest: Delivery): void {
     this.#cancelWatches();
-    this.#priority = priority;
+    this.#watchedAbove = priority;
     const { client, layout } = this.#context;
     const options = { startRevision: oldest.fencingToken + 1n, exclude: ['delete'] } as const;
     const listener = this.#listener((revision, events) => this.#record(revision, events));
@@ -55,17 +59,18 @@ export class Preemption {
   /** Checks whether a covered job must go back to the queue. That is also the case if a watch has failed. */
   affects(delivery: Delivery): boolean {
     const priority = this.#priorityOf(delivery);
-    const claimedAt = delivery.fencingToken;
-    if (priority < this.#priority) return true;
-    if ((this.#pausedGroups?.get(delivery.group ?? '') ?? 0n) > claimedAt) return true;
+    const claimRevision = delivery.fencingToken;
+    if (priority < this.#watchedAbove) return true; // the watches no longer cover it
+    const groupPauseRevision = this.#pausedGroups?.get(delivery.group ?? '') ?? 0n;
+    if (groupPauseRevision > claimRevision) return true;
     for (const [rank, revision] of this.#revisionByRank)
-      if (rank > priority && revision > claimedAt) return true;
+      if (rank > priority && revision > claimRevision) return true;
     return false;
   }
 
   close(): void {
     this.#cancelWatches();
-    this.#priority = Infinity;
+    this.#watchedAbove = Infinity;
     this.#revisionByRank.clear();
     this.#groupWatch?.cancel();
     this.#groupWatch = undefined;
@@ -106,10 +111,9 @@ export class Preemption {
     const { layout } = this.#context;
     for (const { kv } of events) {
       const key = toText(kv.key);
-      this.#revisionByRank.set(
-        key.startsWith(layout.workers) ? pauseRank : layout.laneIn(key).priority,
-        revision,
-      );
+      const isControl = key.startsWith(layout.workers); // the queue's pause or its limits
+      const rank = isControl ? pauseRank : layout.laneIn(key).priority;
+      this.#revisionByRank.set(rank, revision);
     }
     this.#onChange();
   }

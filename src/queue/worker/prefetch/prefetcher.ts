@@ -53,6 +53,7 @@ export class Prefetcher {
   readonly #releases = new Set<Promise<void>>();
   /** The number of pending claims, and the controller that cancels them. */
   #claims = { count: 0, controller: new AbortController() };
+  /** When the latest job started. */
   #startedAt = -Infinity;
   #timer: Timer | undefined;
 
@@ -99,7 +100,7 @@ export class Prefetcher {
   #mayStart({ delivery, deadline }: Prefetched): boolean {
     const { runtime } = this.#context.client;
     const { expiresAt = Infinity } = delivery.job.body;
-    if (QueueLimits.of(this.#context).key) return false;
+    if (this.#hasStoredLimits()) return false;
     return runtime.now() < deadline && runtime.wallNow() <= expiresAt && delivery.isHeld();
   }
 
@@ -110,18 +111,26 @@ export class Prefetcher {
     resolve(delivery);
   }
 
-  /** Claims in bulk once the buffer is half empty, and immediately for a runner that would get no job. */
   #refill(runner: Runner | undefined = this.#waiters[0]?.runner): void {
     if (!runner || this.#releases.size > 0) return;
-    if (QueueLimits.of(this.#context).key) return this.#claimForWaiters();
+    if (this.#hasStoredLimits()) this.#claimForWaiters();
+    else this.#claimToDepth(runner);
+  }
+
+  /** Claims in bulk once the buffer is half empty, and immediately for a runner that would get no job. */
+  #claimToDepth(runner: Runner): void {
     const claims = this.#claims;
     const depth = this.#depth.value;
-    const ahead = this.#buffer.length + claims.count - this.#waiters.length;
-    if (ahead > depth / 2) return;
+    // Negative if more runners are waiting than claims are pending.
+    const surplus = this.#buffer.length + claims.count - this.#waiters.length;
+    if (surplus > depth / 2) return;
     const { signal } = claims.controller;
     const onClaimed = (delivery: Delivery | undefined): void => {
       claims.count--;
-      if (signal.aborted) return delivery && this.#release(delivery);
+      if (signal.aborted) {
+        if (delivery) this.#release(delivery);
+        return;
+      }
       if (delivery) this.#add(delivery);
       else this.#reset(); // the limits of the queue have changed
     };
@@ -129,7 +138,7 @@ export class Prefetcher {
       if (!signal.aborted) this.#fail(error, runner);
     };
     const prefetch = { ...runner, token: undefined, isPrefetch: true } as const;
-    for (let i = ahead; i < depth; i++) {
+    for (let i = surplus; i < depth; i++) {
       claims.count++;
       this.#options.consumer.receive({ signal }, prefetch).then(onClaimed, onFailed);
     }
@@ -144,7 +153,10 @@ export class Prefetcher {
 
   #add(delivery: Delivery): void {
     const waiter = this.#waiters.shift();
-    if (waiter) return this.#start(waiter, delivery);
+    if (waiter) {
+      this.#start(waiter, delivery);
+      return;
+    }
     this.#buffer.push({ delivery, deadline: this.#now() + maxWaitMs });
     this.#setTimer(maxWaitMs);
     this.#preemption.cover(delivery, this.#buffer[0]?.delivery);
@@ -184,11 +196,19 @@ export class Prefetcher {
 
   #onTimer(): void {
     this.#timer = undefined;
-    const remainingMs = (this.#buffer[0]?.deadline ?? this.#startedAt + maxWaitMs) - this.#now();
-    if (remainingMs > 0) return this.#setTimer(remainingMs);
+    const deadline = this.#buffer[0]?.deadline ?? this.#startedAt + maxWaitMs;
+    const remainingMs = deadline - this.#now();
+    if (remainingMs > 0) {
+      this.#setTimer(remainingMs);
+      return;
+    }
     this.#preemption.close();
     // With all runners busy, pending claims would take jobs from workers that can start them.
     if (this.#waiters.length === 0) this.#reset();
+  }
+
+  #hasStoredLimits(): boolean {
+    return QueueLimits.of(this.#context).key !== undefined;
   }
 
   #now(): number {

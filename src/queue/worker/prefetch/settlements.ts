@@ -21,7 +21,9 @@ export class Settlements {
     const settled = handle(onHandled);
     void settled.then(onHandled); // the handler may never be called
     await handled;
-    const pending: Promise<void> = settled.then(() => void this.#pending.delete(pending));
+    const pending: Promise<void> = settled.then(() => {
+      this.#pending.delete(pending);
+    });
     this.#pending.add(pending);
     for (const oldest of this.#pending) {
       if (this.#pending.size <= this.#max) return;
