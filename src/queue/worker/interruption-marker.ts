@@ -42,8 +42,9 @@ async function writeMarker({ client, layout }: QueueContext, session: Session): 
   const put = async (): Promise<unknown> =>
     store.put(key, encode({}), { lease: await retention.lease(), ...unthrottled });
   const write = async (): Promise<void> => {
-    // An interrupted write leaves its lease behind, so it starts only once etcd responds, and `close` awaits it.
-    if ((await store.get(key, { signal, ...unthrottled })).count === 0) await client.track(put());
+    // An aborted write leaves its lease behind, so it starts only once etcd responds, and `close` awaits it.
+    const existing = await store.get(key, { signal, ...unthrottled });
+    if (existing.count === 0) await client.track(put());
   };
   const shouldRetry = (error: unknown): boolean => {
     if (!isConclaveError(error, 'NOT_FOUND')) return isUnreachableOrUnknown(error);

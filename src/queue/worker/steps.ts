@@ -66,7 +66,7 @@ export class Steps {
     const { problem, ...step } = stepOf(name, await work(), `${this.#context.layout.title}: step`);
     const saving = this.#saving.then(async () => {
       const steps = { ...this.#saved, [name]: step };
-      this.#checkSize(name, steps);
+      this.#recordSize(name, steps);
       await this.#save(steps);
       this.#saved = steps;
     });
@@ -76,7 +76,8 @@ export class Steps {
     return step.result;
   }
 
-  #checkSize(name: string, steps: StoredSteps): void {
+  /** Adds a save to the bytes that this attempt has written. @throws RangeError if the body would be too large */
+  #recordSize(name: string, steps: StoredSteps): void {
     const bytes = Buffer.byteLength(encode({ ...this.#body, steps }));
     if (bytes > maxBodyBytes)
       throw new RangeError(
@@ -96,8 +97,10 @@ export class Steps {
   #warnOnce(kind: string, text: string): void {
     const { client, layout } = this.#context;
     const emitted = warningsOf(client);
-    if (!emitted.has(`${kind} ${layout.prefix}`)) client.reporter.warn(`${this.#title}: ${text}`);
-    emitted.add(`${kind} ${layout.prefix}`);
+    const key = `${kind} ${layout.prefix}`;
+    if (emitted.has(key)) return;
+    client.reporter.warn(`${this.#title}: ${text}`);
+    emitted.add(key);
   }
 }
 

@@ -57,7 +57,7 @@ export class WorkerSupervisor {
   readonly #context: WorkerContext;
   readonly #options: SupervisorOptions;
   readonly #onError: SupervisorOptions['onError'];
-  /** One limit for each result of `hasLogged`, so that logged errors cannot hide the others. */
+  /** The latest warning for each result of `hasLogged`, so that logged errors cannot hide the others. */
   readonly #warnings = new Map<string, { readonly at: number; omitted: number }>();
   readonly #rate: Rate | undefined;
   #monitor: CallMonitor | undefined;
@@ -116,7 +116,8 @@ export class WorkerSupervisor {
     } catch (error) {
       // A handler that outlasts this wait still settles its job. `close` may cut the wait short.
       await this.drain.wait(Promise.allSettled(loops));
-      if (!client.isShutdown(error) && (!signal?.aborted || error !== signal.reason)) throw error;
+      const isStoppedByCaller = signal?.aborted && error === signal.reason;
+      if (!client.isShutdown(error) && !isStoppedByCaller) throw error;
     } finally {
       removeWorker();
       keepAlive.cancel();
@@ -132,8 +133,8 @@ export class WorkerSupervisor {
         if (remaining(state) > 0) continue;
         this.stop.abort();
         // The process may exit next, and a dead dependent needs a note of the last completion.
-        const noting = this.#context.maintenance.catchUp?.loops.get(resolveDependencies)?.untilCaughtUp();
-        if (noting && state.dead > 0) await raceSignal(noting, this.#draining.signal);
+        const resolving = this.#context.maintenance.catchUp?.loops.get(resolveDependencies)?.untilCaughtUp();
+        if (resolving && state.dead > 0) await raceSignal(resolving, this.#draining.signal);
       }
     } catch (error) {
       this.#draining.abort(error);
@@ -166,7 +167,9 @@ export class WorkerSupervisor {
     if (signal.aborted) {
       // A job that could not be settled during a drain will run again, so that must not go unnoticed.
       if (delivery && !this.drain.ending.aborted && error !== signal.reason) this.report(error, delivery);
-    } else if (this.#isFatal(error, delivery)) this.#draining.abort(error);
+      return;
+    }
+    if (this.#isFatal(error, delivery)) this.#draining.abort(error);
     else if (delivery) this.report(error, delivery);
     else this.reportWhileWaiting(error);
   }
@@ -186,7 +189,10 @@ export class WorkerSupervisor {
 
   /** Calls `onError`, and stops the worker if that throws. Without `onError`, emits a warning. */
   report(error: unknown, delivery?: Delivery): void {
-    if (!this.#onError) return this.#warn(error, delivery);
+    if (!this.#onError) {
+      this.#warn(error, delivery);
+      return;
+    }
     try {
       this.#onError(error, delivery);
     } catch (thrown) {

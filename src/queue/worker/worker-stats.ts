@@ -63,13 +63,18 @@ export class WorkerStats {
   #current = emptyWindow();
   #previous = emptyWindow();
   #failures = 0;
+  /** The failures since the latest completion. Consecutive failures of the same job count once. */
   #failureStreak = 0;
   #lastFailure: { readonly id: string; readonly error: string | undefined } | undefined;
 
   /** Returns the statistics of a queue. Do not keep the result, because an unused queue is forgotten. */
   static of({ client, layout: { prefix } }: QueueContext): WorkerStats {
     const { working, recent } = statsOf(client);
-    return working.get(prefix) ?? remember(recent, prefix, recent.get(prefix) ?? new WorkerStats());
+    const inUse = working.get(prefix);
+    if (inUse) return inUse;
+    const stats = recent.get(prefix) ?? new WorkerStats();
+    remember(recent, prefix, stats);
+    return stats;
   }
 
   /** Counts the capacity of a call until the returned function is called. */
@@ -140,11 +145,10 @@ function emptyWindow(): { attempts: number; totalMs: number; longestMs: number }
 }
 
 /** Marks a queue as the most recently used, and forgets the least recently used if there are too many. */
-function remember(recent: ClientStats['recent'], prefix: string, stats: WorkerStats): WorkerStats {
+function remember(recent: ClientStats['recent'], prefix: string, stats: WorkerStats): void {
   recent.delete(prefix);
   recent.set(prefix, stats);
-  if (recent.size <= keepRecent.maxIdle) return stats;
+  if (recent.size <= keepRecent.maxIdle) return;
   const [oldest = prefix] = recent.keys();
   recent.delete(oldest);
-  return stats;
 }
