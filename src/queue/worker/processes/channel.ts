@@ -48,7 +48,8 @@ export class IpcChannel<Remote extends Calls<Remote>, Local extends Calls<Local>
   ): Promise<ReturnType<Remote[Name]>> {
     return new Promise((resolve, reject) => {
       if (this.#closedBy) throw this.#closedBy;
-      const id = this.#nextId++;
+      const id = this.#nextId;
+      this.#nextId++;
       try {
         this.#send({ conclave: 'call', id, name, args: toPayload(args) });
       } catch (cause) {

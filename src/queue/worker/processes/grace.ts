@@ -36,9 +36,12 @@ export class Grace {
     const client = this.#client;
     const { drainTimeoutMs: graceMs = defaultDrainTimeoutMs } = this.#options;
     const timers: Timer[] = [];
-    const killAfter = (delayMs: number): void => void timers.push(client.runtime.setTimer(delayMs, kill));
+    const killAfter = (delayMs: number): void => {
+      timers.push(client.runtime.setTimer(delayMs, kill));
+    };
     const forgetSignal = whenAborted(signal, () => {
-      if (!this.isExtended || !client.isShutdown(signal.reason)) killAfter(graceMs);
+      const isAwaitedByShutdown = this.isExtended && client.isShutdown(signal.reason);
+      if (!isAwaitedByShutdown) killAfter(graceMs);
     });
     const forgetDrain = whenAborted(client.drained, () => killAfter(Math.min(graceMs, afterDrainMs)));
     return () => {

@@ -15,7 +15,7 @@ import { hasGroups, killGroup } from './kill-group.js';
 import { inherited, inheritedText, launcherIn } from './node-options.js';
 import { packError, unpackError } from './packed-error.js';
 import { unpackJson } from './packed-json.js';
-import { type ChildCalls, lifelineFd, type ParentCalls } from './protocol.js';
+import { type ChildCalls, type JobFields, lifelineFd, type ParentCalls } from './protocol.js';
 import { describeTsNode } from './ts-node.js';
 
 export interface ProcessOptions {
@@ -128,42 +128,17 @@ export class HandlerProcess {
     if (this.#state === 'loading') this.#state = 'loaded';
   }
 
-  /** Runs one job, and settles like the handler. Rejects if the process exits first. */
+  /** Runs one job, and resolves or rejects like the handler. Rejects if the process exits first. */
   async run(delivery: Delivery): Promise<unknown> {
-    const { id, value, group, attempt, isLastAttempt, enqueuedAt, key, fencingToken, signal, stopping } =
-      delivery;
+    const job = jobFieldsOf(delivery);
+    const { signal, stopping } = delivery;
     const guard = delivery.guard();
     signal.throwIfAborted(); // `guard` has just checked the session deadline
     this.#delivery = delivery;
     this.#jobCount++;
     this.#renewDeadline();
-    const running = this.#channel.call(
-      'run',
-      {
-        id,
-        value,
-        attempt,
-        isLastAttempt,
-        enqueuedAt,
-        key,
-        fencingToken,
-        ...(group !== undefined && { group }),
-      },
-      guard,
-    );
-    const forwardAbort = (): void =>
-      this.#channel.notify('abort', packError(signal.reason), { isCancelled: delivery.isCancelled });
-    const listeners = [
-      whenAborted(signal, forwardAbort),
-      whenAborted(delivery.releaseRequested, forwardAbort),
-      whenAborted(stopping, () => {
-        if (!signal.aborted) this.#channel.notify('stop', packError(stopping.reason));
-      }),
-      whenAborted(delivery.over, () => {
-        if (delivery.isRevoked) this.#kill();
-        else this.#renewDeadline();
-      }),
-    ];
+    const running = this.#channel.call('run', job, guard);
+    const unsubscribes = this.#forwardSignals(delivery);
     const timeout = this.#enforceTimeoutAfterSettling(delivery);
     try {
       const outcome = await running;
@@ -173,7 +148,7 @@ export class HandlerProcess {
       this.#hasFailed = true;
       throw error;
     } finally {
-      for (const remove of listeners) remove();
+      for (const unsubscribe of unsubscribes) unsubscribe();
       timeout?.cancel();
       this.#delivery = undefined;
       this.#renewDeadline();
@@ -188,6 +163,24 @@ export class HandlerProcess {
     }
     this.#kill();
     await this.exited;
+  }
+
+  /** Passes the delivery's signals on to the child, and kills it if the job is revoked. */
+  #forwardSignals(delivery: Delivery): readonly (() => void)[] {
+    const { signal, stopping } = delivery;
+    const forwardAbort = (): void =>
+      this.#channel.notify('abort', packError(signal.reason), { isCancelled: delivery.isCancelled });
+    return [
+      whenAborted(signal, forwardAbort),
+      whenAborted(delivery.releaseRequested, forwardAbort),
+      whenAborted(stopping, () => {
+        if (!signal.aborted) this.#channel.notify('stop', packError(stopping.reason));
+      }),
+      whenAborted(delivery.over, () => {
+        if (delivery.isRevoked) this.#kill();
+        else this.#renewDeadline();
+      }),
+    ];
   }
 
   /**
@@ -217,13 +210,14 @@ export class HandlerProcess {
 
   /**
    * Periodically sends the watchdog the time until which the job is certain to be held, so that the child
-   * stops in time even if this process is paused.
+   * stops in time even if this process is suspended.
    */
   #renewDeadline(): void {
     this.#renewal?.cancel();
     if (this.#state === 'killed') return; // on Windows, the kill takes time, so the last deadline still applies
-    const now = sharedClockMs(); // read first, so that a pause between the reads cannot extend the deadline
-    const remainingMs = this.#delivery?.over.aborted === false ? this.#delivery.remainingMs : Infinity;
+    const now = sharedClockMs(); // read first, so that a delay between the reads cannot extend the deadline
+    const delivery = this.#delivery;
+    const remainingMs = delivery && !delivery.over.aborted ? delivery.remainingMs : Infinity;
     const lifeline = this.#child.stdio[lifelineFd];
     if (lifeline instanceof Writable) lifeline.write(`${now + this.#clockOffsetMs + remainingMs}\n`);
     if (remainingMs === Infinity) return;
@@ -238,14 +232,16 @@ export class HandlerProcess {
       if (!this.#delivery) throw new Error('this process has no job');
       return this.#delivery;
     };
-    const failing = (): Delivery => {
-      this.#hasFailed = true;
-      return delivery();
-    };
     return {
       ack: (result) => delivery().ack(unpackJson(result, `${queue}: ack`)),
-      retry: (options, error) => failing().retry({ ...options, error: unpackError(error) }),
-      fail: (error) => failing().fail(unpackError(error)),
+      retry: (options, error) => {
+        this.#hasFailed = true;
+        return delivery().retry({ ...options, error: unpackError(error) });
+      },
+      fail: (error) => {
+        this.#hasFailed = true;
+        return delivery().fail(unpackError(error));
+      },
       postpone: (options) => delivery().postpone(options),
       release: () => delivery().release(),
       promiseRetry: () => this.#delivery?.promiseRetry(),
@@ -262,13 +258,29 @@ export class HandlerProcess {
   }
 
   #exitError(exitCode: number | null, signal: NodeJS.Signals | null): Error {
-    const outcome = this.#crash
-      ? `crashed: ${failureText(this.#crash.cause)}`
-      : signal
-        ? `was terminated by ${signal}${hints[signal] ?? ''}`
-        : `exited with status ${String(exitCode)}`;
-    return Object.assign(new Error(`the handler process ${outcome}`, this.#crash), { exitCode, signal });
+    const error = new Error(`the handler process ${this.#describeExit(exitCode, signal)}`, this.#crash);
+    return Object.assign(error, { exitCode, signal });
   }
+
+  #describeExit(exitCode: number | null, signal: NodeJS.Signals | null): string {
+    if (this.#crash) return `crashed: ${failureText(this.#crash.cause)}`;
+    if (signal) return `was terminated by ${signal}${hints[signal] ?? ''}`;
+    return `exited with status ${String(exitCode)}`;
+  }
+}
+
+function jobFieldsOf(delivery: Delivery): JobFields {
+  const { id, value, group, attempt, isLastAttempt, enqueuedAt, key, fencingToken } = delivery;
+  return {
+    id,
+    value,
+    attempt,
+    isLastAttempt,
+    enqueuedAt,
+    key,
+    fencingToken,
+    ...(group !== undefined && { group }),
+  };
 }
 
 const hints: Partial<Record<NodeJS.Signals, string>> = {

@@ -25,12 +25,14 @@ function launcherIndex(options: readonly string[]): number {
 
 /** Returns the Node.js options that a child inherits, such as loaders, conditions and limits. */
 export function inherited(options: readonly string[]): string[] {
+  const kept: string[] = [];
   let isKept = true;
-  return options.slice(0, launcherIndex(options)).filter((word) => {
+  for (const word of options.slice(0, launcherIndex(options))) {
     // A word without a leading dash is the value of the preceding option.
     if (word.startsWith('-')) isKept = !parentOnly.test(word);
-    return isKept;
-  });
+    if (isKept) kept.push(word);
+  }
+  return kept;
 }
 
 /** Returns the part of `NODE_OPTIONS` that a child inherits. */

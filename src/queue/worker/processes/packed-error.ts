@@ -47,7 +47,8 @@ export function packError(error: unknown): PackedError {
 function packWhole(value: unknown, depth: number): PackedError {
   try {
     let nested = value;
-    if (typeof value === 'object') for (let level = 0; level < 3 * depth + 20; level++) nested = { nested };
+    const levels = typeof value === 'object' ? 3 * depth + 20 : 0;
+    for (let level = 0; level < levels; level++) nested = { nested };
     deserialize(serialize(nested));
     return { kind: 'value', value };
   } catch {
@@ -69,11 +70,15 @@ function packParts(error: unknown, packPart: (part: unknown) => PackedError): Pa
         return []; // its getter throws
       }
     });
-    const kind = isFailJob(error) ? 'fail-job' : errors.isConclaveError(error) ? 'conclave' : 'error';
-    return { kind, name: failureText(error.name), fields };
+    return { kind: kindOf(error), name: failureText(error.name), fields };
   } catch {
     return { kind: 'serialized', value: failureText(error) };
   }
+}
+
+function kindOf(error: Error): 'error' | 'conclave' | 'fail-job' {
+  if (isFailJob(error)) return 'fail-job';
+  return errors.isConclaveError(error) ? 'conclave' : 'error';
 }
 
 /** Restores the class of built-in and Conclave errors. Any other error becomes an `Error` with its name. */
@@ -95,16 +100,17 @@ export const unpackError: (packed: PackedError) => unknown = weakMemo((packed: P
 /** `onError` gets the string itself, which can neither carry a tag nor be held weakly. */
 function markSerialized(text: string): void {
   serializedObjects.delete(text);
-  const [oldest = text] = serializedObjects.add(text);
+  serializedObjects.add(text);
+  const [oldest = text] = serializedObjects;
   if (serializedObjects.size > 1_000) serializedObjects.delete(oldest);
 }
 
+/** Creates an instance of the named class with only the base constructor, because the others need arguments. */
 function blankError(kind: 'error' | 'conclave', name: string): unknown {
-  if (kind === 'error')
-    return Reflect.construct(Error, [], builtIn.find((each) => each.name === name) ?? Error);
-  return Reflect.construct(
-    errors.ConclaveError,
-    [],
-    new Map(Object.entries(errors)).get(name) ?? errors.ConclaveError,
-  );
+  if (kind === 'error') {
+    const builtInClass = builtIn.find((each) => each.name === name) ?? Error;
+    return Reflect.construct(Error, [], builtInClass);
+  }
+  const conclaveClass = new Map(Object.entries(errors)).get(name) ?? errors.ConclaveError;
+  return Reflect.construct(errors.ConclaveError, [], conclaveClass);
 }

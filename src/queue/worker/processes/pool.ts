@@ -33,7 +33,9 @@ export class Pool {
    */
   async acquire(signal: AbortSignal, onRetry: (error: unknown) => void): Promise<HandlerProcess> {
     signal.throwIfAborted();
-    for (let free = this.#free.pop(); free; free = this.#free.pop()) {
+    for (;;) {
+      const free = this.#free.pop();
+      if (!free) break;
       if (free.isReusable) return free;
       await raceSignal(free.stop(), signal); // so that a process never overlaps with its replacement
     }

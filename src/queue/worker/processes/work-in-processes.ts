@@ -49,7 +49,9 @@ export async function workInProcesses(
   const reserve = (delivery: Delivery, child: HandlerProcess): Delivery => {
     reserved.set(delivery, child);
     whenAborted(delivery.over, () => {
-      if (reserved.delete(delivery)) pool.release(child);
+      if (!reserved.has(delivery)) return; // the handler has started, and releases the process itself
+      reserved.delete(delivery);
+      pool.release(child);
     });
     return delivery;
   };
@@ -85,7 +87,8 @@ export async function workInProcesses(
       return await running;
     } finally {
       endGrace();
-      if (!options.signal?.aborted && !context.client.stopping.aborted) unsettled.delete(delivery);
+      const isDraining = options.signal?.aborted === true || context.client.stopping.aborted;
+      if (!isDraining) unsettled.delete(delivery);
       pool.release(child);
     }
   };

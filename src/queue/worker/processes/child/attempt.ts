@@ -30,6 +30,7 @@ export class Attempt {
     this.#call('progress', value),
   );
   #isCancelled = false;
+  /** False once the handler has settled the job without failing the attempt. */
   #mayFail = true;
   #isFinished = false;
 
@@ -118,7 +119,8 @@ export class Attempt {
 
   async #step(name: string, work: () => unknown): Promise<unknown> {
     if (typeof work !== 'function') throw new TypeError(`step ${JSON.stringify(name)} requires a function`);
-    const call = stepCalls++;
+    const call = stepCalls;
+    stepCalls++;
     let working: Promise<unknown> | undefined;
     this.#steps.set(
       call,

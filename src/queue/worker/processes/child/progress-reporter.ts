@@ -7,7 +7,7 @@ const intervalMs = 100;
 interface Report<T> {
   value: T;
   readonly done: Promise<void>;
-  readonly settleAs: (sent: Promise<void>) => void;
+  readonly resolveWith: (sent: Promise<void>) => void;
 }
 
 /**
@@ -48,7 +48,7 @@ export class ProgressReporter<T> {
     this.#next = undefined;
     this.#sentAt = this.#clock.now();
     this.#inFlight++;
-    next.settleAs(
+    next.resolveWith(
       this.#send(next.value).finally(() => {
         this.#inFlight--;
         this.#sendIfDue();
@@ -58,10 +58,10 @@ export class ProgressReporter<T> {
 }
 
 function reportOf<T>(value: T): Report<T> {
-  let settleAs: Report<T>['settleAs'] = () => {};
+  let resolveWith: Report<T>['resolveWith'] = () => {};
   const done = new Promise<void>((resolve) => {
-    settleAs = resolve;
+    resolveWith = resolve;
   });
   done.catch(() => {}); // a CPU-bound loop does not await it, and it may reject during the next job
-  return { value, done, settleAs };
+  return { value, done, resolveWith };
 }

@@ -1,4 +1,4 @@
-// A thread that kills its handler process when the parent is dead or paused and so cannot do it. The main
+// A thread that kills its handler process when the parent is dead or suspended and so cannot do it. The main
 // thread would not notice that while it runs a CPU-bound handler.
 import { Socket } from 'node:net';
 import { createInterface } from 'node:readline';
