@@ -802,15 +802,15 @@ export const queueMutants: readonly Mutant[] = [
   {
     name: 'queue: a job is delivered although it was force-released',
     file: 'src/queue/worker/worker-loop.ts',
-    find: 'job && messages.forced',
-    replace: 'false',
+    find: '!messages.forced',
+    replace: 'true',
     test: 'early-force-release',
   },
   {
     name: 'queue: progress: jobs wait behind a suspect',
     file: 'src/queue/worker/worker-loop.ts',
-    find: "admitted === 'defer'",
-    replace: 'false',
+    find: "if (startable === 'defer') return { name: 'deferring', jobs };",
+    replace: "if (startable === 'defer') return { name: 'isolating' };",
     simulation: { workload: 'progress-crashes', size: 'micro', rule: 'progress', maxSeeds: 1_000 },
   },
   {
@@ -823,7 +823,7 @@ export const queueMutants: readonly Mutant[] = [
   {
     name: 'queue: the job of an aborted call runs with a permit that no claim has moved',
     file: 'src/queue/worker/worker-loop.ts',
-    find: 'receiver?.permit?.roleLease ?',
+    find: 'ownPermit?.roleLease ?',
     replace: 'false ?',
     test: 'permit-inherited',
   },
