@@ -20,14 +20,24 @@
 export type { AbortOptions } from './base/abort-options.js';
 export { type ConnectOptions, connect } from './client/connect.js';
 export type { KeepAliveOptions } from './core/session/keep-alive-options.js';
-export type { FirstAnswerOptions } from './client/first-response.js';
+export type { FirstResponseOptions } from './client/first-response.js';
 export {
   Conclave,
   type ConclaveOptions,
-  type FoundationOptions,
+  type CustomTransportOptions,
   type SessionConclave,
 } from './client/conclave.js';
-export type { JobHappening, Pass, QueueHappening, Roll, Trip } from './client/deprecated.js';
+export type {
+  Answer,
+  FirstAnswerOptions,
+  FoundationOptions,
+  JobHappening,
+  LineKind,
+  Pass,
+  QueueHappening,
+  Roll,
+  Trip,
+} from './client/deprecated.js';
 export type { CloseOptions } from './core/context/client-context.js';
 export type { ShutdownOptions } from './client/shutdown/shutdown.js';
 export type { SignalShutdownOptions } from './client/shutdown/signals.js';
@@ -42,7 +52,7 @@ export { ForcedRelease, ReleaseRequest } from './core/session/release-message.js
 export type { TicketInfo } from './core/wait-queue/ticket-value.js';
 export type { Holder } from './core/session/holder.js';
 export type { ListEntry, ListOptions } from './client/list-wait-queues.js';
-export type { LineKind } from './core/wait-queue/kinds.js';
+export type { WaitQueueKind } from './core/wait-queue/kinds.js';
 export type { Lock } from './lock/lock.js';
 export type { AcquireOptions, LockOptions, ReentrantOptions, TryAcquireOptions } from './lock/options.js';
 export type { Candidate, CampaignOptions, Election, Leader, Observation } from './election/election.js';
@@ -69,8 +79,8 @@ export type { DeadLetters, DropOptions } from './queue/manage/dead-letters.js';
 export type {
   DeadLetter,
   DeadLetterOf,
-  Readable as ReadableDeadLetter,
-  Unreadable as UnreadableDeadLetter,
+  ReadableDeadLetter,
+  UnreadableDeadLetter,
 } from './queue/read/dead-letter.js';
 export type { JobChange } from './queue/manage/change.js';
 export type { ClearOptions } from './queue/manage/clear.js';
@@ -208,7 +218,7 @@ export type {
   Alarm,
   AlarmType,
   ClusterMember,
-  Done as AdminResult,
+  AdminResult,
   MembersResult,
   MemberStatus,
   Permission,
@@ -249,7 +259,7 @@ export {
 } from './store/model/operations.js';
 export { get, put, remove } from './store/model/checked-operations.js';
 export type {
-  Answer,
+  WithHeader,
   GetResult,
   Header,
   KeyValue,

@@ -15,7 +15,7 @@ import {
   type RequestReleaseOptions,
 } from '../core/hold/request-release.js';
 import { type Health, healthOf, type HealthOptions } from './health.js';
-import type { LineKind } from '../core/wait-queue/kinds.js';
+import type { WaitQueueKind } from '../core/wait-queue/kinds.js';
 import { type ListEntry, listWaitQueues, type ListOptions } from './list-wait-queues.js';
 import { reporterFor } from './logging/event-log.js';
 import type { Logger } from './logging/logger.js';
@@ -75,7 +75,7 @@ export interface ConclaveOptions extends KeepAliveOptions {
 }
 
 /** The options of `Conclave.over`. */
-export interface FoundationOptions extends ConclaveOptions {
+export interface CustomTransportOptions extends ConclaveOptions {
   readonly runtime: Runtime;
   /** If true, the Conclave keeps the process alive until it is closed. @default false */
   readonly keepsAlive?: boolean;
@@ -116,7 +116,7 @@ export class Conclave extends Primitives implements AsyncDisposable {
    *
    * @throws TypeError, RangeError for invalid options
    */
-  static over(transport: Transport, options: FoundationOptions): Conclave {
+  static over(transport: Transport, options: CustomTransportOptions): Conclave {
     const { runtime, namespace = 'conclave', sessionTtlMs = 15_000, dialTimeoutMs = 5_000 } = options;
     checkNamespace(namespace);
     if (options.holder !== undefined && typeof options.holder !== 'string')
@@ -190,7 +190,7 @@ export class Conclave extends Primitives implements AsyncDisposable {
    * @throws TypeError, RangeError for invalid arguments, before any I/O
    */
   async requestRelease(
-    kind: LineKind,
+    kind: WaitQueueKind,
     place: Place,
     options: RequestReleaseOptions = {},
   ): Promise<TicketInfo[]> {
@@ -213,7 +213,7 @@ export class Conclave extends Primitives implements AsyncDisposable {
    * @throws TypeError, RangeError for invalid arguments, before any I/O
    */
   async forceRelease(
-    kind: LineKind,
+    kind: WaitQueueKind,
     place: Place,
     options: ForceReleaseOptions = {},
   ): Promise<TicketInfo | undefined> {
@@ -368,7 +368,7 @@ export class SessionConclave extends Conclave {
 
 function threadFor(
   store: Store,
-  options: FoundationOptions,
+  options: CustomTransportOptions,
   watchHeartbeatMs: number,
 ): KeepAliveThread | undefined {
   const { startThread } = options;

@@ -4,13 +4,13 @@ import { defaultNamespace } from '../base/keys.js';
 import type { Reporter } from '../base/reporter.js';
 import { clockOriginMs, type Runtime, sharedClockMs, systemRuntime } from '../base/runtime.js';
 import { checkOptions, raceSignal } from '../base/wait.js';
-import { Conclave, type ConclaveOptions, type FoundationOptions } from './conclave.js';
+import { Conclave, type ConclaveOptions, type CustomTransportOptions } from './conclave.js';
 import type { EtcdTransportOptions } from '../transport/etcd/options.js';
 import { EtcdTransport } from '../transport/etcd/transport.js';
 import {
   checkFirstResponseOptions,
   waitForFirstResponse,
-  type FirstAnswerOptions,
+  type FirstResponseOptions,
   firstResponseOptions,
 } from './first-response.js';
 import { reporterFor } from './logging/event-log.js';
@@ -24,7 +24,7 @@ import type { Launcher } from './thread/launcher.js';
 export interface ConnectOptions
   extends
     ConclaveOptions,
-    FirstAnswerOptions,
+    FirstResponseOptions,
     Omit<EtcdTransportOptions, 'endpoints' | 'runtime' | 'reporter' | 'dialTimeoutMs'> {
   /**
    * The endpoints of one cluster, as an array or a comma-separated string. Each is `http://host:port`,
@@ -180,8 +180,8 @@ function throwThreadUnsupported(cause: unknown): never {
 
 async function openConclave(
   transport: Transport,
-  options: FoundationOptions &
-    FirstAnswerOptions &
+  options: CustomTransportOptions &
+    FirstResponseOptions &
     Pick<ConnectOptions, 'skipFirstResponse'> & { readonly dialTimeoutMs: number },
   launcher?: Launcher,
 ): Promise<Conclave> {
@@ -200,7 +200,7 @@ async function openConclave(
 }
 
 /** Creates the Conclave, and closes the transport if the options are invalid. */
-async function createConclave(transport: Transport, options: FoundationOptions): Promise<Conclave> {
+async function createConclave(transport: Transport, options: CustomTransportOptions): Promise<Conclave> {
   try {
     return Conclave.over(transport, options);
   } catch (error) {

@@ -8,7 +8,7 @@ import { hasConflictingClusters } from '../store/request/rejections.js';
 import { TransportError } from '../store/transport.js';
 
 /** Options that control how `connect` waits for the first response from etcd. */
-export interface FirstAnswerOptions {
+export interface FirstResponseOptions {
   /**
    * How long `connect` keeps retrying, in milliseconds. Use `Infinity` if the process may start before etcd
    * does. A wrong password or certificate still fails immediately.
@@ -27,7 +27,7 @@ export interface FirstAnswerOptions {
   readonly onUnavailable?: ((error: UnavailableError) => void) | undefined;
 }
 
-export const firstResponseOptions: readonly (keyof FirstAnswerOptions)[] = [
+export const firstResponseOptions: readonly (keyof FirstResponseOptions)[] = [
   'connectTimeoutMs',
   'signal',
   'onUnavailable',
@@ -37,12 +37,12 @@ export const firstResponseOptions: readonly (keyof FirstAnswerOptions)[] = [
 const shortestAttemptMs = 1_000;
 
 /** @throws TypeError, RangeError */
-export function checkFirstResponseOptions(options: FirstAnswerOptions): void {
+export function checkFirstResponseOptions(options: FirstResponseOptions): void {
   const {
     connectTimeoutMs,
     signal,
     onUnavailable,
-  }: { readonly [Name in keyof FirstAnswerOptions]: unknown } = options;
+  }: { readonly [Name in keyof FirstResponseOptions]: unknown } = options;
   if (connectTimeoutMs !== undefined) checkTimeout(connectTimeoutMs as number, 'connectTimeoutMs');
   if (signal !== undefined && !(signal instanceof AbortSignal))
     throw new TypeError('connect: signal must be an AbortSignal');
@@ -58,7 +58,7 @@ export function checkFirstResponseOptions(options: FirstAnswerOptions): void {
  */
 export async function waitForFirstResponse(
   { store, namespace }: Conclave,
-  options: FirstAnswerOptions & { readonly runtime: Runtime; readonly dialTimeoutMs: number },
+  options: FirstResponseOptions & { readonly runtime: Runtime; readonly dialTimeoutMs: number },
 ): Promise<void> {
   const { runtime, dialTimeoutMs, connectTimeoutMs = dialTimeoutMs, signal, onUnavailable } = options;
   const deadline = runtime.now() + connectTimeoutMs;

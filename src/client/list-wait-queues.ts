@@ -8,14 +8,14 @@ import { type ScanPage, scanPage, type ScanPosition } from '../store/read/scan.j
 import type { KeyValue } from '../store/model/results.js';
 import type { Store } from '../store/store.js';
 import type { ClientContext } from '../core/context/client-context.js';
-import { checkKind, waitQueueAt, waitQueueKinds, type LineKind } from '../core/wait-queue/kinds.js';
+import { checkKind, waitQueueAt, waitQueueKinds, type WaitQueueKind } from '../core/wait-queue/kinds.js';
 import { readTicket, type TicketInfo } from '../core/wait-queue/ticket-value.js';
 
 const pageSize = 500;
 
 /** A lock, semaphore or election returned by `Conclave.list`. */
 export interface ListEntry {
-  readonly kind: LineKind;
+  readonly kind: WaitQueueKind;
   readonly name: string;
   /** The current holders. Both `holders` and `waiters` are in wait queue order. */
   readonly holders: readonly TicketInfo[];
@@ -24,7 +24,7 @@ export interface ListEntry {
 
 export interface ListOptions extends AbortOptions {
   /** Lists only this kind of primitive. @default all kinds */
-  readonly kind?: LineKind | undefined;
+  readonly kind?: WaitQueueKind | undefined;
 }
 
 /** Lists all non-empty wait queues in a namespace. @throws TypeError for an unknown kind */
@@ -35,7 +35,7 @@ export async function* listWaitQueues(
   checkOptions(options, ['kind', 'signal'], 'list');
   const signal = checkSignal(options, 'list');
   const { kind } = options;
-  for (const each of kind ? [checkKind(kind)] : (Object.keys(waitQueueKinds) as LineKind[])) {
+  for (const each of kind ? [checkKind(kind)] : (Object.keys(waitQueueKinds) as WaitQueueKind[])) {
     for await (const waitQueue of waitQueuesOf(store, namespace, each, signal)) {
       closing.throwIfAborted();
       signal?.throwIfAborted();
@@ -51,7 +51,7 @@ export async function* listWaitQueues(
 async function* waitQueuesOf(
   store: Store,
   namespace: string,
-  kind: LineKind,
+  kind: WaitQueueKind,
   signal: AbortSignal | undefined,
 ): AsyncGenerator<ListEntry, void, undefined> {
   const start = folderPrefix(namespace, waitQueueKinds[kind].folder);

@@ -33,7 +33,7 @@ import {
   type TxnParts,
 } from './model/operations.js';
 import type {
-  Answer,
+  WithHeader,
   GetResult,
   Header,
   PutResult,
@@ -145,7 +145,7 @@ export class Store {
    */
   deduplicatedTxn: <const Then extends readonly Op[], const Else extends readonly Op[] = []>(
     parts: TxnParts<Then, Else>,
-  ) => Promise<Answer<TxnResult<Then, Else>> | undefined> = (parts) => this.txn(parts);
+  ) => Promise<WithHeader<TxnResult<Then, Else>> | undefined> = (parts) => this.txn(parts);
   readonly #caller: Caller;
   readonly #groups: GroupCommit;
   readonly #hub: WatchHub;
@@ -244,7 +244,11 @@ export class Store {
    * @throws OutcomeUnknownError if the request was sent but got no response, or if etcd is over quota
    * @throws UnavailableError or AuthError; nothing was written
    */
-  async put(key: Bytes, value: Bytes, options: PutOptions & CallOptions = {}): Promise<Answer<PutResult>> {
+  async put(
+    key: Bytes,
+    value: Bytes,
+    options: PutOptions & CallOptions = {},
+  ): Promise<WithHeader<PutResult>> {
     checkOptions(options, allowedOptions.put, 'store.put');
     return serializableResponse(await this.#caller.call('put', put(key, value, options), options));
   }
@@ -256,7 +260,7 @@ export class Store {
    * @throws CompactedError if `revision` has been compacted; FutureRevisionError if the member has not
    *   reached it yet; UnavailableError; AuthError
    */
-  async get(target: RangeLike, options: GetOptions & CallOptions = {}): Promise<Answer<GetResult>> {
+  async get(target: RangeLike, options: GetOptions & CallOptions = {}): Promise<WithHeader<GetResult>> {
     checkOptions(options, allowedOptions.get, 'store.get');
     const op = get(target, options);
     const next = attemptsOf(op, options);
@@ -271,7 +275,10 @@ export class Store {
    *
    * @throws the same errors as `put`
    */
-  async remove(target: RangeLike, options: RemoveOptions & CallOptions = {}): Promise<Answer<RemoveResult>> {
+  async remove(
+    target: RangeLike,
+    options: RemoveOptions & CallOptions = {},
+  ): Promise<WithHeader<RemoveResult>> {
     checkOptions(options, allowedOptions.remove, 'store.remove');
     return serializableResponse(await this.#caller.call('remove', remove(target, options), options));
   }
@@ -287,11 +294,11 @@ export class Store {
   async txn<const Then extends readonly Op[] = [], const Else extends readonly Op[] = []>(
     parts: TxnParts<Then, Else>,
     options: CallOptions = {},
-  ): Promise<Answer<TxnResult<Then, Else>>> {
+  ): Promise<WithHeader<TxnResult<Then, Else>>> {
     checkOptions(parts, allowedOptions.parts, 'store.txn');
     checkOptions(options, allowedOptions.call, 'store.txn');
     // The transport does not know the types of the branches, but the server returns one result per operation.
-    const response = (await this.#sendTxn(txn(parts), options)) as Answer<TxnResult<Then, Else>>;
+    const response = (await this.#sendTxn(txn(parts), options)) as WithHeader<TxnResult<Then, Else>>;
     return staysInternal in parts ? response : serializableResponse(response);
   }
 
@@ -300,14 +307,14 @@ export class Store {
    *
    * @throws the same errors as the corresponding method
    */
-  async do<O extends Op>(op: O, options: CallOptions = {}): Promise<Answer<ResultOf<O>>> {
+  async do<O extends Op>(op: O, options: CallOptions = {}): Promise<WithHeader<ResultOf<O>>> {
     checkOp(op);
     checkOptions(options, allowedOptions.call, 'store.do');
     const response = op.kind === 'txn' ? this.#sendTxn(op, options) : this.#caller.call(op.kind, op, options);
-    return serializableResponse(await response) as Answer<ResultOf<O>>;
+    return serializableResponse(await response) as WithHeader<ResultOf<O>>;
   }
 
-  #sendTxn(op: TxnOp, options: CallOptions): Promise<Answer<TxnResult>> {
+  #sendTxn(op: TxnOp, options: CallOptions): Promise<WithHeader<TxnResult>> {
     const method = hasWrites(op) ? 'sendOriginalFirst' : 'send';
     const next = attemptsOf(op, options);
     const request = requestOf('txn', op, (endpoint, unary) => this.txnLimit[method](endpoint, next(), unary));
@@ -325,8 +332,8 @@ export class Store {
    * @throws the same errors as `txn`
    * @hidden
    */
-  commit(op: TxnOp, options: CommitOptions = {}): Promise<Answer<TxnResult>> {
-    const request: Request<Answer<TxnResult>> = {
+  commit(op: TxnOp, options: CommitOptions = {}): Promise<WithHeader<TxnResult>> {
+    const request: Request<WithHeader<TxnResult>> = {
       what: (maxKeys) => describeRequest('txn', op, maxKeys),
       isMutation: true,
       isRecoverable: true,
@@ -345,10 +352,10 @@ export class Store {
   async commitAlone<const Then extends readonly Op[] = [], const Else extends readonly Op[] = []>(
     parts: TxnParts<Then, Else>,
     options: CallOptions = {},
-  ): Promise<Answer<TxnResult<Then, Else>>> {
+  ): Promise<WithHeader<TxnResult<Then, Else>>> {
     const op = txn(parts);
     const request = requestOf('txn', op, (endpoint, unary) => this.txnLimit.send(endpoint, op, unary));
-    return (await this.#caller.make({ ...request, isRecoverable: true }, options)) as Answer<
+    return (await this.#caller.make({ ...request, isRecoverable: true }, options)) as WithHeader<
       TxnResult<Then, Else>
     >;
   }

@@ -3,7 +3,7 @@ import { serializable } from '../base/serializable.js';
 import type { AdminCalls, AdminMethod, SnapshotPiece } from './admin/admin-calls.js';
 import type { GetOp, KeyRange, PutOp, RemoveOp, TxnOp } from './model/operations.js';
 import type {
-  Answer,
+  WithHeader,
   GetResult,
   Header,
   PutResult,
@@ -143,10 +143,10 @@ export interface StreamListener<Message> {
 
 /** The request and response types of each unary method. */
 export interface Calls {
-  get: { request: GetOp; response: Answer<GetResult> };
-  put: { request: PutOp; response: Answer<PutResult> };
-  remove: { request: RemoveOp; response: Answer<RemoveResult> };
-  txn: { request: TxnOp; response: Answer<TxnResult> };
+  get: { request: GetOp; response: WithHeader<GetResult> };
+  put: { request: PutOp; response: WithHeader<PutResult> };
+  remove: { request: RemoveOp; response: WithHeader<RemoveResult> };
+  txn: { request: TxnOp; response: WithHeader<TxnResult> };
   compact: {
     request: { readonly revision: bigint; readonly physical: boolean };
     response: { readonly header: Header };

@@ -1,5 +1,5 @@
 import { describe, expect, it, vi } from 'vitest';
-import { waitForFirstResponse, type FirstAnswerOptions } from '../../src/client/first-response.js';
+import { waitForFirstResponse, type FirstResponseOptions } from '../../src/client/first-response.js';
 import { Conclave, connect, type ConnectOptions, type UnavailableError } from '../../src/index.js';
 import { type Peer, World } from '../../src/testing/index.js';
 import { useVirtualClock } from '../support/virtual-clock.js';
@@ -12,7 +12,7 @@ describe('connect while no member responds', () => {
   }
 
   /** Does what `connect` does once it has a transport. `ending` resolves to the error, or to "succeeded". */
-  function start(world: World, options: FirstAnswerOptions & { readonly dialTimeoutMs?: number }): Attempt {
+  function start(world: World, options: FirstResponseOptions & { readonly dialTimeoutMs?: number }): Attempt {
     const peer = world.peer();
     const { runtime, transport } = peer;
     const conclave = Conclave.over(transport, { runtime });

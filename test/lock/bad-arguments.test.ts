@@ -1,5 +1,5 @@
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { connect, type ConnectOptions, type Place, type Hold, type LineKind } from '../../src/index.js';
+import { connect, type ConnectOptions, type Place, type Hold, type WaitQueueKind } from '../../src/index.js';
 import { World } from '../../src/testing/index.js';
 import { outcome } from './observe.js';
 import { useVirtualClock } from '../support/virtual-clock.js';
@@ -79,7 +79,7 @@ describe('argument validation before any request', () => {
     await using world = await World.open();
     const client = await world.client();
 
-    expect(await outcome(client.list({ kind: kind as LineKind }).next())).toBeInstanceOf(TypeError);
+    expect(await outcome(client.list({ kind: kind as WaitQueueKind }).next())).toBeInstanceOf(TypeError);
     expect(world.calls(client)).toEqual([]);
   });
 
@@ -172,7 +172,7 @@ describe('argument validation before any request', () => {
 });
 
 interface Args {
-  readonly kind: LineKind;
+  readonly kind: WaitQueueKind;
   readonly place: Place;
   readonly options: { readonly reason: string };
 }

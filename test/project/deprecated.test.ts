@@ -1,10 +1,16 @@
 import { expect, expectTypeOf, it } from 'vitest';
 import {
+  type Answer,
   type BarrierEntry,
   type BarrierRound,
   connect,
+  type CustomTransportOptions,
+  type FirstAnswerOptions,
+  type FirstResponseOptions,
+  type FoundationOptions,
   type JobEvent,
   type JobHappening,
+  type LineKind,
   type MemberList,
   type Pass,
   prefix,
@@ -14,6 +20,8 @@ import {
   type Roll,
   type Trip,
   txn,
+  type WaitQueueKind,
+  type WithHeader,
 } from '../../src/index.js';
 import { useVirtualClock } from '../support/virtual-clock.js';
 
@@ -24,6 +32,10 @@ it('the deprecated type names still work', async () => {
   expectTypeOf<Roll<number>>().toEqualTypeOf<MemberList<number>>();
   expectTypeOf<JobHappening>().toEqualTypeOf<JobEvent>();
   expectTypeOf<QueueHappening>().toEqualTypeOf<QueueChange>();
+  expectTypeOf<LineKind>().toEqualTypeOf<WaitQueueKind>();
+  expectTypeOf<Answer<{ count: number }>>().toEqualTypeOf<WithHeader<{ count: number }>>();
+  expectTypeOf<FoundationOptions>().toEqualTypeOf<CustomTransportOptions>();
+  expectTypeOf<FirstAnswerOptions>().toEqualTypeOf<FirstResponseOptions>();
   await using conclave = await connect('memory:');
   const round: Trip = await conclave.cyclicBarrier('b', { parties: 1 }).wait();
   const sameRound: BarrierRound = round;

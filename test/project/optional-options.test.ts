@@ -11,7 +11,7 @@ const data = new Set([
     'InfersFrom',
     'Transport',
     'StandardSchema',
-    'FoundationOptions',
+    'CustomTransportOptions',
     'FailedAttempt',
     'MemberStatus',
     'StoreEvent',

@@ -17,7 +17,7 @@ import {
   txn,
   type TxnOp,
 } from '../../src/store/model/operations.js';
-import type { Answer, KeyValue, OpResult, TxnResult } from '../../src/store/model/results.js';
+import type { WithHeader, KeyValue, OpResult, TxnResult } from '../../src/store/model/results.js';
 import { Store } from '../../src/store/store.js';
 import { RecordingTransport } from '../support/rig/recording-transport.js';
 import type { Backend } from './contract.js';
@@ -102,7 +102,7 @@ export function groupCommitContract(start: () => Promise<Backend>, numRuns: numb
  * Returns undefined if etcd rejects the transaction itself. That rejection must not affect other
  * transactions.
  */
-async function responseTo(store: Store, op: TxnOp): Promise<Answer<TxnResult> | undefined> {
+async function responseTo(store: Store, op: TxnOp): Promise<WithHeader<TxnResult> | undefined> {
   try {
     return await store.commit(op);
   } catch (error) {
@@ -111,7 +111,7 @@ async function responseTo(store: Store, op: TxnOp): Promise<Answer<TxnResult> | 
   }
 }
 
-type Done = { readonly response: Answer<TxnResult> };
+type Done = { readonly response: WithHeader<TxnResult> };
 
 /**
  * Sorts by revision. Within a revision, writes come first, because the other transactions may have seen them.

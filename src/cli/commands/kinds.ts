@@ -1,4 +1,4 @@
-import type { Candidate, Conclave, LineKind, Place, TicketInfo } from '../../index.js';
+import type { Candidate, Conclave, WaitQueueKind, Place, TicketInfo } from '../../index.js';
 import type { ValueOption } from '../args/option.js';
 import { oneOf } from '../args/option-values.js';
 
@@ -17,7 +17,9 @@ export interface Inspection {
   readonly waiters: readonly (TicketInfo | Candidate)[];
 }
 
-const inspections: Readonly<Record<LineKind, (conclave: Conclave, place: Place) => Promise<Inspection>>> = {
+const inspections: Readonly<
+  Record<WaitQueueKind, (conclave: Conclave, place: Place) => Promise<Inspection>>
+> = {
   mutex: async (conclave, place) => {
     const { holder, ...state } = await conclave.mutex(place).inspect();
     return { ...state, holders: holder ? [holder] : [] };
@@ -34,15 +36,15 @@ const inspections: Readonly<Record<LineKind, (conclave: Conclave, place: Place) 
 };
 
 /** All kinds of resources that can be held. */
-export const allKinds: readonly LineKind[] = Object.keys(inspections) as LineKind[];
+export const allKinds: readonly WaitQueueKind[] = Object.keys(inspections) as WaitQueueKind[];
 
 /** Returns the command-line spelling of a kind, such as `rwlock` for the library's `rwLock`. */
-export function wordFor(kind: LineKind): string {
+export function wordFor(kind: WaitQueueKind): string {
   return kind.toLowerCase();
 }
 
 /** @param omitted help text that describes the default when the option is omitted */
-export function kindOption(omitted: string): ValueOption<LineKind> {
+export function kindOption(omitted: string): ValueOption<WaitQueueKind> {
   return {
     value: 'KIND',
     description: `one of ${allKinds.map(wordFor).join(', ')} (default: ${omitted})`,
@@ -51,10 +53,10 @@ export function kindOption(omitted: string): ValueOption<LineKind> {
 }
 
 export interface KindInUse extends Inspection {
-  readonly kind: LineKind;
+  readonly kind: WaitQueueKind;
 }
 
-export async function inspectKind(conclave: Conclave, kind: LineKind, place: Place): Promise<KindInUse> {
+export async function inspectKind(conclave: Conclave, kind: WaitQueueKind, place: Place): Promise<KindInUse> {
   return { kind, ...(await inspections[kind](conclave, place)) };
 }
 

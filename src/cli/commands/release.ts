@@ -1,5 +1,11 @@
 import { folderPrefix } from '../../base/keys.js';
-import { type Conclave, isConclaveError, type LineKind, type Place, type TicketInfo } from '../../index.js';
+import {
+  type Conclave,
+  isConclaveError,
+  type WaitQueueKind,
+  type Place,
+  type TicketInfo,
+} from '../../index.js';
 import { type Command, command } from '../command.js';
 import { exitStatus, Failure, usageError } from '../failure.js';
 import { inspectKind, kindOption, kindsInUse, wordFor } from './kinds.js';
@@ -99,7 +105,7 @@ the notification arrives, so the system that it writes to should check the fenci
  * @throws Failure if several kinds are in use under the name, because releasing the wrong one would be
  *   harmful
  */
-async function onlyKindInUse(conclave: Conclave, place: Place): Promise<LineKind> {
+async function onlyKindInUse(conclave: Conclave, place: Place): Promise<WaitQueueKind> {
   // A path does not reveal the kind of resource.
   if (typeof place !== 'string') return 'mutex';
   const [first, ...others] = await kindsInUse(conclave, place);

@@ -10,7 +10,7 @@ import {
   type TxnOp,
   type TxnParts,
 } from '../../store/model/operations.js';
-import { type Answer, kvsOf, type TxnResult } from '../../store/model/results.js';
+import { type WithHeader, kvsOf, type TxnResult } from '../../store/model/results.js';
 import { unthrottled } from '../../store/request/caller.js';
 import { isSpaceExceeded } from '../../store/request/outcome.js';
 import { isDenied } from '../../store/request/rejections.js';
@@ -40,13 +40,13 @@ export class Deduplicator {
   /** Implements `Store.deduplicatedTxn`. If etcd rejects the receipt, it sends the transaction without it. */
   async txn<Then extends readonly Op[], Else extends readonly Op[]>(
     parts: TxnParts<Then, Else>,
-  ): Promise<Answer<TxnResult<Then, Else>> | undefined> {
+  ): Promise<WithHeader<TxnResult<Then, Else>> | undefined> {
     const store = this.#store;
     if (!store.mayDuplicate || this.#isDenied) return store.txn(parts);
     const op = txn(parts);
     if (!hasWrites(op)) return store.txn(parts);
     try {
-      return (await this.#withReceipt(op)) as Answer<TxnResult<Then, Else>> | undefined;
+      return (await this.#withReceipt(op)) as WithHeader<TxnResult<Then, Else>> | undefined;
     } catch (error) {
       if (!onlyReceiptNeedsSpace(op, error) && !isDenied(error) && !isConclaveError(error, 'INVALID_REQUEST'))
         throw error;
@@ -56,7 +56,7 @@ export class Deduplicator {
     }
   }
 
-  async #withReceipt(op: TxnOp): Promise<Answer<TxnResult> | undefined> {
+  async #withReceipt(op: TxnOp): Promise<WithHeader<TxnResult> | undefined> {
     const now = this.#store.runtime.now();
     if (!this.#lease || now - this.#grantedAt > ttlMs / 2) {
       this.#grantedAt = now;
@@ -78,7 +78,7 @@ export class Deduplicator {
     op: TxnOp,
     receipt: Receipt,
     lease: bigint,
-  ): Promise<{ isDone: boolean; revision: bigint; response?: Answer<TxnResult> } | typeof staleSlot> {
+  ): Promise<{ isDone: boolean; revision: bigint; response?: WithHeader<TxnResult> } | typeof staleSlot> {
     const { key, value, modRevision } = receipt;
     const response = await this.#store
       .txn({

@@ -15,7 +15,7 @@ import type { Timer } from '../../base/runtime.js';
 import { inspectedAsJson } from '../../base/serializable.js';
 import { raceSignal } from '../../base/wait.js';
 import { type Compare, type Op } from '../../store/model/operations.js';
-import type { Answer, TxnResult } from '../../store/model/results.js';
+import type { WithHeader, TxnResult } from '../../store/model/results.js';
 import { isSpaceExceeded } from '../../store/request/outcome.js';
 import type { StopSignals } from '../context/drain.js';
 import type { RoleLease } from '../session/role-lease.js';
@@ -228,8 +228,11 @@ export class Hold implements AsyncDisposable {
    *   the ticket is gone or this hold is released.
    * @throws UnavailableError if etcd is unreachable. Nothing was written.
    */
-  commit<const Ops extends readonly Op[]>(ops: Ops): Promise<Answer<TxnResult<Ops, []>>>;
-  async commit<Ops extends readonly Op[]>(ops: Ops, ignored?: unknown): Promise<Answer<TxnResult<Ops, []>>> {
+  commit<const Ops extends readonly Op[]>(ops: Ops): Promise<WithHeader<TxnResult<Ops, []>>>;
+  async commit<Ops extends readonly Op[]>(
+    ops: Ops,
+    ignored?: unknown,
+  ): Promise<WithHeader<TxnResult<Ops, []>>> {
     warnOfIgnoredOptions(ignored, 'hold.commit');
     const response = await this.#commit(ops);
     if (response) return response;
@@ -456,7 +459,9 @@ export class Hold implements AsyncDisposable {
    *
    * @returns undefined if the hold's guard failed
    */
-  async #commit<const Ops extends readonly Op[]>(ops: Ops): Promise<Answer<TxnResult<Ops, []>> | undefined> {
+  async #commit<const Ops extends readonly Op[]>(
+    ops: Ops,
+  ): Promise<WithHeader<TxnResult<Ops, []>> | undefined> {
     const { session } = this.grant.ticket;
     while (true) {
       this.assertActive();

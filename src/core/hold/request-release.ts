@@ -13,7 +13,7 @@ import type { ClientContext } from '../context/client-context.js';
 import { withStoreTimeout } from '../context/with-store-timeout.js';
 import { encodeMessage, type ReleaseMessage } from '../session/release-message.js';
 import { isTicketNameOf } from '../session/ticket-names.js';
-import { checkKind, type LineKind, waitQueueKinds, waitQueueOf } from '../wait-queue/kinds.js';
+import { checkKind, type WaitQueueKind, waitQueueKinds, waitQueueOf } from '../wait-queue/kinds.js';
 import {
   describeOwner,
   readContent,
@@ -56,7 +56,7 @@ export interface ForceReleaseOptions extends AbortOptions {
 /** Implements `Conclave.requestRelease`. */
 export async function requestRelease(
   client: ClientContext,
-  kind: LineKind,
+  kind: WaitQueueKind,
   place: Place,
   options: RequestReleaseOptions,
 ): Promise<TicketInfo[]> {
@@ -92,7 +92,7 @@ export async function requestRelease(
 /** Implements `Conclave.forceRelease`. */
 export async function forceRelease(
   client: ClientContext,
-  kind: LineKind,
+  kind: WaitQueueKind,
   place: Place,
   options: ForceReleaseOptions,
 ): Promise<TicketInfo | undefined> {
@@ -199,7 +199,7 @@ async function commitIfTicketExists(
 
 interface Target {
   readonly waitQueue: WaitQueue;
-  readonly kind: LineKind;
+  readonly kind: WaitQueueKind;
   readonly place: Place;
 }
 

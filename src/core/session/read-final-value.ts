@@ -1,6 +1,6 @@
 import { isConclaveError } from '../../base/errors.js';
 import { sleep } from '../../base/runtime.js';
-import type { Answer, GetResult, KeyValue } from '../../store/model/results.js';
+import type { WithHeader, GetResult, KeyValue } from '../../store/model/results.js';
 import { bisectDeletion, ignoreCompacted } from '../../store/read/bisect-deletion.js';
 import { unthrottled } from '../../store/request/caller.js';
 import { retry } from '../../store/request/retry.js';
@@ -47,7 +47,7 @@ function read(
   key: string,
   revision: bigint,
   signal: AbortSignal,
-): Promise<Answer<GetResult>> {
+): Promise<WithHeader<GetResult>> {
   return retry(options.runtime, () => store.get(key, { revision, signal, ...unthrottled }), {
     signal,
     shouldRetry: (error) => isConclaveError(error, 'UNAVAILABLE', 'FUTURE_REVISION'),

@@ -13,7 +13,7 @@ import {
  * The kinds of primitives that can be listed, asked to release or force-released. Each is named after the
  * `Conclave` method that creates it.
  */
-export type LineKind = 'mutex' | 'rwLock' | 'semaphore' | 'election';
+export type WaitQueueKind = 'mutex' | 'rwLock' | 'semaphore' | 'election';
 
 interface Traits {
   /** The key segment after the namespace. */
@@ -31,7 +31,7 @@ const byOrder: Traits['divide'] = (contents) => divide(noOlderTicket, contents);
 const byMode: Traits['divide'] = (contents) => divide(readersShare, contents);
 
 /** A multi-lock has no kind of its own, because it uses the wait queues of mutexes. */
-export const waitQueueKinds: Readonly<Record<LineKind, Traits>> = {
+export const waitQueueKinds: Readonly<Record<WaitQueueKind, Traits>> = {
   mutex: { folder: 'lock', tickets: '', divide: byOrder, title: 'mutex', reusesNames: true },
   rwLock: { folder: 'rw', tickets: '', divide: byMode, title: 'read/write lock', reusesNames: true },
   semaphore: {
@@ -45,7 +45,7 @@ export const waitQueueKinds: Readonly<Record<LineKind, Traits>> = {
 };
 
 /** @throws TypeError for an unknown kind */
-export function checkKind(kind: LineKind): LineKind {
+export function checkKind(kind: WaitQueueKind): WaitQueueKind {
   if (Object.hasOwn(waitQueueKinds, kind)) return kind;
   throw new TypeError(`kind must be one of ${Object.keys(waitQueueKinds).join(', ')}`);
 }
@@ -53,7 +53,7 @@ export function checkKind(kind: LineKind): LineKind {
 /** @throws TypeError, RangeError for an invalid name or path */
 export function waitQueueOf(
   namespace: string,
-  kind: LineKind,
+  kind: WaitQueueKind,
   place: Place,
   spec: Partial<WaitQueueSpec> = {},
 ): WaitQueue {
@@ -64,7 +64,7 @@ export function waitQueueOf(
   return waitQueueAt(kind, { prefix, title: `${title} ${placeText(place)}`, recordsHeldSince, ...spec });
 }
 
-export function waitQueueAt(kind: LineKind, spec: WaitQueueSpec): WaitQueue {
+export function waitQueueAt(kind: WaitQueueKind, spec: WaitQueueSpec): WaitQueue {
   const { tickets, reusesNames } = waitQueueKinds[kind];
   return new WaitQueue({
     ticketPrefix: spec.prefix + tickets,

@@ -1,6 +1,6 @@
 import { fromIsoTime, isoTime } from '../../base/runtime.js';
 import type { Holder } from '../../core/session/holder.js';
-import type { LineKind } from '../../core/wait-queue/kinds.js';
+import type { WaitQueueKind } from '../../core/wait-queue/kinds.js';
 import type { NamespaceCache } from './cache/namespace-cache.js';
 import { diagnose, type FullDiagnosis, type Resources } from './diagnosis/diagnose.js';
 import { checkEtcd, type Unread, unreadFinding } from './diagnosis/etcd.js';
@@ -138,7 +138,7 @@ function namespaceView(name: string, resources: Resources, sessions: number): Na
 }
 
 function lockCounts(waitQueues: readonly DecodedWaitQueue[]): readonly LockCounts[] {
-  const kinds = new Map<LineKind, { holders: number; waiters: number; oldest: number }>();
+  const kinds = new Map<WaitQueueKind, { holders: number; waiters: number; oldest: number }>();
   for (const { kind, holders, waiters } of waitQueues) {
     const counts = kinds.get(kind) ?? { holders: 0, waiters: 0, oldest: Infinity };
     kinds.set(kind, counts);

@@ -1,4 +1,4 @@
-import type { LineKind } from '../../core/wait-queue/kinds.js';
+import type { WaitQueueKind } from '../../core/wait-queue/kinds.js';
 import type { Holder } from '../../core/session/holder.js';
 
 // What `conclave ui` shows and `conclave status` prints, as plain JSON data. Times are in ISO 8601 format, by
@@ -8,7 +8,7 @@ import type { Holder } from '../../core/session/holder.js';
 export type BarrierViewKind = 'cyclicBarrier' | 'doubleBarrier' | 'latch';
 
 /** The kind of resource that a row or a problem refers to. */
-export type ResourceKind = LineKind | BarrierViewKind | 'queue' | 'group' | 'gate' | 'rateLimiter';
+export type ResourceKind = WaitQueueKind | BarrierViewKind | 'queue' | 'group' | 'gate' | 'rateLimiter';
 
 /** Identifies the resource that a row or a problem refers to. */
 export interface ResourceId {
@@ -106,7 +106,7 @@ export interface TicketView {
 
 /** A lock or an election. */
 export interface LockView extends ResourceId {
-  readonly kind: LineKind;
+  readonly kind: WaitQueueKind;
   /** The first holders and waiters, in order. `holderCount` and `waiterCount` count all. */
   readonly holders: readonly TicketView[];
   readonly holderCount: number;
@@ -429,7 +429,7 @@ export interface StoreView {
 
 /** The totals of one kind of lock, or of the elections, in a namespace. */
 export interface LockCounts {
-  readonly kind: LineKind;
+  readonly kind: WaitQueueKind;
   readonly holders: number;
   readonly waiters: number;
   /** When the longest wait started. Absent if there is no waiter, or if the time is unknown. */

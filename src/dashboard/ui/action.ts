@@ -1,36 +1,36 @@
-import type { LineKind } from '../../core/wait-queue/kinds.js';
+import type { WaitQueueKind } from '../../core/wait-queue/kinds.js';
 
 /** The kinds of resource that an action can refer to. */
-export type TargetKind = LineKind | 'queue' | 'group' | 'gate';
+export type UiTargetKind = WaitQueueKind | 'queue' | 'group' | 'gate';
 
 /** Identifies the resource that an action changes. */
-export interface Target {
+export interface UiTarget {
   readonly namespace: string;
-  readonly kind: TargetKind;
+  readonly kind: UiTargetKind;
   readonly name: string;
 }
 
 /** A change that a user requests from the dashboard. Actions are accepted only if `allowChanges` is set. */
-export type Action =
+export type UiAction =
   /** Sends a release request to all holders. */
-  | { readonly do: 'ask'; readonly thing: Target; readonly reason: string }
+  | { readonly do: 'ask'; readonly thing: UiTarget; readonly reason: string }
   /** Force-releases the ticket with exactly this key and fencing token. */
   | {
       readonly do: 'force';
-      readonly thing: Target;
+      readonly thing: UiTarget;
       readonly reason: string;
       readonly key: string;
       readonly fencingToken: string;
     }
   /** Acts on a queue or, with `group`, on one of its job groups. */
-  | { readonly do: 'pause' | 'resume'; readonly thing: Target; readonly group?: string }
+  | { readonly do: 'pause' | 'resume'; readonly thing: UiTarget; readonly group?: string }
   /**
    * Acts on one job: `retry` or `drop` a dead-letter job, `run` a delayed job immediately, or `cancel` an
    * unfinished job.
    */
   | {
       readonly do: 'retry' | 'drop' | 'run' | 'cancel';
-      readonly thing: Target;
+      readonly thing: UiTarget;
       readonly id: string;
       /**
        * Set if the action is not about one job. With `'all'`, `retry` and `drop` act on all dead-letter jobs
@@ -46,4 +46,4 @@ export type Action =
       readonly group?: string;
     }
   /** Opens a gate. */
-  | { readonly do: 'open'; readonly thing: Target };
+  | { readonly do: 'open'; readonly thing: UiTarget };

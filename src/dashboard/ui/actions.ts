@@ -2,25 +2,25 @@ import { counted } from '../../base/format.js';
 import { checkNamespace, encodeName } from '../../base/keys.js';
 import { checkOptions } from '../../base/wait.js';
 import { describeOwner } from '../../core/wait-queue/ticket-value.js';
-import type { Conclave, LineKind } from '../../index.js';
-import type { Action, TargetKind } from './action.js';
+import type { Conclave, WaitQueueKind } from '../../index.js';
+import type { UiAction, UiTargetKind } from './action.js';
 import { HttpError } from './responses.js';
 
-type JobAction = Extract<Action, { readonly id: string }>;
+type JobAction = Extract<UiAction, { readonly id: string }>;
 
 interface Shape {
   /** The kinds of resource that the action applies to. */
-  readonly kinds: readonly TargetKind[];
+  readonly kinds: readonly UiTargetKind[];
   /** The action's required string fields, besides `do`. */
   readonly fields: readonly string[];
   /** The values that the optional field `scope` can have. */
   readonly scopes?: readonly NonNullable<JobAction['scope']>[];
 }
 
-const waitQueueKinds: readonly LineKind[] = ['mutex', 'rwLock', 'semaphore', 'election'];
+const waitQueueKinds: readonly WaitQueueKind[] = ['mutex', 'rwLock', 'semaphore', 'election'];
 const queueAction: Shape = { kinds: ['queue'], fields: [] };
 const jobAction: Shape = { kinds: ['queue'], fields: ['id'] };
-const shapes: Readonly<Record<Action['do'], Shape>> = {
+const shapes: Readonly<Record<UiAction['do'], Shape>> = {
   ask: { kinds: waitQueueKinds, fields: ['reason'] },
   force: { kinds: waitQueueKinds, fields: ['reason', 'key', 'fencingToken'] },
   pause: queueAction,
@@ -33,8 +33,8 @@ const shapes: Readonly<Record<Action['do'], Shape>> = {
 };
 
 /** Validates the body of a request, without I/O. @throws TypeError, RangeError if the action is invalid */
-export function checkAction(body: object): Action {
-  const action = body as Action & Readonly<Record<string, unknown>>;
+export function checkAction(body: object): UiAction {
+  const action = body as UiAction & Readonly<Record<string, unknown>>;
   if (typeof action.do !== 'string' || !Object.hasOwn(shapes, action.do))
     throw new RangeError(`do must be one of ${Object.keys(shapes).join(', ')}`);
   const { kinds, fields, scopes = [] } = shapes[action.do];
@@ -75,11 +75,11 @@ export function checkAction(body: object): Action {
  * @returns a sentence that describes the result
  * @throws HttpError with status 409 if there is nothing to act on, and any error of the underlying method
  */
-export async function perform(conclave: Conclave, action: Action): Promise<string> {
+export async function perform(conclave: Conclave, action: UiAction): Promise<string> {
   const { kind, name } = action.thing;
   switch (action.do) {
     case 'ask': {
-      const holders = await conclave.requestRelease(kind as LineKind, name, { reason: action.reason });
+      const holders = await conclave.requestRelease(kind as WaitQueueKind, name, { reason: action.reason });
       if (holders.length === 0) throw conflict(`${name} is not held`);
       return `Asked ${holders.map(({ holder }) => holder?.name ?? 'its holder').join(', ')} to release ${name}.`;
     }
@@ -89,7 +89,7 @@ export async function perform(conclave: Conclave, action: Action): Promise<strin
         ticket: action.key,
         fencingToken: BigInt(action.fencingToken),
       };
-      const released = await conclave.forceRelease(kind as LineKind, name, options);
+      const released = await conclave.forceRelease(kind as WaitQueueKind, name, options);
       if (!released) throw conflict(`That holder or waiter of ${name} is already gone`);
       return `Force-released ${name} from ${released.holder?.name ?? describeOwner(released.owner)}.`;
     }

@@ -4,4 +4,4 @@
  * @module conclave/ui
  */
 export { createUi, type Ui, type UiOptions } from './ui.js';
-export type { Action as UiAction, Target as UiTarget, TargetKind as UiTargetKind } from './action.js';
+export type { UiAction, UiTarget, UiTargetKind } from './action.js';

@@ -6,7 +6,7 @@ import { checkViewRequest } from '../overview/check-request.js';
 import { openOverview } from '../overview/open-overview.js';
 import type { Overview, OverviewOptions } from '../overview/overview.js';
 import type { View, ViewRequest } from '../overview/views.js';
-import type { Action } from './action.js';
+import type { UiAction } from './action.js';
 import { checkAction, perform } from './actions.js';
 import { eventStream } from './event-stream.js';
 import { Metrics, metricsType } from './metrics.js';
@@ -34,7 +34,7 @@ export interface UiOptions {
    * Called before each change, for example to write an audit log. If it throws or rejects, the change is not
    * made and the dashboard shows the error message.
    */
-  readonly beforeChange?: ((action: Action, request: Request) => void | Promise<void>) | undefined;
+  readonly beforeChange?: ((action: UiAction, request: Request) => void | Promise<void>) | undefined;
 }
 
 /**

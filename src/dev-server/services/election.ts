@@ -1,7 +1,7 @@
 import { compareBytes } from '../../base/bytes.js';
 import { whenAborted } from '../../base/cancellation.js';
 import { compare, get, type Op, put, remove, txn } from '../../store/model/operations.js';
-import type { Answer, Header, KeyValue } from '../../store/model/results.js';
+import type { WithHeader, Header, KeyValue } from '../../store/model/results.js';
 import { TransportError } from '../../store/transport.js';
 import type { Engine } from '../../transport/memory/engine.js';
 import { bytes, int64, Message, nested, type ValuesOf } from '../message.js';
@@ -79,7 +79,11 @@ function proclaim(engine: Engine, own: Leader, value: Uint8Array): Header {
 }
 
 /** Executes the operation if the key is still the one that was elected. */
-function ifLeading(engine: Engine, { key, rev }: Leader, op: Op): Answer<{ readonly succeeded: boolean }> {
+function ifLeading(
+  engine: Engine,
+  { key, rev }: Leader,
+  op: Op,
+): WithHeader<{ readonly succeeded: boolean }> {
   return engine.execute('txn', txn({ if: [compare.createRevision(key, '=', rev)], then: [op] }));
 }
 

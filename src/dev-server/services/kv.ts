@@ -2,7 +2,7 @@ import type { Engine } from '../../transport/memory/engine.js';
 import { etcdError } from '../../transport/memory/etcd-error.js';
 import type { Compare, GetOp, Op, PutOp, RemoveOp, TxnOp } from '../../store/model/operations.js';
 import type {
-  Answer,
+  WithHeader,
   GetResult,
   Header,
   OpResult,
@@ -249,7 +249,7 @@ const results = { EQUAL: '=', GREATER: '>', LESS: '<', NOT_EQUAL: '!=' } as cons
  * Builds a transaction response. Each result carries the revision at which its operation ran. Operations
  * before the first change report the previous revision, and all others report the transaction's new revision.
  */
-function toTxnResponse({ header, ...result }: Answer<TxnResult>): EncodableTxnResponse {
+function toTxnResponse({ header, ...result }: WithHeader<TxnResult>): EncodableTxnResponse {
   const after = header.revision;
   let revision = hasChanged(result) ? after - 1n : after;
   const toResponseOp = (each: OpResult): EncodableOf<typeof ResponseOp> => {
@@ -277,21 +277,21 @@ function hasChanged(result: OpResult): boolean {
   return result.kind === 'put' || (result.kind === 'remove' && result.deleted > 0);
 }
 
-type WithHeader<T> = T & { readonly header: Partial<Header> };
+type WithPartialHeader<T> = T & { readonly header: Partial<Header> };
 
 function toRangeResponse({
   header,
   kvs,
   more,
   count,
-}: WithHeader<GetResult>): EncodableOf<typeof RangeResponse> {
+}: WithPartialHeader<GetResult>): EncodableOf<typeof RangeResponse> {
   return { header, kvs, more, count: BigInt(count) };
 }
 
-function toPutResponse({ header, prevKv }: WithHeader<PutResult>): EncodableOf<typeof PutResponse> {
+function toPutResponse({ header, prevKv }: WithPartialHeader<PutResult>): EncodableOf<typeof PutResponse> {
   return { header, prev_kv: prevKv };
 }
 
-function toDeleteResponse(result: WithHeader<RemoveResult>): EncodableOf<typeof DeleteRangeResponse> {
+function toDeleteResponse(result: WithPartialHeader<RemoveResult>): EncodableOf<typeof DeleteRangeResponse> {
   return { header: result.header, deleted: BigInt(result.deleted), prev_kvs: result.prevKvs };
 }

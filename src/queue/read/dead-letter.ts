@@ -49,16 +49,16 @@ export interface DeadLetter {
  * A dead-letter job of a queue whose values have a type. Check that `reason` is not `unreadable` before you use
  * `value`, because an unreadable job can have any value.
  */
-export type DeadLetterOf<Value> = DeadLetter & (Readable<Value> | Unreadable);
+export type DeadLetterOf<Value> = DeadLetter & (ReadableDeadLetter<Value> | UnreadableDeadLetter);
 
 /** The fields of a dead letter whose value has the queue's type. */
-export interface Readable<Value> {
+export interface ReadableDeadLetter<Value> {
   readonly reason: Exclude<DeadReason, 'unreadable'>;
   readonly value: Value;
 }
 
 /** The fields of a dead letter whose value may have any type. */
-export interface Unreadable {
+export interface UnreadableDeadLetter {
   readonly reason: 'unreadable';
 }
 

@@ -15,7 +15,7 @@ import {
 } from '../model/location.js';
 import { attemptOf, type DeadReason, freshRecord, type JobRecord, type NewBody } from '../model/records.js';
 import type { JobState } from '../model/state.js';
-import { letterAt, type Readable, type Unreadable } from './dead-letter.js';
+import { letterAt, type ReadableDeadLetter, type UnreadableDeadLetter } from './dead-letter.js';
 
 /** Details of an unfinished job. */
 export interface JobInfo<Value = unknown> {
@@ -99,7 +99,7 @@ export interface FinishedJobDetails {
 /** A job as `Queue.get` returns it with `details`. */
 export type DetailedJob<Value = unknown, Result = unknown> =
   | JobInfo<Value>
-  | (FinishedJob<Result> & FinishedJobDetails & (Partial<Readable<Value>> | Unreadable));
+  | (FinishedJob<Result> & FinishedJobDetails & (Partial<ReadableDeadLetter<Value>> | UnreadableDeadLetter));
 
 export interface GetJobOptions extends AbortOptions {
   /** Adds the `FinishedJobDetails` to a finished job. @default false */

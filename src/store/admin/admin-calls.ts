@@ -73,7 +73,7 @@ export interface StoreHash {
 }
 
 /** The response to a change that returns only a header. */
-export interface Done {
+export interface AdminResult {
   readonly header: Header;
 }
 
@@ -84,7 +84,7 @@ export interface MembersResult {
 }
 
 /** etcd before 3.5 omits the header from alarm responses. */
-type MaybeHeader = Partial<Done>;
+type MaybeHeader = Partial<AdminResult>;
 type Nothing = Readonly<Record<string, never>>;
 interface OfMember {
   readonly id: bigint;
@@ -110,26 +110,32 @@ export interface AdminCalls {
   'cluster.update': { request: OfMember & { readonly peerUrls: readonly string[] }; response: MembersResult };
   'cluster.remove': { request: OfMember; response: MembersResult };
 
-  'auth.enable': { request: Nothing; response: Done };
-  'auth.disable': { request: Nothing; response: Done };
+  'auth.enable': { request: Nothing; response: AdminResult };
+  'auth.disable': { request: Nothing; response: AdminResult };
   'auth.status': {
     request: Nothing;
-    response: Done & { readonly enabled: boolean; readonly authRevision: bigint };
+    response: AdminResult & { readonly enabled: boolean; readonly authRevision: bigint };
   };
   /** A user without a password can authenticate only with a client certificate issued for that name. */
-  'auth.users.add': { request: Named & { readonly password: string | undefined }; response: Done };
-  'auth.users.remove': { request: Named; response: Done };
-  'auth.users.get': { request: Named; response: Done & { readonly roles: readonly string[] } };
-  'auth.users.list': { request: Nothing; response: Done & { readonly users: readonly string[] } };
-  'auth.users.changePassword': { request: Named & { readonly password: string }; response: Done };
-  'auth.users.grantRole': { request: UserAndRole; response: Done };
-  'auth.users.revokeRole': { request: UserAndRole; response: Done };
-  'auth.roles.add': { request: Named; response: Done };
-  'auth.roles.remove': { request: Named; response: Done };
-  'auth.roles.get': { request: Named; response: Done & { readonly permissions: readonly Permission[] } };
-  'auth.roles.list': { request: Nothing; response: Done & { readonly roles: readonly string[] } };
-  'auth.roles.grantPermission': { request: Named & { readonly permission: Permission }; response: Done };
-  'auth.roles.revokePermission': { request: Named & { readonly range: KeyRange }; response: Done };
+  'auth.users.add': { request: Named & { readonly password: string | undefined }; response: AdminResult };
+  'auth.users.remove': { request: Named; response: AdminResult };
+  'auth.users.get': { request: Named; response: AdminResult & { readonly roles: readonly string[] } };
+  'auth.users.list': { request: Nothing; response: AdminResult & { readonly users: readonly string[] } };
+  'auth.users.changePassword': { request: Named & { readonly password: string }; response: AdminResult };
+  'auth.users.grantRole': { request: UserAndRole; response: AdminResult };
+  'auth.users.revokeRole': { request: UserAndRole; response: AdminResult };
+  'auth.roles.add': { request: Named; response: AdminResult };
+  'auth.roles.remove': { request: Named; response: AdminResult };
+  'auth.roles.get': {
+    request: Named;
+    response: AdminResult & { readonly permissions: readonly Permission[] };
+  };
+  'auth.roles.list': { request: Nothing; response: AdminResult & { readonly roles: readonly string[] } };
+  'auth.roles.grantPermission': {
+    request: Named & { readonly permission: Permission };
+    response: AdminResult;
+  };
+  'auth.roles.revokePermission': { request: Named & { readonly range: KeyRange }; response: AdminResult };
 
   'maintenance.status': { request: Nothing; response: MemberStatus };
   'maintenance.alarms': { request: Nothing; response: MaybeHeader & { readonly alarms: readonly Alarm[] } };

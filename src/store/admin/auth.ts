@@ -1,7 +1,7 @@
 import type { CallOptions } from '../request/caller.js';
 import { type RangeLike, toRange } from '../model/operations.js';
 import type { AdminCaller } from './admin-caller.js';
-import type { Access, Done, Permission } from './admin-calls.js';
+import type { Access, AdminResult, Permission } from './admin-calls.js';
 
 /** Options for creating a user. Specify exactly one of `password` and `noPassword`. */
 export interface NewUserOptions extends CallOptions {
@@ -42,12 +42,12 @@ export class Auth {
    *
    * @throws InvalidRequestError unless a user `root` with the role `root` exists
    */
-  async enable(options?: CallOptions): Promise<Done> {
+  async enable(options?: CallOptions): Promise<AdminResult> {
     return this.#caller.call('auth.enable', options, () => ({}));
   }
 
   /** Disables authentication, which gives every client full access. Users and roles are kept. */
-  async disable(options?: CallOptions): Promise<Done> {
+  async disable(options?: CallOptions): Promise<AdminResult> {
     return this.#caller.call('auth.disable', options, () => ({}));
   }
 
@@ -58,7 +58,7 @@ export class Auth {
    */
   async status(
     options?: CallOptions,
-  ): Promise<Done & { readonly enabled: boolean; readonly authRevision: bigint }> {
+  ): Promise<AdminResult & { readonly enabled: boolean; readonly authRevision: bigint }> {
     return this.#caller.call('auth.status', options, () => ({}));
   }
 }
@@ -79,7 +79,7 @@ export class Users {
    *
    * @throws AlreadyExistsError; TypeError unless exactly one of `password` and `noPassword` is specified
    */
-  async add(name: string, options: NewUserOptions): Promise<Done> {
+  async add(name: string, options: NewUserOptions): Promise<AdminResult> {
     return this.#caller.call('auth.users.add', options, () => ({
       name: checkText(name, 'name'),
       password: passwordOf(options),
@@ -92,21 +92,24 @@ export class Users {
    *
    * @throws InvalidRequestError for `root` while authentication is enabled
    */
-  async remove(name: string, options?: CallOptions): Promise<Done> {
+  async remove(name: string, options?: CallOptions): Promise<AdminResult> {
     return this.#caller.call('auth.users.remove', options, () => ({ name: checkText(name, 'name') }));
   }
 
   /** Returns the roles of a user. Any user may query its own roles. */
-  async get(name: string, options?: CallOptions): Promise<Done & { readonly roles: readonly string[] }> {
+  async get(
+    name: string,
+    options?: CallOptions,
+  ): Promise<AdminResult & { readonly roles: readonly string[] }> {
     return this.#caller.call('auth.users.get', options, () => ({ name: checkText(name, 'name') }));
   }
 
-  async list(options?: CallOptions): Promise<Done & { readonly users: readonly string[] }> {
+  async list(options?: CallOptions): Promise<AdminResult & { readonly users: readonly string[] }> {
     return this.#caller.call('auth.users.list', options, () => ({}));
   }
 
   /** Changes the password of a user. Clients that are logged in have to authenticate again. */
-  async changePassword(name: string, password: string, options?: CallOptions): Promise<Done> {
+  async changePassword(name: string, password: string, options?: CallOptions): Promise<AdminResult> {
     return this.#caller.call('auth.users.changePassword', options, () => ({
       name: checkText(name, 'name'),
       password: checkText(password, 'password'),
@@ -114,7 +117,7 @@ export class Users {
   }
 
   /** Grants a role to a user. Granting the same role twice is not an error. */
-  async grantRole(name: string, role: string, options?: CallOptions): Promise<Done> {
+  async grantRole(name: string, role: string, options?: CallOptions): Promise<AdminResult> {
     return this.#caller.call('auth.users.grantRole', options, () => userAndRole(name, role));
   }
 
@@ -123,7 +126,7 @@ export class Users {
    *
    * @throws NotFoundError if the user does not exist or does not have the role
    */
-  async revokeRole(name: string, role: string, options?: CallOptions): Promise<Done> {
+  async revokeRole(name: string, role: string, options?: CallOptions): Promise<AdminResult> {
     return this.#caller.call('auth.users.revokeRole', options, () => userAndRole(name, role));
   }
 }
@@ -144,7 +147,7 @@ export class Roles {
    *
    * @throws AlreadyExistsError
    */
-  async add(name: string, options?: CallOptions): Promise<Done> {
+  async add(name: string, options?: CallOptions): Promise<AdminResult> {
     return this.#caller.call('auth.roles.add', options, () => ({ name: checkText(name, 'name') }));
   }
 
@@ -153,7 +156,7 @@ export class Roles {
    *
    * @throws InvalidRequestError for `root` while authentication is enabled
    */
-  async remove(name: string, options?: CallOptions): Promise<Done> {
+  async remove(name: string, options?: CallOptions): Promise<AdminResult> {
     return this.#caller.call('auth.roles.remove', options, () => ({ name: checkText(name, 'name') }));
   }
 
@@ -164,11 +167,11 @@ export class Roles {
   async get(
     name: string,
     options?: CallOptions,
-  ): Promise<Done & { readonly permissions: readonly Permission[] }> {
+  ): Promise<AdminResult & { readonly permissions: readonly Permission[] }> {
     return this.#caller.call('auth.roles.get', options, () => ({ name: checkText(name, 'name') }));
   }
 
-  async list(options?: CallOptions): Promise<Done & { readonly roles: readonly string[] }> {
+  async list(options?: CallOptions): Promise<AdminResult & { readonly roles: readonly string[] }> {
     return this.#caller.call('auth.roles.list', options, () => ({}));
   }
 
@@ -181,7 +184,7 @@ export class Roles {
     target: RangeLike,
     access: Access,
     options?: CallOptions,
-  ): Promise<Done> {
+  ): Promise<AdminResult> {
     return this.#caller.call('auth.roles.grantPermission', options, () => ({
       name: checkText(name, 'name'),
       permission: { access: checkAccess(access), range: toRange(target) },
@@ -193,7 +196,7 @@ export class Roles {
    *
    * @throws NotFoundError if the role does not exist or has no permission for this range
    */
-  async revokePermission(name: string, target: RangeLike, options?: CallOptions): Promise<Done> {
+  async revokePermission(name: string, target: RangeLike, options?: CallOptions): Promise<AdminResult> {
     return this.#caller.call('auth.roles.revokePermission', options, () => ({
       name: checkText(name, 'name'),
       range: toRange(target),

@@ -75,7 +75,7 @@ export function kvsOf(results: readonly OpResult[]): readonly KeyValue[] {
 }
 
 /** A result together with its response header. */
-export type Answer<T> = T & { readonly header: Header };
+export type WithHeader<T> = T & { readonly header: Header };
 
 export interface StoreEvent {
   readonly type: 'put' | 'delete';

@@ -1,5 +1,5 @@
 import { get, type GetOp, type GetOptions, type KeyRange, type Op, txn } from '../model/operations.js';
-import type { Answer, GetResult, KeyValue } from '../model/results.js';
+import type { WithHeader, GetResult, KeyValue } from '../model/results.js';
 import { type CallOptions, rebuild, type RebuildOptions } from '../request/caller.js';
 import type { Store } from '../store.js';
 import { readTogether } from './read-together.js';
@@ -50,7 +50,7 @@ export class ReadPacer {
   async readPage(
     range: KeyRange,
     options: GetOptions & CallOptions & { readonly limit: number },
-  ): Promise<Answer<GetResult>> {
+  ): Promise<WithHeader<GetResult>> {
     const limited = (): typeof options => ({ ...options, limit: Math.min(options.limit, this.#limit) });
     const { response, tookMs } = await this.#send(
       (retries) => this.#store.get(range, { ...limited(), ...retries }),

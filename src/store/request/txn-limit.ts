@@ -1,5 +1,5 @@
 import { type Op, put, type PutOp, txn, type TxnOp } from '../model/operations.js';
-import type { Answer, OpResult, TxnResult } from '../model/results.js';
+import type { WithHeader, OpResult, TxnResult } from '../model/results.js';
 import type { Transport, UnaryOptions } from '../transport.js';
 import type { NestedPermissions } from './nested-permissions.js';
 import { hasTooManyOps } from './rejections.js';
@@ -53,7 +53,7 @@ export class TxnLimit {
   }
 
   /** Sends a transaction like `Transport.unary`, with more nesting if it exceeds the estimated limit. */
-  send(endpoint: string, op: TxnOp, options: UnaryOptions): Promise<Answer<TxnResult>> {
+  send(endpoint: string, op: TxnOp, options: UnaryOptions): Promise<WithHeader<TxnResult>> {
     return this.#maxOps < defaultMaxOps && this.#needsNesting(op)
       ? this.#sendNested(endpoint, op, options)
       : this.sendOriginalFirst(endpoint, op, options);
@@ -63,7 +63,11 @@ export class TxnLimit {
    * Like `send`, but nests the transaction only after etcd has rejected it. The estimate may be too low, and
    * etcd validates nested writes less strictly: it accepts a put and a delete of the same key.
    */
-  async sendOriginalFirst(endpoint: string, op: TxnOp, options: UnaryOptions): Promise<Answer<TxnResult>> {
+  async sendOriginalFirst(
+    endpoint: string,
+    op: TxnOp,
+    options: UnaryOptions,
+  ): Promise<WithHeader<TxnResult>> {
     try {
       return await this.#transport.unary(endpoint, 'txn', op, options);
     } catch (error) {
@@ -74,7 +78,7 @@ export class TxnLimit {
     }
   }
 
-  async #sendNested(endpoint: string, op: TxnOp, options: UnaryOptions): Promise<Answer<TxnResult>> {
+  async #sendNested(endpoint: string, op: TxnOp, options: UnaryOptions): Promise<WithHeader<TxnResult>> {
     const regrouped = regroup(op);
     const isSmaller = depthOf(regrouped.op) < depthOf(op);
     const sent = isSmaller ? regrouped.op : op;
@@ -108,7 +112,7 @@ const fanOut = 4;
 interface Regrouped {
   readonly op: TxnOp;
   /** Converts the response to the one that the original transaction would have had. */
-  readonly restore: (response: Answer<TxnResult>) => Answer<TxnResult>;
+  readonly restore: (response: WithHeader<TxnResult>) => WithHeader<TxnResult>;
 }
 
 /**

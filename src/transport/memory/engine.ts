@@ -1,7 +1,7 @@
 import type { Runtime } from '../../base/runtime.js';
 import type { GetOp, Op, PutOp, RemoveOp, TxnOp } from '../../store/model/operations.js';
 import type {
-  Answer,
+  WithHeader,
   GetResult,
   Header,
   PutResult,
@@ -259,12 +259,12 @@ export class Engine {
     },
   };
 
-  #get(op: GetOp): Answer<GetResult> {
+  #get(op: GetOp): WithHeader<GetResult> {
     checkRequest(op, this.maxTxnOps);
     return { ...read(this.#store, op), header: this.#header() };
   }
 
-  #put(op: PutOp): Answer<PutResult> {
+  #put(op: PutOp): WithHeader<PutResult> {
     checkRequest(op, this.maxTxnOps);
     if (this.noSpace) throw etcdError('noSpace');
     checkLease(op, (lease) => this.#lessor.has(lease));
@@ -272,12 +272,12 @@ export class Engine {
     return this.#write((write) => runPut(write, op));
   }
 
-  #remove(op: RemoveOp): Answer<RemoveResult> {
+  #remove(op: RemoveOp): WithHeader<RemoveResult> {
     checkRequest(op, this.maxTxnOps);
     return this.#write((write) => runRemove(write, op));
   }
 
-  #txn(op: TxnOp): Answer<TxnResult> {
+  #txn(op: TxnOp): WithHeader<TxnResult> {
     checkRequest(op, this.maxTxnOps);
     if (this.noSpace && containsPut(op)) throw etcdError('noSpace');
     const plan = planTxn(this.#store, op);

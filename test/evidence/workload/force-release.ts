@@ -1,5 +1,5 @@
 import { ticketNameIn } from '../../../src/base/keys.js';
-import type { Conclave, Hold, LineKind, WaitOptions } from '../../../src/index.js';
+import type { Conclave, Hold, WaitQueueKind, WaitOptions } from '../../../src/index.js';
 import { numberOf, textOf } from '../history/facts.js';
 import { type Lifetime, lifetimesOf } from '../history/lifetimes.js';
 import { type Change, operationsOf, type Violation } from '../history/record.js';
@@ -8,7 +8,7 @@ import { holdFacts } from './locking.js';
 import type { Evidence, Workload, WorkloadContext } from './workload.js';
 
 interface Resource {
-  readonly kind: LineKind;
+  readonly kind: WaitQueueKind;
   acquire(conclave: Conclave, wait: WaitOptions): Promise<Hold>;
 }
 

@@ -1,5 +1,5 @@
 import { fromIsoTime } from '../../../base/runtime.js';
-import type { LineKind } from '../../../core/wait-queue/kinds.js';
+import type { WaitQueueKind } from '../../../core/wait-queue/kinds.js';
 import type { KeyValue } from '../../../store/model/results.js';
 import type { Histories } from '../queues/history.js';
 import { isSameResource, resourceOf } from '../resource-id.js';
@@ -95,7 +95,7 @@ function lockPage(snapshot: Snapshot, resource: ResourceId): View {
   const { summary, cycles, waitQueues } = snapshot;
   const waitQueue: DecodedWaitQueue = find(waitQueues, resource) ?? {
     ...resourceOf(resource),
-    kind: resource.kind as LineKind,
+    kind: resource.kind as WaitQueueKind,
     holders: [],
     waiters: [],
     limit: undefined,

@@ -1,6 +1,6 @@
 import { decodeName } from '../../../base/keys.js';
 import type { Runtime } from '../../../base/runtime.js';
-import { waitQueueAt, type LineKind, waitQueueKinds } from '../../../core/wait-queue/kinds.js';
+import { waitQueueAt, type WaitQueueKind, waitQueueKinds } from '../../../core/wait-queue/kinds.js';
 import { limitIn } from '../../../core/wait-queue/rules.js';
 import { contentOf } from '../../../core/wait-queue/ticket-value.js';
 import type { KeyValue } from '../../../store/model/results.js';
@@ -10,13 +10,13 @@ import { ticketView, permitsOf } from './tickets.js';
 
 /** The wait queue of a lock or an election, divided into holders and waiters. */
 export interface DecodedWaitQueue extends ResourceId {
-  readonly kind: LineKind;
+  readonly kind: WaitQueueKind;
   readonly holders: readonly KeyValue[];
   readonly waiters: readonly KeyValue[];
   readonly limit: number | undefined;
 }
 
-const kinds = Object.keys(waitQueueKinds) as readonly LineKind[];
+const kinds = Object.keys(waitQueueKinds) as readonly WaitQueueKind[];
 
 const decoded = new WeakMap<CacheEntry, DecodedWaitQueue>();
 
@@ -51,7 +51,7 @@ function* decodeWaitQueues({
   }
 }
 
-function divide(namespace: string, kind: LineKind, name: string, { kvs }: CacheEntry): DecodedWaitQueue {
+function divide(namespace: string, kind: WaitQueueKind, name: string, { kvs }: CacheEntry): DecodedWaitQueue {
   const { folder, divide: byRule } = waitQueueKinds[kind];
   const waitQueue = waitQueueAt(kind, { prefix: `${namespace}/${folder}/${name}/`, title: name });
   const state = waitQueue.stateOf(0n, [...kvs.values()]);

@@ -1,7 +1,7 @@
 import type { ComponentChildren, Context, JSX } from 'preact';
 import { createContext } from 'preact';
 import { useContext, useEffect, useRef, useState } from 'preact/hooks';
-import type { Action } from '../action.js';
+import type { UiAction } from '../action.js';
 import { responseError } from './view-stream.js';
 import { authorization } from './token.js';
 
@@ -13,7 +13,7 @@ export interface Confirmation {
   readonly consequence: ComponentChildren;
   /** The label of the button that confirms. */
   readonly verb: string;
-  readonly action: Action;
+  readonly action: UiAction;
 }
 
 /** Opens the confirmation dialog. It is undefined if actions are not allowed. */
@@ -108,7 +108,7 @@ export function ConfirmationDialog({ confirmation, onClose }: ConfirmationDialog
   );
 }
 
-async function submitAction(action: Action): Promise<string> {
+async function submitAction(action: UiAction): Promise<string> {
   const response = await fetch('do', {
     method: 'POST',
     headers: { 'content-type': 'application/json', 'x-conclave': '1', ...authorization() },

@@ -1,7 +1,7 @@
 import type { JSX } from 'preact';
 import { counted, numberText } from '../../../base/format.js';
 import type { LockView, TicketView, View } from '../../overview/views.js';
-import type { Target } from '../action.js';
+import type { UiTarget } from '../action.js';
 import { Age } from './age.js';
 import { blockingChain, WaitChain, WaitCycles, hasLease } from './wait-chain.js';
 import { ActionButton } from './confirmation.js';
@@ -112,7 +112,7 @@ function RequestRelease({ lock }: { readonly lock: LockView }): JSX.Element | nu
   );
 }
 
-function targetOf({ namespace, kind, name }: LockView): Target {
+function targetOf({ namespace, kind, name }: LockView): UiTarget {
   return { namespace, kind, name };
 }
 

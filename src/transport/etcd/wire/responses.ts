@@ -1,6 +1,6 @@
 import type { MemberStatus } from '../../../store/admin/admin-calls.js';
 import type {
-  Answer,
+  WithHeader,
   GetResult,
   Header,
   KeyValue,
@@ -22,12 +22,18 @@ import { MalformedMessage, Reader } from './reader.js';
  * Decodes a top-level response with `read` and adds its header. Results nested in a transaction have no
  * header.
  */
-export function readResponse<T extends object>(message: Uint8Array, read: (from: Reader) => T): Answer<T> {
+export function readResponse<T extends object>(
+  message: Uint8Array,
+  read: (from: Reader) => T,
+): WithHeader<T> {
   return Object.assign(read(new Reader(message)), { header: readHeaderOf(message) });
 }
 
 /** Decodes the response to a key-value request, which proves nothing without the revision in its header. */
-export function readKvResponse<T extends object>(message: Uint8Array, read: (from: Reader) => T): Answer<T> {
+export function readKvResponse<T extends object>(
+  message: Uint8Array,
+  read: (from: Reader) => T,
+): WithHeader<T> {
   const header = findHeader(message);
   if (!header) throw new MalformedMessage('the response has no header');
   return Object.assign(read(new Reader(message)), { header });

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { type Conclave, type Hold, type LineKind, prefix } from '../../../../src/index.js';
+import { type Conclave, type Hold, type WaitQueueKind, prefix } from '../../../../src/index.js';
 import { World } from '../../../../src/testing/index.js';
 import { outcome } from '../../../lock/observe.js';
 
@@ -11,7 +11,7 @@ describe.each(['conclave', 'other/team'])(
   'forceRelease at a path, of a client in namespace %s',
   (namespace) => {
     // guarantees.md: force-release
-    it.each<[LineKind, (client: Conclave) => Promise<Hold>]>([
+    it.each<[WaitQueueKind, (client: Conclave) => Promise<Hold>]>([
       ['election', campaign],
       ['mutex', (client) => client.mutex(place).acquire()],
       ['rwLock', (client) => client.rwLock(place).write.acquire()],

@@ -1,11 +1,17 @@
 import { describe, expect, it } from 'vitest';
-import { type Conclave, type Hold, HoldLostError, type LineKind, prefix } from '../../../../src/index.js';
+import {
+  type Conclave,
+  type Hold,
+  HoldLostError,
+  type WaitQueueKind,
+  prefix,
+} from '../../../../src/index.js';
 import { World } from '../../../../src/testing/index.js';
 import { outcome } from '../../../lock/observe.js';
 import { collectWarnings } from '../../../support/warnings.js';
 import { marks, two } from './fixture.js';
 
-const holds: Record<string, [LineKind, (client: Conclave) => Promise<Hold | undefined>]> = {
+const holds: Record<string, [WaitQueueKind, (client: Conclave) => Promise<Hold | undefined>]> = {
   mutex: ['mutex', (client) => client.mutex('r').acquire()],
   'mutex with a lock delay': ['mutex', (client) => client.mutex('r', { lockDelayMs: 100 }).acquire()],
   'mutex with a local waiter': [

@@ -1,7 +1,7 @@
 import { pageFiles } from '#page-files';
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import type { AddressInfo, Socket } from 'node:net';
-import type { Action } from '../../../../src/dashboard/ui/action.js';
+import type { UiAction } from '../../../../src/dashboard/ui/action.js';
 import type { View, ViewRequest } from '../../../../src/dashboard/overview/views.js';
 import { contentPolicy } from '../../../../src/dashboard/ui/responses.js';
 
@@ -15,8 +15,8 @@ export type Reply = View | { readonly rejection: string } | undefined;
  */
 export class FakeServer {
   /** The actions that the dashboard requested. */
-  readonly actions: Action[] = [];
-  respondToAction: (action: Action) => { readonly status: number; readonly body: unknown } = () => ({
+  readonly actions: UiAction[] = [];
+  respondToAction: (action: UiAction) => { readonly status: number; readonly body: unknown } = () => ({
     status: 200,
     body: { text: 'Done.' },
   });
@@ -75,7 +75,7 @@ export class FakeServer {
       response.on('close', () => this.#streams.delete(response));
       this.#send(response, wanted);
     } else if (name === 'do') {
-      const action = JSON.parse(await textOf(request)) as Action;
+      const action = JSON.parse(await textOf(request)) as UiAction;
       this.actions.push(action);
       const { status, body } = this.respondToAction(action);
       response.writeHead(status, { 'content-type': 'application/json' }).end(JSON.stringify(body));

@@ -1,7 +1,7 @@
 import type { JSX } from 'preact';
 import { counted } from '../../../../base/format.js';
 import type { JobGroupDetails, JobGroupView, JobView, QueueView } from '../../../overview/views.js';
-import type { Action, Target } from '../../action.js';
+import type { UiAction, UiTarget } from '../../action.js';
 import { ActionButton } from '../confirmation.js';
 import { Name } from '../names.js';
 import { waitingJobs } from '../queues.js';
@@ -175,7 +175,7 @@ export function DeleteScheduleButton({
 }
 
 interface JobAction {
-  readonly do: Extract<Action, { readonly id: string }>['do'];
+  readonly do: Extract<UiAction, { readonly id: string }>['do'];
   /** The text of the button that opens the confirmation. */
   readonly label: string;
   /** The text of the button that confirms. It must differ from the dialog's own "Cancel". */
@@ -244,6 +244,6 @@ export function JobButtons({ queue, job }: QueueProps & { readonly job: JobView 
   );
 }
 
-function targetOf({ namespace, kind, name }: QueueView): Target {
+function targetOf({ namespace, kind, name }: QueueView): UiTarget {
   return { namespace, kind, name };
 }
