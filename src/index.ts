@@ -34,6 +34,7 @@ export type {
   JobHappening,
   LineKind,
   Pass,
+  Place,
   QueueHappening,
   Roll,
   Trip,
@@ -159,7 +160,7 @@ export type { Ids, IdsOptions } from './shared-state/counter/ids.js';
 export type { Rate } from './core/rate-tokens/rate.js';
 export type { RateLimiter, TakeOptions } from './shared-state/rate/rate-limiter.js';
 export type { Logger } from './client/logging/logger.js';
-export type { Place } from './base/keys.js';
+export type { NameOrPath } from './base/keys.js';
 export type { WaitOptions } from './base/wait.js';
 export type { Bytes } from './base/bytes.js';
 export { toText } from './base/bytes.js';

@@ -1,4 +1,4 @@
-import type { Place } from '../base/keys.js';
+import type { NameOrPath } from '../base/keys.js';
 import { serializable } from '../base/serializable.js';
 import type { ClientContext } from '../core/context/client-context.js';
 import type { ArrivalOptions, BarrierOptions } from './round/options.js';
@@ -41,7 +41,7 @@ export class CyclicBarrier {
    * @internal Performs no I/O.
    * @throws TypeError, RangeError for an invalid name or number of parties
    */
-  constructor(client: ClientContext, place: Place, options: BarrierOptions) {
+  constructor(client: ClientContext, place: NameOrPath, options: BarrierOptions) {
     this.#barrier = defineBarrier(client, place, { kind: 'cyclic barrier', options });
   }
 

@@ -1,6 +1,6 @@
 import { boundMethod } from '../base/bound-method.js';
 import { Cancellation, untilAborted } from '../base/cancellation.js';
-import type { Place } from '../base/keys.js';
+import type { NameOrPath } from '../base/keys.js';
 import type { Link } from '../base/linked-list.js';
 import { serializable } from '../base/serializable.js';
 import { Wait, type WaitOptions } from '../base/wait.js';
@@ -40,7 +40,7 @@ export class DoubleBarrier {
    * @internal Performs no I/O.
    * @throws TypeError, RangeError for an invalid name or number of parties
    */
-  constructor(client: ClientContext, place: Place, options: BarrierOptions) {
+  constructor(client: ClientContext, place: NameOrPath, options: BarrierOptions) {
     this.#barrier = defineBarrier(client, place, { kind: 'double barrier', options });
   }
 

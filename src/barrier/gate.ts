@@ -1,6 +1,6 @@
 import { type AbortOptions, signalOf } from '../base/abort-options.js';
 import { AlreadyExistsError, isConclaveError } from '../base/errors.js';
-import { gateKey, type Place, placeText } from '../base/keys.js';
+import { gateKey, type NameOrPath, placeText } from '../base/keys.js';
 import { checkOptions, checkSignal, type Wait, type WaitOptions } from '../base/wait.js';
 import { commitIdempotent } from '../core/commit/commit-idempotent.js';
 import {
@@ -61,7 +61,7 @@ export class Gate {
    * @internal Performs no I/O.
    * @throws TypeError, RangeError for an invalid name or path
    */
-  constructor(client: ClientContext, place: Place) {
+  constructor(client: ClientContext, place: NameOrPath) {
     this.#client = client;
     this.#key = gateKey(client.namespace, place);
     this.#isShared = typeof place !== 'string';

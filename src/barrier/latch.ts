@@ -1,7 +1,7 @@
 import { type AbortOptions, signalOf } from '../base/abort-options.js';
 import { toText } from '../base/bytes.js';
 import { ConflictError, isConclaveError } from '../base/errors.js';
-import { encodeName, waitQueuePrefix, type Place, placeText } from '../base/keys.js';
+import { encodeName, waitQueuePrefix, type NameOrPath, placeText } from '../base/keys.js';
 import { checkIntegerRange } from '../base/numbers.js';
 import { serializable } from '../base/serializable.js';
 import { checkOptions, type Wait, type WaitOptions } from '../base/wait.js';
@@ -84,7 +84,7 @@ export class CountDownLatch {
    * @internal Performs no I/O.
    * @throws TypeError, RangeError for an invalid name or count
    */
-  constructor(client: ClientContext, place: Place, options: LatchOptions) {
+  constructor(client: ClientContext, place: NameOrPath, options: LatchOptions) {
     const start = waitQueuePrefix(client.namespace, 'latch', place);
     const title = `latch ${placeText(place)}`;
     checkOptions(options, ['count'], title);

@@ -22,7 +22,7 @@ export const defaultNamespace = 'conclave';
  * Identifies a primitive: either a name within the namespace, or a raw key prefix that is shared with other
  * etcd clients (using the Go client's layout, `<path>/<ticket>`).
  */
-export type Place = string | { readonly path: string };
+export type NameOrPath = string | { readonly path: string };
 
 const maxNameBytes = 512;
 const needsNoEscaping = /^[\w.-]+$/;
@@ -105,7 +105,7 @@ export function folderPrefix(namespace: string, folder: WaitQueueFolder): string
  * @throws TypeError if the name or path is empty or not a well-formed string; RangeError if the name is too
  *   long
  */
-export function waitQueuePrefix(namespace: string, folder: WaitQueueFolder, place: Place): string {
+export function waitQueuePrefix(namespace: string, folder: WaitQueueFolder, place: NameOrPath): string {
   if (typeof place === 'string') return `${folderPrefix(namespace, folder)}${encodeName(place)}/`;
   return `${pathOf(place)}/`;
 }
@@ -115,7 +115,7 @@ export function waitQueuePrefix(namespace: string, folder: WaitQueueFolder, plac
  *
  * @throws TypeError, RangeError in the same cases as `waitQueuePrefix`
  */
-export function gateKey(namespace: string, place: Place): string {
+export function gateKey(namespace: string, place: NameOrPath): string {
   return typeof place === 'string' ? `${namespace}/gate/${encodeName(place)}` : pathOf(place);
 }
 
@@ -172,11 +172,11 @@ export function outboxKey(namespace: string, name: string): string {
  *
  * @throws TypeError, RangeError in the same cases as `waitQueuePrefix`
  */
-export function configKey(namespace: string, place: Place): string {
+export function configKey(namespace: string, place: NameOrPath): string {
   return typeof place === 'string' ? `${namespace}/config/${encodeName(place)}` : pathOf(place);
 }
 
-function pathOf(place: Place): string {
+function pathOf(place: NameOrPath): string {
   const path: unknown = (place as { readonly path: string } | null | undefined)?.path; // JavaScript callers can pass anything
   if (typeof path !== 'string' || path === '') {
     throw new TypeError('expected a name, or { path } with a non-empty path');
@@ -262,11 +262,11 @@ export function ticketNameIn(key: string): string {
 }
 
 /** Returns the name or the path. */
-export function placeName(place: Place): string {
+export function placeName(place: NameOrPath): string {
   return typeof place === 'string' ? place : place.path;
 }
 
 /** Returns the name or the path, quoted for use in messages. */
-export function placeText(place: Place): string {
+export function placeText(place: NameOrPath): string {
   return JSON.stringify(placeName(place));
 }

@@ -1,6 +1,6 @@
 import { hostname } from 'node:os';
 import { detached } from '../base/callback-context.js';
-import { checkNamespace, type Place, sessionKey } from '../base/keys.js';
+import { checkNamespace, type NameOrPath, sessionKey } from '../base/keys.js';
 import { warnOfStrayCharacters } from '../base/namespace-warning.js';
 import type { Reporter } from '../base/reporter.js';
 import { keepProcessAlive, type Runtime } from '../base/runtime.js';
@@ -191,10 +191,10 @@ export class Conclave extends Primitives implements AsyncDisposable {
    */
   async requestRelease(
     kind: WaitQueueKind,
-    place: Place,
+    name: NameOrPath,
     options: RequestReleaseOptions = {},
   ): Promise<TicketInfo[]> {
-    return requestRelease(this.client, kind, place, options);
+    return requestRelease(this.client, kind, name, options);
   }
 
   /**
@@ -214,10 +214,10 @@ export class Conclave extends Primitives implements AsyncDisposable {
    */
   async forceRelease(
     kind: WaitQueueKind,
-    place: Place,
+    name: NameOrPath,
     options: ForceReleaseOptions = {},
   ): Promise<TicketInfo | undefined> {
-    return forceRelease(this.client, kind, place, options);
+    return forceRelease(this.client, kind, name, options);
   }
 
   /**

@@ -1,5 +1,6 @@
 import type { BarrierRound } from '../barrier/cyclic-barrier.js';
 import type { BarrierEntry } from '../barrier/double-barrier.js';
+import type { NameOrPath } from '../base/keys.js';
 import type { WaitQueueKind } from '../core/wait-queue/kinds.js';
 import type { JobEvent, QueueChange } from '../queue/read/job-events.js';
 import type { MemberList } from '../shared-state/membership/member-list.js';
@@ -35,3 +36,6 @@ export type FoundationOptions = CustomTransportOptions;
 
 /** @deprecated Use `FirstResponseOptions`. */
 export type FirstAnswerOptions = FirstResponseOptions;
+
+/** @deprecated Use `NameOrPath`. */
+export type Place = NameOrPath;

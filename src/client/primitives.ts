@@ -5,7 +5,7 @@ import { CountDownLatch, type LatchOptions } from '../barrier/latch.js';
 import type { BarrierOptions } from '../barrier/round/options.js';
 import { warnOfIgnoredOptions } from '../base/ignored-options.js';
 import type { Json, JsonOnly, NotJson } from '../base/json.js';
-import type { Place } from '../base/keys.js';
+import type { NameOrPath } from '../base/keys.js';
 import type { InferInput, InferOutput, StandardSchema } from '../base/schema.js';
 import { checkOptions, type WaitOptions } from '../base/wait.js';
 import { atomicallyExactlyOnce } from '../core/commit/atomically-exactly-once.js';
@@ -58,8 +58,8 @@ export abstract class Primitives {
    *
    * @throws TypeError, RangeError for an invalid name or option
    */
-  mutex(place: Place, options: LockOptions = {}): Mutex {
-    return new Mutex(this.client, place, options);
+  mutex(name: NameOrPath, options: LockOptions = {}): Mutex {
+    return new Mutex(this.client, name, options);
   }
 
   /**
@@ -67,8 +67,8 @@ export abstract class Primitives {
    *
    * @throws TypeError, RangeError for an invalid name or option
    */
-  rwLock(place: Place, options: ReentrantOptions = {}): RwLock {
-    return new RwLock(this.client, place, options);
+  rwLock(name: NameOrPath, options: ReentrantOptions = {}): RwLock {
+    return new RwLock(this.client, name, options);
   }
 
   /**
@@ -76,8 +76,8 @@ export abstract class Primitives {
    *
    * @throws TypeError, RangeError for an invalid name or limit
    */
-  semaphore(place: Place, options: SemaphoreOptions = {}): Semaphore {
-    return new Semaphore(this.client, place, options);
+  semaphore(name: NameOrPath, options: SemaphoreOptions = {}): Semaphore {
+    return new Semaphore(this.client, name, options);
   }
 
   /**
@@ -85,8 +85,8 @@ export abstract class Primitives {
    *
    * @throws TypeError, RangeError for invalid names or options
    */
-  multiLock(places: readonly Place[], options: LockOptions = {}): MultiLock {
-    return new MultiLock(this.client, places, options);
+  multiLock(names: readonly NameOrPath[], options: LockOptions = {}): MultiLock {
+    return new MultiLock(this.client, names, options);
   }
 
   /**
@@ -94,10 +94,10 @@ export abstract class Primitives {
    *
    * @throws TypeError, RangeError for an invalid name
    */
-  election(place: Place): Election;
-  election(place: Place, ignored?: unknown): Election {
+  election(name: NameOrPath): Election;
+  election(name: NameOrPath, ignored?: unknown): Election {
     warnOfIgnoredOptions(ignored, 'conclave.election');
-    return new Election(this.client, place);
+    return new Election(this.client, name);
   }
 
   /**
@@ -106,10 +106,10 @@ export abstract class Primitives {
    *
    * @throws TypeError, RangeError for an invalid name
    */
-  gate(place: Place): Gate;
-  gate(place: Place, ignored?: unknown): Gate {
+  gate(name: NameOrPath): Gate;
+  gate(name: NameOrPath, ignored?: unknown): Gate {
     warnOfIgnoredOptions(ignored, 'conclave.gate');
-    return new Gate(this.client, place);
+    return new Gate(this.client, name);
   }
 
   /**
@@ -117,8 +117,8 @@ export abstract class Primitives {
    *
    * @throws TypeError, RangeError for an invalid name or number of parties
    */
-  doubleBarrier(place: Place, options: BarrierOptions): DoubleBarrier {
-    return new DoubleBarrier(this.client, place, options);
+  doubleBarrier(name: NameOrPath, options: BarrierOptions): DoubleBarrier {
+    return new DoubleBarrier(this.client, name, options);
   }
 
   /**
@@ -126,8 +126,8 @@ export abstract class Primitives {
    *
    * @throws TypeError, RangeError for an invalid name or number of parties
    */
-  cyclicBarrier(place: Place, options: BarrierOptions): CyclicBarrier {
-    return new CyclicBarrier(this.client, place, options);
+  cyclicBarrier(name: NameOrPath, options: BarrierOptions): CyclicBarrier {
+    return new CyclicBarrier(this.client, name, options);
   }
 
   /**
@@ -135,8 +135,8 @@ export abstract class Primitives {
    *
    * @throws TypeError, RangeError for an invalid name or count
    */
-  latch(place: Place, options: LatchOptions): CountDownLatch {
-    return new CountDownLatch(this.client, place, options);
+  latch(name: NameOrPath, options: LatchOptions): CountDownLatch {
+    return new CountDownLatch(this.client, name, options);
   }
 
   /**
@@ -159,12 +159,12 @@ export abstract class Primitives {
    * @throws TypeError, RangeError, InvalidValueError for an invalid name, path or option
    */
   config<Schema extends StandardSchema>(
-    place: Place,
+    name: NameOrPath,
     options: ConfigOptions<Schema, InferInput<Schema>> & { readonly schema: Schema },
   ): LiveValue<InferOutput<Schema>, InferInput<Schema>>;
   /** Creates a live configuration value without a schema. The `Value` type is not checked at runtime. */
   config<Value extends Json<Value>>(
-    place: Place,
+    name: NameOrPath,
     options?: { readonly fallback?: Value | undefined },
   ): LiveValue<Value>;
   /**
@@ -172,11 +172,11 @@ export abstract class Primitives {
    *   `{}`, and an object loses its methods.
    */
   config<Value extends NotJson<Value>>(
-    place: Place,
+    name: NameOrPath,
     options?: { readonly fallback?: Value | undefined },
   ): LiveValue<Value>;
-  config(place: Place, options: ConfigOptions = {}): LiveValue<unknown> {
-    return new LiveValue(this.client, place, options);
+  config(name: NameOrPath, options: ConfigOptions = {}): LiveValue<unknown> {
+    return new LiveValue(this.client, name, options);
   }
 
   /**
@@ -185,18 +185,18 @@ export abstract class Primitives {
    * @throws TypeError, RangeError for an invalid name, path or option
    */
   settings<Schema extends StandardSchema>(
-    place: Place,
+    name: NameOrPath,
     options: SettingsOptions<Schema> & { readonly schema: Schema },
   ): LiveSettings<InferOutput<Schema>, InferInput<Schema>>;
   /** Creates a live tree of settings without a schema. The `Value` type is not checked at runtime. */
-  settings<Value extends Json<Value>>(place: Place): LiveSettings<Value>;
+  settings<Value extends Json<Value>>(name: NameOrPath): LiveSettings<Value>;
   /**
    * @deprecated This type does not survive JSON serialization: a `Date` becomes a string, a `Map` becomes
    *   `{}`, and an object loses its methods.
    */
-  settings<Value extends NotJson<Value>>(place: Place): LiveSettings<Value>;
-  settings(place: Place, options: SettingsOptions = {}): LiveSettings<unknown> {
-    return new LiveSettings(this.client, place, options);
+  settings<Value extends NotJson<Value>>(name: NameOrPath): LiveSettings<Value>;
+  settings(name: NameOrPath, options: SettingsOptions = {}): LiveSettings<unknown> {
+    return new LiveSettings(this.client, name, options);
   }
 
   /**
@@ -266,28 +266,28 @@ export abstract class Primitives {
    * @throws TypeError for an invalid path
    */
   queue(
-    place: { readonly path: string },
+    target: { readonly path: string },
     options?: { readonly prioritized?: false | undefined },
   ): RecipeQueue;
   /** Creates an at-most-once priority queue that is compatible with Go's `recipes.PriorityQueue`. */
-  queue(place: { readonly path: string }, options: { readonly prioritized: true }): RecipePriorityQueue;
+  queue(target: { readonly path: string }, options: { readonly prioritized: true }): RecipePriorityQueue;
   /**
    * The signature that TypeScript infers from, and the only one that it explains if no overload matches. It has the
    * options of a job queue so that the error names a misspelled one.
    *
    * @hidden
    */
-  queue(place: Place, options: AnyQueueOptions & { readonly prioritized: true }): RecipePriorityQueue;
+  queue(name: NameOrPath, options: AnyQueueOptions & { readonly prioritized: true }): RecipePriorityQueue;
   queue(
-    place: Place,
+    name: NameOrPath,
     options: AnyQueueOptions & { readonly prioritized?: boolean | undefined } = {},
   ): Queue | RecipeQueue | RecipePriorityQueue {
     const { client } = this;
-    if (typeof place === 'string') return new Queue(client, place, options);
+    if (typeof name === 'string') return new Queue(client, name, options);
     checkOptions(options, ['prioritized'], 'queue({ path })');
     return options.prioritized
-      ? new RecipePriorityQueue(client, place.path)
-      : new RecipeQueue(client, place.path);
+      ? new RecipePriorityQueue(client, name.path)
+      : new RecipeQueue(client, name.path);
   }
 
   /**

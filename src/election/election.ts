@@ -1,6 +1,6 @@
 import { abortableRead, type AbortOptions, signalOf } from '../base/abort-options.js';
 import { toText } from '../base/bytes.js';
-import { type Place, placeName } from '../base/keys.js';
+import { type NameOrPath, placeName } from '../base/keys.js';
 import { namedCall } from '../base/name-call.js';
 import { checkNumber } from '../base/numbers.js';
 import { serializable } from '../base/serializable.js';
@@ -83,7 +83,7 @@ export class Election {
   readonly #acquirer: Acquirer;
 
   /** @internal Performs no I/O. @throws TypeError, RangeError for an invalid name */
-  constructor(client: ClientContext, place: Place) {
+  constructor(client: ClientContext, place: NameOrPath) {
     this.#client = client;
     this.#waitQueue = waitQueueOf(client.namespace, 'election', place);
     this.#format = typeof place === 'string' ? namedFormat : pathFormat;

@@ -1,5 +1,5 @@
 import { abortableRead, type AbortOptions } from '../base/abort-options.js';
-import { type Place, placeName } from '../base/keys.js';
+import { type NameOrPath, placeName } from '../base/keys.js';
 import { serializableMap } from '../base/serializable.js';
 import type { ClientContext } from '../core/context/client-context.js';
 import { Acquirer } from '../core/hold/acquirer.js';
@@ -39,11 +39,11 @@ export class MultiLock extends Lock<MultiHold> {
   readonly #mutexes: readonly { readonly name: string; readonly waitQueue: WaitQueue }[];
 
   /** @internal Performs no I/O. @throws TypeError, RangeError for invalid names or options */
-  constructor(client: ClientContext, places: readonly Place[], options: LockOptions = {}) {
+  constructor(client: ClientContext, places: readonly NameOrPath[], options: LockOptions = {}) {
     if (!Array.isArray(places) || places.length === 0)
       throw new TypeError('a multi-lock requires a non-empty array of names');
     const byPrefix = new Map(
-      places.map((place: Place) => {
+      places.map((place: NameOrPath) => {
         const waitQueue = lockWaitQueue(client, place, options);
         return [waitQueue.prefix, { waitQueue, name: placeName(place) }] as const;
       }),

@@ -1,6 +1,6 @@
 import { abortableRead, type AbortOptions } from '../base/abort-options.js';
 import { toText } from '../base/bytes.js';
-import { delayKey, type Place, placeName } from '../base/keys.js';
+import { delayKey, type NameOrPath, placeName } from '../base/keys.js';
 import { serializable } from '../base/serializable.js';
 import type { ClientContext } from '../core/context/client-context.js';
 import { Acquirer } from '../core/hold/acquirer.js';
@@ -64,7 +64,7 @@ export class Mutex extends Lock<Hold> {
   readonly #waitQueue: WaitQueue;
 
   /** @internal Performs no I/O. @throws TypeError, RangeError for an invalid name or option */
-  constructor(client: ClientContext, place: Place, options: LockOptions = {}) {
+  constructor(client: ClientContext, place: NameOrPath, options: LockOptions = {}) {
     const waitQueue = lockWaitQueue(client, place, options);
     const { reentrant = false } = options;
     const acquirer = new Acquirer(client, {
@@ -139,7 +139,7 @@ export function mutexState(
  */
 export function lockWaitQueue(
   { namespace, runtime, lockDelayClock }: ClientContext,
-  place: Place,
+  place: NameOrPath,
   options: LockOptions,
 ): WaitQueue {
   const waitQueue = waitQueueOf(namespace, 'mutex', place);

@@ -1,7 +1,7 @@
 import { abortableRead, type AbortOptions } from '../base/abort-options.js';
 import { boundMethod } from '../base/bound-method.js';
 import { AlreadyHeldError } from '../base/errors.js';
-import { type Place, placeName } from '../base/keys.js';
+import { type NameOrPath, placeName } from '../base/keys.js';
 import { serializable } from '../base/serializable.js';
 import { checkOptions, raceSignal } from '../base/wait.js';
 import type { ClientContext } from '../core/context/client-context.js';
@@ -56,7 +56,7 @@ export class RwLock {
   readonly #acquirer: Acquirer;
 
   /** @internal Performs no I/O. @throws TypeError, RangeError for an invalid name or option */
-  constructor(client: ClientContext, place: Place, options: ReentrantOptions = {}) {
+  constructor(client: ClientContext, place: NameOrPath, options: ReentrantOptions = {}) {
     const waitQueue = waitQueueOf(client.namespace, 'rwLock', place);
     checkOptions(options, ['reentrant'], waitQueue.title);
     checkReentrant(options, waitQueue.title);

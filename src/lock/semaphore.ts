@@ -1,6 +1,6 @@
 import { abortableRead, type AbortOptions, signalOf } from '../base/abort-options.js';
 import { ConflictError } from '../base/errors.js';
-import { type Place, placeName } from '../base/keys.js';
+import { type NameOrPath, placeName } from '../base/keys.js';
 import { checkIntegerRange } from '../base/numbers.js';
 import { serializable } from '../base/serializable.js';
 import { checkOptions } from '../base/wait.js';
@@ -86,7 +86,7 @@ export class Semaphore {
   readonly #acquirer: Acquirer;
 
   /** @internal Performs no I/O. @throws TypeError, RangeError for an invalid name or limit */
-  constructor(client: ClientContext, place: Place, options: SemaphoreOptions = {}) {
+  constructor(client: ClientContext, place: NameOrPath, options: SemaphoreOptions = {}) {
     const { prefix, title } = waitQueueOf(client.namespace, 'semaphore', place);
     checkOptions(options, ['limit'], title);
     this.#client = client;

@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest';
-import type { Conclave, Place } from '../../src/index.js';
+import type { Conclave, NameOrPath } from '../../src/index.js';
 import { World } from '../../src/testing/index.js';
 import { outcome } from '../lock/observe.js';
 
-const kinds: readonly (readonly [string, (client: Conclave, place: Place) => unknown])[] = [
+const kinds: readonly (readonly [string, (client: Conclave, place: NameOrPath) => unknown])[] = [
   ['gate', (client, place) => client.gate(place)],
   ['latch', (client, place) => client.latch(place, { count: 2 })],
   ['doubleBarrier', (client, place) => client.doubleBarrier(place, { parties: 2 })],
@@ -15,7 +15,7 @@ describe('argument validation before any request', () => {
     await using world = await World.open();
     const client = await world.client();
     for (const place of ['', '\ud800', { path: '' }, { path: '\ud800' }, { path: 5 }, null, undefined, 5, {}])
-      expect(() => make(client, place as Place)).toThrow(TypeError);
+      expect(() => make(client, place as NameOrPath)).toThrow(TypeError);
     expect(() => make(client, 'x'.repeat(513))).toThrow(RangeError);
     expect(world.calls(client)).toEqual([]);
   });

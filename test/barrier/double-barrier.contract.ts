@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import type { Place } from '../../src/index.js';
+import type { NameOrPath } from '../../src/index.js';
 import { waitQueuePrefix } from '../../src/base/keys.js';
 import { places, Order, Harness, until } from '../lock/harness.js';
 import { outcome } from '../lock/observe.js';
@@ -10,7 +10,7 @@ export function doubleBarrierContract(start: () => Promise<Backend>): void {
   const harness = Harness.on(start);
 
   describe.each(places)('a double barrier %s', (_, newPlace) => {
-    const at = (parties: number, place: Place = newPlace()) => {
+    const at = (parties: number, place: NameOrPath = newPlace()) => {
       const start = waitQueuePrefix('conclave', 'double-barrier', place);
       const count = async (): Promise<number> => (await harness.keysBelow(`${start}in/`)).length;
       return {

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import type { Gate, Place } from '../../src/index.js';
+import type { Gate, NameOrPath } from '../../src/index.js';
 import { gateKey } from '../../src/base/keys.js';
 import { places, Order, Harness, until } from '../lock/harness.js';
 import { outcome } from '../lock/observe.js';
@@ -10,7 +10,7 @@ export function gateContract(start: () => Promise<Backend>): void {
   const harness = Harness.on(start);
 
   describe.each(places)('a gate %s', (_, newPlace) => {
-    const at = (place: Place = newPlace()): { one: Gate; other: Gate; key: string } => ({
+    const at = (place: NameOrPath = newPlace()): { one: Gate; other: Gate; key: string } => ({
       one: harness.one.gate(place),
       other: harness.other.gate(place),
       key: gateKey('conclave', place),

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import type { CountDownLatch, Place } from '../../src/index.js';
+import type { CountDownLatch, NameOrPath } from '../../src/index.js';
 import { waitQueuePrefix } from '../../src/base/keys.js';
 import { places, Order, Harness } from '../lock/harness.js';
 import { outcome } from '../lock/observe.js';
@@ -12,7 +12,7 @@ export function latchContract(start: () => Promise<Backend>): void {
   describe.each(places)('a latch %s', (_, newPlace) => {
     const at = (
       count: number,
-      place: Place = newPlace(),
+      place: NameOrPath = newPlace(),
     ): { one: CountDownLatch; other: CountDownLatch; start: string } => ({
       one: harness.one.latch(place, { count }),
       other: harness.other.latch(place, { count }),

@@ -4,7 +4,7 @@ import {
   decodeName,
   encodeName,
   waitQueuePrefix,
-  type Place,
+  type NameOrPath,
   sessionKey,
 } from '../../src/base/keys.js';
 
@@ -26,7 +26,7 @@ describe('names', () => {
   it.each(['', 7, null, undefined, {}, { path: '' }, { path: 7 }, 'a\uD800', { path: '\uDFFF' }])(
     'reject %o',
     (place) => {
-      expect(() => waitQueuePrefix('ns', 'lock', place as Place)).toThrow(TypeError);
+      expect(() => waitQueuePrefix('ns', 'lock', place as NameOrPath)).toThrow(TypeError);
     },
   );
 

@@ -1,5 +1,11 @@
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { connect, type ConnectOptions, type Place, type Hold, type WaitQueueKind } from '../../src/index.js';
+import {
+  connect,
+  type ConnectOptions,
+  type NameOrPath,
+  type Hold,
+  type WaitQueueKind,
+} from '../../src/index.js';
 import { World } from '../../src/testing/index.js';
 import { outcome } from './observe.js';
 import { useVirtualClock } from '../support/virtual-clock.js';
@@ -61,8 +67,8 @@ describe('argument validation before any request', () => {
     await using world = await World.open();
     const client = await world.client();
 
-    expect(() => client.mutex(place as Place)).toThrow(TypeError);
-    expect(() => client.mutex(place as Place)).toThrow('{ path }');
+    expect(() => client.mutex(place as NameOrPath)).toThrow(TypeError);
+    expect(() => client.mutex(place as NameOrPath)).toThrow('{ path }');
   });
 
   it('run rejects a callback that is not a function', async () => {
@@ -173,6 +179,6 @@ describe('argument validation before any request', () => {
 
 interface Args {
   readonly kind: WaitQueueKind;
-  readonly place: Place;
+  readonly place: NameOrPath;
   readonly options: { readonly reason: string };
 }

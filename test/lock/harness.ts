@@ -2,7 +2,7 @@ import { randomUUID } from 'node:crypto';
 import { afterAll, beforeAll, expect } from 'vitest';
 import { systemRuntime } from '../../src/base/runtime.js';
 import { Conclave } from '../../src/client/conclave.js';
-import type { Place } from '../../src/index.js';
+import type { NameOrPath } from '../../src/index.js';
 import { prefix } from '../../src/store/model/operations.js';
 import type { Backend } from '../store/contract.js';
 import { eventually } from '../support/eventually.js';
@@ -61,7 +61,7 @@ export class Harness {
 }
 
 /** The ways to identify a lock. Each call returns an unused name or path. */
-export const places: readonly (readonly [string, () => Place])[] = [
+export const places: readonly (readonly [string, () => NameOrPath])[] = [
   ['with a name', () => `a/${randomUUID()}`],
   ['with a path', () => ({ path: `/shared/${randomUUID()}` })],
 ];

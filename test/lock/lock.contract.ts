@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import type { Conclave, Hold, Place, WaitOptions } from '../../src/index.js';
+import type { Conclave, Hold, NameOrPath, WaitOptions } from '../../src/index.js';
 import { put } from '../../src/index.js';
 import { outcome } from './observe.js';
 import { Order, places, type Harness, until } from './harness.js';
@@ -12,9 +12,9 @@ export interface Exclusive {
 }
 
 export interface Subject {
-  readonly of: (conclave: Conclave, place: Place) => Exclusive;
+  readonly of: (conclave: Conclave, place: NameOrPath) => Exclusive;
   /** Returns the number of tickets in its wait queue, including those of holders. */
-  readonly ticketCount: (conclave: Conclave, place: Place) => Promise<number>;
+  readonly ticketCount: (conclave: Conclave, place: NameOrPath) => Promise<number>;
 }
 
 /** Defines the tests that every lock must pass on every backend. */
@@ -241,7 +241,7 @@ export function lockContract(harness: Harness, { of, ticketCount }: Subject): vo
     expect(await outcome(lock.run('work' as never))).toBeInstanceOf(TypeError);
     expect(await outcome(lock.acquire({ signal: AbortSignal.abort('enough') }))).toBe('enough');
     for (const bad of ['', '\ud800', { path: '' }, null, 5, {}])
-      expect(() => of(harness.one, bad as Place)).toThrow(TypeError);
+      expect(() => of(harness.one, bad as NameOrPath)).toThrow(TypeError);
     expect(() => of(harness.one, 'x'.repeat(513))).toThrow(RangeError);
   });
 }

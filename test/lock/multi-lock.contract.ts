@@ -1,6 +1,6 @@
 import { randomUUID } from 'node:crypto';
 import { describe, expect, it } from 'vitest';
-import { compare, type Conclave, type Place, put } from '../../src/index.js';
+import { compare, type Conclave, type NameOrPath, put } from '../../src/index.js';
 import type { Backend } from '../store/contract.js';
 import { lockContract } from './lock.contract.js';
 import { outcome } from './observe.js';
@@ -9,11 +9,11 @@ import { Order, places, Harness, until } from './harness.js';
 /** Defines the tests that a multi-lock must pass on every backend. */
 export function multiLockContract(start: () => Promise<Backend>): void {
   const harness = Harness.on(start);
-  const ticketCount = async (conclave: Conclave, place: Place): Promise<number> => {
+  const ticketCount = async (conclave: Conclave, place: NameOrPath): Promise<number> => {
     const { holder, waiters } = await conclave.mutex(place).inspect();
     return (holder ? 1 : 0) + waiters.length;
   };
-  const untilTickets = (place: Place, count: number): Promise<void> =>
+  const untilTickets = (place: NameOrPath, count: number): Promise<void> =>
     until(() => ticketCount(harness.one, place), count);
 
   describe('a set of one', () =>
@@ -215,7 +215,7 @@ export function multiLockContract(start: () => Promise<Backend>): void {
   });
 
   it('rejects an invalid or overlapping list of names', () => {
-    const of = (names: unknown) => (): unknown => harness.one.multiLock(names as Place[]);
+    const of = (names: unknown) => (): unknown => harness.one.multiLock(names as NameOrPath[]);
     for (const bad of [[], 'a', null, undefined, 5, [''], [null], [{ path: '' }], ['a', '\ud800']])
       expect(of(bad)).toThrow(TypeError);
     expect(of(['x'.repeat(513)])).toThrow(RangeError);
@@ -229,7 +229,7 @@ export function multiLockContract(start: () => Promise<Backend>): void {
 }
 
 /** Returns two more names or paths derived from `place`. */
-function siblingsOf(place: Place): readonly Place[] {
+function siblingsOf(place: NameOrPath): readonly NameOrPath[] {
   return ['x', 'y'].map((end) =>
     typeof place === 'string' ? `${place}-${end}` : { path: `${place.path}-${end}` },
   );

@@ -1,6 +1,6 @@
 import { setImmediate as letOthersRun } from 'node:timers/promises';
 import { describe, expect, it } from 'vitest';
-import type { Place, RwLock, RwLockState } from '../../src/index.js';
+import type { NameOrPath, RwLock, RwLockState } from '../../src/index.js';
 import type { Backend } from '../store/contract.js';
 import { lockContract } from './lock.contract.js';
 import { outcome } from './observe.js';
@@ -22,7 +22,7 @@ export function rwLockContract(start: () => Promise<Backend>): void {
 
   describe.each(places)('a read/write lock %s', (_, newPlace) => {
     const at = (
-      place: Place = newPlace(),
+      place: NameOrPath = newPlace(),
     ): { one: RwLock; other: RwLock; untilTickets: (count: number) => Promise<void> } => {
       const one = harness.one.rwLock(place);
       return {

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import type { Place, Semaphore, SemaphoreOptions, SemaphoreState } from '../../src/index.js';
+import type { NameOrPath, Semaphore, SemaphoreOptions, SemaphoreState } from '../../src/index.js';
 import { waitQueuePrefix } from '../../src/base/keys.js';
 import type { Backend } from '../store/contract.js';
 import { lockContract } from './lock.contract.js';
@@ -23,7 +23,7 @@ export function semaphoreContract(start: () => Promise<Backend>): void {
   describe.each(places)('a semaphore %s', (_, newPlace) => {
     const at = (
       options: SemaphoreOptions = {},
-      place: Place = newPlace(),
+      place: NameOrPath = newPlace(),
     ): { one: Semaphore; other: Semaphore; untilTickets: (count: number) => Promise<void> } => {
       const one = harness.one.semaphore(place, options);
       return {

@@ -1,8 +1,15 @@
 import { expect } from 'vitest';
-import { type Conclave, type KeyValue, type Place, prefix, type Store, toText } from '../../src/index.js';
+import {
+  type Conclave,
+  type KeyValue,
+  type NameOrPath,
+  prefix,
+  type Store,
+  toText,
+} from '../../src/index.js';
 
 /** Makes every client acquire a mutex several times in a row, and checks exclusion and ticket order. */
-export async function takeTurns(clients: readonly Conclave[], place: Place, rounds = 5): Promise<void> {
+export async function takeTurns(clients: readonly Conclave[], place: NameOrPath, rounds = 5): Promise<void> {
   let holders = 0;
   let lastToken = 0n;
   await Promise.all(
@@ -25,7 +32,7 @@ export async function handOverKeys(store: Store, namespace = 'conclave'): Promis
 }
 
 /** Takes turns until a release has written a hand-over notice. Needs at least three clients. */
-export async function untilHandedOver(clients: readonly Conclave[], place: Place): Promise<void> {
+export async function untilHandedOver(clients: readonly Conclave[], place: NameOrPath): Promise<void> {
   const { store } = clients[0]!;
   const { revision } = (await store.get('conclave/session/')).header;
   const isNotice = ({ value, modRevision }: KeyValue): boolean =>

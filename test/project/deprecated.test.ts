@@ -12,7 +12,9 @@ import {
   type JobHappening,
   type LineKind,
   type MemberList,
+  type NameOrPath,
   type Pass,
+  type Place,
   prefix,
   put,
   type QueueChange,
@@ -36,6 +38,7 @@ it('the deprecated type names still work', async () => {
   expectTypeOf<Answer<{ count: number }>>().toEqualTypeOf<WithHeader<{ count: number }>>();
   expectTypeOf<FoundationOptions>().toEqualTypeOf<CustomTransportOptions>();
   expectTypeOf<FirstAnswerOptions>().toEqualTypeOf<FirstResponseOptions>();
+  expectTypeOf<Place>().toEqualTypeOf<NameOrPath>();
   await using conclave = await connect('memory:');
   const round: Trip = await conclave.cyclicBarrier('b', { parties: 1 }).wait();
   const sameRound: BarrierRound = round;

@@ -1,6 +1,6 @@
 import { once } from 'node:events';
 
-import type { Conclave, Place } from '../../src/index.js';
+import type { Conclave, NameOrPath } from '../../src/index.js';
 import { runCoordinator } from '../../src/integrations/node-cron/index.js';
 import { relayOutbox } from '../../src/integrations/outbox/index.js';
 
@@ -15,7 +15,7 @@ async function firstOf<T>(iterable: AsyncIterable<T>): Promise<T | undefined> {
 /** A name that has to be escaped. */
 const name = 'a/b c';
 
-const lock = async (conclave: Conclave, place: Place): Promise<void> => {
+const lock = async (conclave: Conclave, place: NameOrPath): Promise<void> => {
   const mutex = conclave.mutex(place);
   const hold = await mutex.acquire();
   await mutex.inspect();
@@ -24,7 +24,7 @@ const lock = async (conclave: Conclave, place: Place): Promise<void> => {
   await next.release();
 };
 
-const elect = async (conclave: Conclave, place: Place): Promise<void> => {
+const elect = async (conclave: Conclave, place: NameOrPath): Promise<void> => {
   const election = conclave.election(place);
   const leadership = await election.campaign('one');
   await leadership.proclaim('two');
@@ -33,7 +33,7 @@ const elect = async (conclave: Conclave, place: Place): Promise<void> => {
   await leadership.resign();
 };
 
-const guardGate = async (conclave: Conclave, place: Place): Promise<void> => {
+const guardGate = async (conclave: Conclave, place: NameOrPath): Promise<void> => {
   const gate = conclave.gate(place);
   await gate.close();
   await Promise.all([gate.wait(), gate.open()]);

@@ -3,7 +3,7 @@ import { toBytes, toText } from '../../base/bytes.js';
 import { weakMemo } from '../../base/collections.js';
 import {
   encodeName,
-  type Place,
+  type NameOrPath,
   placeText,
   ticketNameIn,
   type WaitQueueFolder,
@@ -45,7 +45,7 @@ export class BarrierKeys {
   readonly #departures: string;
 
   /** @throws TypeError, RangeError for an invalid name or path */
-  constructor(namespace: string, kind: RoundBarrierKind, place: Place) {
+  constructor(namespace: string, kind: RoundBarrierKind, place: NameOrPath) {
     this.prefix = waitQueuePrefix(namespace, folders[kind], place);
     this.title = `${kind} ${placeText(place)}`;
     this.arrivals = `${this.prefix}in/`;

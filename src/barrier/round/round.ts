@@ -12,7 +12,7 @@
  */
 import { toText } from '../../base/bytes.js';
 import { BrokenBarrierError, ConflictError, isConclaveError } from '../../base/errors.js';
-import { type Place, ticketNameIn } from '../../base/keys.js';
+import { type NameOrPath, ticketNameIn } from '../../base/keys.js';
 import { checkIntegerRange } from '../../base/numbers.js';
 import { checkOptions, noResponse, raceWithGrace, type Wait, withGrace } from '../../base/wait.js';
 import type { ClientContext } from '../../core/context/client-context.js';
@@ -444,7 +444,7 @@ async function depart(party: Party, ticket: Ticket, entered: TrippedRound): Prom
 /** @throws TypeError, RangeError for an invalid name, path or number of parties */
 export function defineBarrier(
   client: ClientContext,
-  place: Place,
+  place: NameOrPath,
   { kind, options }: { readonly kind: RoundBarrierKind; readonly options: BarrierOptions },
 ): Barrier {
   checkOptions(options, ['parties'], 'barrier');

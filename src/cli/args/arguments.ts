@@ -1,6 +1,6 @@
 import { parseArgs } from 'node:util';
 import { didYouMean } from '../../base/did-you-mean.js';
-import type { Place } from '../../index.js';
+import type { NameOrPath } from '../../index.js';
 import { commonOptions, type CommonValues } from './connection.js';
 import { oneLine, usageError } from '../failure.js';
 import { warn } from '../io/printing.js';
@@ -28,7 +28,7 @@ export interface Arguments<Operands extends readonly string[], Own extends Optio
   readonly operands: {
     readonly [I in keyof Operands]: Operand<
       Operands[I],
-      I extends '0' ? ('path' extends keyof Own ? Place : string) : string
+      I extends '0' ? ('path' extends keyof Own ? NameOrPath : string) : string
     >;
   };
   readonly options: OptionValues<Own>;

@@ -3,7 +3,7 @@ import {
   type Conclave,
   isConclaveError,
   type LockDelayInfo,
-  type Place,
+  type NameOrPath,
   type TicketInfo,
 } from '../../index.js';
 import { type Command, command } from '../command.js';
@@ -55,7 +55,7 @@ queue, so for a holder it can be earlier than the acquisition. On a terminal, HE
   },
 });
 
-async function lockDelayOf(conclave: Conclave, place: Place): Promise<LockDelayInfo | undefined> {
+async function lockDelayOf(conclave: Conclave, place: NameOrPath): Promise<LockDelayInfo | undefined> {
   try {
     return (await conclave.mutex(place, { lockDelayMs: 0 }).inspect()).lockDelay;
   } catch (error) {

@@ -1,4 +1,4 @@
-import type { Candidate, Conclave, WaitQueueKind, Place, TicketInfo } from '../../index.js';
+import type { Candidate, Conclave, WaitQueueKind, NameOrPath, TicketInfo } from '../../index.js';
 import type { ValueOption } from '../args/option.js';
 import { oneOf } from '../args/option-values.js';
 
@@ -18,7 +18,7 @@ export interface Inspection {
 }
 
 const inspections: Readonly<
-  Record<WaitQueueKind, (conclave: Conclave, place: Place) => Promise<Inspection>>
+  Record<WaitQueueKind, (conclave: Conclave, place: NameOrPath) => Promise<Inspection>>
 > = {
   mutex: async (conclave, place) => {
     const { holder, ...state } = await conclave.mutex(place).inspect();
@@ -56,14 +56,18 @@ export interface KindInUse extends Inspection {
   readonly kind: WaitQueueKind;
 }
 
-export async function inspectKind(conclave: Conclave, kind: WaitQueueKind, place: Place): Promise<KindInUse> {
+export async function inspectKind(
+  conclave: Conclave,
+  kind: WaitQueueKind,
+  place: NameOrPath,
+): Promise<KindInUse> {
   return { kind, ...(await inspections[kind](conclave, place)) };
 }
 
 /**
  * Returns every kind that is in use under this name. For example, a lock and an election can share a name.
  */
-export async function kindsInUse(conclave: Conclave, place: Place): Promise<readonly KindInUse[]> {
+export async function kindsInUse(conclave: Conclave, place: NameOrPath): Promise<readonly KindInUse[]> {
   const all = await Promise.all(allKinds.map((kind) => inspectKind(conclave, kind, place)));
   return all.filter(isInUse);
 }

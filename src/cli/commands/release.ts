@@ -3,7 +3,7 @@ import {
   type Conclave,
   isConclaveError,
   type WaitQueueKind,
-  type Place,
+  type NameOrPath,
   type TicketInfo,
 } from '../../index.js';
 import { type Command, command } from '../command.js';
@@ -105,7 +105,7 @@ the notification arrives, so the system that it writes to should check the fenci
  * @throws Failure if several kinds are in use under the name, because releasing the wrong one would be
  *   harmful
  */
-async function onlyKindInUse(conclave: Conclave, place: Place): Promise<WaitQueueKind> {
+async function onlyKindInUse(conclave: Conclave, place: NameOrPath): Promise<WaitQueueKind> {
   // A path does not reveal the kind of resource.
   if (typeof place !== 'string') return 'mutex';
   const [first, ...others] = await kindsInUse(conclave, place);
@@ -115,7 +115,7 @@ async function onlyKindInUse(conclave: Conclave, place: Place): Promise<WaitQueu
   throw usageError(`${JSON.stringify(place)} is in use as several kinds (${words}). Select one with --kind`);
 }
 
-async function warnNotHeld(conclave: Conclave, place: Place): Promise<void> {
+async function warnNotHeld(conclave: Conclave, place: NameOrPath): Promise<void> {
   const folders = ['lock', 'rw', 'semaphore', 'election'] as const;
   const siblings = folders.map((folder) => folderPrefix(conclave.namespace, folder));
   warn(await withHints(conclave, `${JSON.stringify(nameOf(place))} is not held`, { place, siblings }));

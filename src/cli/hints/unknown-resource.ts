@@ -1,5 +1,5 @@
 import { configKey, folderPrefix, gateKey, waitQueuePrefix } from '../../base/keys.js';
-import { type Conclave, type KeyRange, type Place, prefix, range } from '../../index.js';
+import { type Conclave, type KeyRange, type NameOrPath, prefix, range } from '../../index.js';
 import { QueueLayout } from '../../queue/model/keys.js';
 import { exitStatus, Failure } from '../failure.js';
 import { nameOf, warn } from '../io/printing.js';
@@ -9,11 +9,11 @@ import { similarNameHint } from './similar-names.js';
 /** A resource that a command changes, and that is expected to exist already. */
 export type Resource =
   | { readonly kind: 'queue'; readonly name: string; readonly group?: string | undefined }
-  | { readonly kind: 'semaphore' | 'latch' | 'gate' | 'config'; readonly place: Place };
+  | { readonly kind: 'semaphore' | 'latch' | 'gate' | 'config'; readonly place: NameOrPath };
 
 /** How to find out whether a resource exists, and what to report if it does not. */
 interface Lookup {
-  readonly place: Place;
+  readonly place: NameOrPath;
   /** The resource exists if there is a key in any of these. */
   readonly ranges: readonly (string | KeyRange)[];
   /** The prefix under which resources of this kind are stored by name. */
@@ -41,7 +41,7 @@ export async function notFoundInQueue(conclave: Conclave, name: string, nothing:
 export async function withHints(
   conclave: Conclave,
   nothing: string,
-  { place, siblings }: { readonly place: Place; readonly siblings: readonly string[] },
+  { place, siblings }: { readonly place: NameOrPath; readonly siblings: readonly string[] },
 ): Promise<string> {
   if (typeof place !== 'string') return nothing;
   return `${nothing} ${await namespaceHint(conclave)}${await similarNameHint(conclave, place, siblings)}`;

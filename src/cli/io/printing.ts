@@ -1,6 +1,6 @@
 import { durationText } from '../../base/format.js';
 import { stringifyDeep } from '../../base/json.js';
-import type { Candidate, Holder, Place, TicketInfo } from '../../index.js';
+import type { Candidate, Holder, NameOrPath, TicketInfo } from '../../index.js';
 import { oneLine } from '../failure.js';
 
 /** Prints a value as one line of JSON. */
@@ -88,7 +88,7 @@ export function formatHolder(holder: Holder | undefined, owner?: string): string
 }
 
 /** Returns the name or path as the user typed it. */
-export function nameOf(place: Place): string {
+export function nameOf(place: NameOrPath): string {
   return typeof place === 'string' ? place : place.path;
 }
 

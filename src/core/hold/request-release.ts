@@ -1,7 +1,7 @@
 import { abortableWrites, type AbortOptions } from '../../base/abort-options.js';
 import { toText } from '../../base/bytes.js';
 import { isConclaveError, UnsupportedError } from '../../base/errors.js';
-import { messageKey, type Place, sessionKey, ticketNameIn } from '../../base/keys.js';
+import { messageKey, type NameOrPath, sessionKey, ticketNameIn } from '../../base/keys.js';
 import { checkInt64 } from '../../base/numbers.js';
 import { checkOptions, checkSharedTimeout, checkSignal, type Wait } from '../../base/wait.js';
 import { compare, type Op, prefix, put, remove } from '../../store/model/operations.js';
@@ -57,7 +57,7 @@ export interface ForceReleaseOptions extends AbortOptions {
 export async function requestRelease(
   client: ClientContext,
   kind: WaitQueueKind,
-  place: Place,
+  place: NameOrPath,
   options: RequestReleaseOptions,
 ): Promise<TicketInfo[]> {
   const waitQueue = waitQueueOf(client.namespace, checkKind(kind), place);
@@ -93,7 +93,7 @@ export async function requestRelease(
 export async function forceRelease(
   client: ClientContext,
   kind: WaitQueueKind,
-  place: Place,
+  place: NameOrPath,
   options: ForceReleaseOptions,
 ): Promise<TicketInfo | undefined> {
   const waitQueue = waitQueueOf(client.namespace, checkKind(kind), place);
@@ -200,7 +200,7 @@ async function commitIfTicketExists(
 interface Target {
   readonly waitQueue: WaitQueue;
   readonly kind: WaitQueueKind;
-  readonly place: Place;
+  readonly place: NameOrPath;
 }
 
 async function readWaitQueue(

@@ -1,4 +1,4 @@
-import { type WaitQueueFolder, waitQueuePrefix, type Place, placeText } from '../../base/keys.js';
+import { type WaitQueueFolder, waitQueuePrefix, type NameOrPath, placeText } from '../../base/keys.js';
 import { WaitQueue, type WaitQueueSpec } from './wait-queue.js';
 import {
   divide,
@@ -54,7 +54,7 @@ export function checkKind(kind: WaitQueueKind): WaitQueueKind {
 export function waitQueueOf(
   namespace: string,
   kind: WaitQueueKind,
-  place: Place,
+  place: NameOrPath,
   spec: Partial<WaitQueueSpec> = {},
 ): WaitQueue {
   const { folder, title } = waitQueueKinds[kind];

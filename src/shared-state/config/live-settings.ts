@@ -3,7 +3,7 @@ import type { Reporter } from '../../base/reporter.js';
 import type { InvalidValueError } from '../../base/errors.js';
 import { allInTurns, mapInTurns } from '../../base/in-turns.js';
 import type { Runtime } from '../../base/runtime.js';
-import { configKey, type Place, placeText } from '../../base/keys.js';
+import { configKey, type NameOrPath, placeText } from '../../base/keys.js';
 import type { InputOf, OutputOf } from '../../base/schema.js';
 import { serializable, serializableMap } from '../../base/serializable.js';
 import type { WaitOptions } from '../../base/wait.js';
@@ -115,7 +115,7 @@ export class LiveSettings<Value, Input = Value> implements AsyncDisposable {
    * @internal Performs no I/O.
    * @throws TypeError, RangeError for an invalid name, path or option
    */
-  constructor(client: ClientContext, place: Place, options: SettingsOptions = {}) {
+  constructor(client: ClientContext, place: NameOrPath, options: SettingsOptions = {}) {
     this.#title = `settings ${placeText(place)}`;
     this.prefix = `${configKey(client.namespace, place)}/`;
     checkConfigOptions(options, ['schema'], this.#title);

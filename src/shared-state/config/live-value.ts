@@ -1,6 +1,6 @@
 import type { Reporter } from '../../base/reporter.js';
 import { type InvalidValueError, NotFoundError } from '../../base/errors.js';
-import { configKey, type Place, placeText } from '../../base/keys.js';
+import { configKey, type NameOrPath, placeText } from '../../base/keys.js';
 import type { InputOf, OutputOf } from '../../base/schema.js';
 import type { WaitOptions } from '../../base/wait.js';
 import type { ClientContext } from '../../core/context/client-context.js';
@@ -66,7 +66,7 @@ export class LiveValue<Value, Input = Value> implements AsyncDisposable {
    * @internal Performs no I/O.
    * @throws TypeError, RangeError for an invalid name, path or option
    */
-  constructor(client: ClientContext, place: Place, options: ConfigOptions = {}) {
+  constructor(client: ClientContext, place: NameOrPath, options: ConfigOptions = {}) {
     this.#title = `config ${placeText(place)}`;
     this.key = configKey(client.namespace, place);
     checkConfigOptions(options, ['schema', 'fallback'], this.#title);

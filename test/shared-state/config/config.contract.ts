@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { type LiveValue, NotFoundError, type Place, put } from '../../../src/index.js';
+import { type LiveValue, NotFoundError, type NameOrPath, put } from '../../../src/index.js';
 import { configKey } from '../../../src/base/keys.js';
 import { places, Harness } from '../../lock/harness.js';
 import { outcome } from '../../lock/observe.js';
@@ -19,7 +19,7 @@ export function configContract(start: () => Promise<Backend>): void {
 
   describe.each(places)('a live value %s', (_, newPlace) => {
     const at = (
-      place: Place = newPlace(),
+      place: NameOrPath = newPlace(),
     ): Record<'one' | 'other', LiveValue<Limits, LimitsInput>> & {
       key: string;
       raw: (text: string) => Promise<unknown>;
