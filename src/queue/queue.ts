@@ -392,7 +392,12 @@ export class Queue<T = unknown, Result = unknown> {
    *
    * @throws the same errors as with a value
    */
-  async schedule(name: string, when: null extends InputOf<T> ? Timing | string : never): Promise<Schedule>;
+  async schedule(
+    name: string,
+    when: null extends InputOf<T>
+      ? Timing | string
+      : string & { readonly 'pass the job value as the third argument': never },
+  ): Promise<Schedule>;
   /**
    * Creates or updates a schedule, which enqueues a job at each occurrence until you call `unschedule`.
    * `when` is a cron expression in UTC, one with a time zone such as
@@ -606,8 +611,21 @@ export class Queue<T = unknown, Result = unknown> {
   async jobs<State extends keyof JobsByState>(
     options: JobsOptions<State> & AbortOptions & { readonly state: State },
   ): Promise<JobPage<JobsByState[State]>>;
-  /** The signature that TypeScript infers from. @hidden */
+  /** The signature that all queues share, for such a call without a state. @hidden */
   async jobs(options?: JobsOptions<JobInfo['state'] | 'waiting'> & AbortOptions): Promise<JobPage>;
+  /**
+   * The signature that TypeScript infers from, and the only one that it explains if none matches. Inference uses the
+   * constraint of `IsInferred`, and gets the previous signature. A call uses the default, so its error lists all states.
+   *
+   * @hidden
+   */
+  // oxlint-disable-next-line typescript/no-unnecessary-type-parameters
+  async jobs<IsInferred extends boolean = false>(
+    options?: true extends IsInferred
+      ? JobsOptions<JobInfo['state'] | 'waiting'> & AbortOptions
+      : Omit<JobsOptions, 'state'> &
+          AbortOptions & { readonly state: JobInfo['state'] | 'waiting' | JobEnd['state'] },
+  ): Promise<JobPage>;
   async jobs(options: JobsOptions<keyof JobsByState> & AbortOptions = {}): Promise<JobPage<unknown>> {
     this.#client.closing.throwIfAborted();
     const what = this.#title('jobs');
