@@ -29,13 +29,17 @@ export interface JobInfo<Value = unknown> {
   readonly enqueuedAt: Date;
   /** The earliest time the job can run. Set for a `delayed` job, and for a `held` job that has a due time. */
   readonly runAt: Date | undefined;
+  /** The `expiresAt` that the job was enqueued with, if any. `deadLetters.retry` removes it. */
+  readonly expiresAt?: Date | undefined;
   /** The ids of the dependencies of a `held` job. Some of them may have finished already. */
   readonly after: readonly string[] | undefined;
-  /**
-   * The maximum number of failed attempts. `failures` counts the attempts that have failed, and `crashes`
-   * counts the workers lost while running the job.
-   */
+  /** The value of `maxAttempts`. Prefer that field, because `attempts` of a finished job is `attemptsMade`. */
   readonly attempts: number;
+  /** The maximum number of failed attempts. Conclave always sets it on an unfinished job. */
+  readonly maxAttempts?: number | undefined;
+  /** The sum of `failures` and `crashes`, which excludes a running attempt. Conclave always sets it. */
+  readonly attemptsMade?: number | undefined;
+  /** The number of attempts that have failed. */
   readonly failures: number;
   /** The number of lost workers, including those that do not count toward `maxCrashes`. */
   readonly crashes: number;
@@ -47,7 +51,7 @@ export interface JobInfo<Value = unknown> {
   readonly running: RunningJob | undefined;
   /** The run that `replace` requested while this job was running. It is enqueued when this job finishes. */
   readonly nextRun?:
-    | Pick<JobInfo<Value>, 'value' | 'priority' | 'group' | 'enqueuedAt' | 'runAt'>
+    | Pick<JobInfo<Value>, 'value' | 'priority' | 'group' | 'enqueuedAt' | 'runAt' | 'expiresAt'>
     | undefined;
 }
 
@@ -86,8 +90,14 @@ export type FinishedJob<Result = unknown> = JobEnd<Result> & { readonly group?: 
 
 /** What `details` adds to a finished job. A job that version 0.1 completed or canceled has only `finishedAt`. */
 export interface FinishedJobDetails {
-  /** The number of attempts that were made, including those whose worker was lost. */
+  /** The value of `attemptsMade`. Prefer that field, because `attempts` of an unfinished job is `maxAttempts`. */
   readonly attempts?: number;
+  /** The number of attempts that were made, including those whose worker was lost. */
+  readonly attemptsMade?: number;
+  /** The maximum number of failed attempts. Only a dead-letter job keeps it. */
+  readonly maxAttempts?: number;
+  /** The `expiresAt` that the job was enqueued with, if any. Only a dead-letter job keeps it. */
+  readonly expiresAt?: Date;
   /** The time the job was enqueued, by the clock of the enqueuing process. */
   readonly enqueuedAt?: Date;
   /** The time the job finished, by the clock of the process that finished it. */
@@ -137,12 +147,22 @@ export function jobAt(
 
 function detailsOf(location: FinishedLocation): FinishedJobDetails {
   if (location.state === 'dead') {
+    if (!location.letter) return {};
+    const { body } = location.letter;
     const { attempts, enqueuedAt, diedAt, value } = letterAt(location);
-    return location.letter ? { attempts, enqueuedAt, finishedAt: diedAt, value } : {};
+    return {
+      attempts,
+      attemptsMade: attempts,
+      maxAttempts: body.attempts,
+      enqueuedAt,
+      ...(isTime(body.expiresAt) && { expiresAt: toDate(body.expiresAt) }),
+      finishedAt: diedAt,
+      value,
+    };
   }
   const { attempts, enqueuedAt, finishedAt } = location;
   return {
-    ...(attempts !== undefined && { attempts }),
+    ...(attempts !== undefined && { attempts, attemptsMade: attempts }),
     ...(isTime(enqueuedAt) && { enqueuedAt: toDate(enqueuedAt) }),
     ...(isTime(finishedAt) && { finishedAt: toDate(finishedAt) }),
   };
@@ -195,13 +215,23 @@ function runOf(body: NewBody | undefined, runAt: number | undefined): NonNullabl
     group: body?.group,
     enqueuedAt: toDate(body?.enqueuedAt ?? 0),
     runAt: runAt === undefined ? undefined : toDate(runAt),
+    ...(isTime(body?.expiresAt) && { expiresAt: toDate(body.expiresAt) }),
   };
 }
 
 function attemptsOf(
   body: NewBody | undefined,
   record: JobRecord,
-): Pick<JobInfo, 'attempts' | 'failures' | 'crashes' | 'error' | 'errors'> {
+): Pick<JobInfo, 'attempts' | 'maxAttempts' | 'attemptsMade' | 'failures' | 'crashes' | 'error' | 'errors'> {
   const { failures, crashes, error } = record;
-  return { attempts: body?.attempts ?? 1, failures, crashes, error, errors: failedAttemptsIn(record) };
+  const maxAttempts = body?.attempts ?? 1;
+  return {
+    attempts: maxAttempts,
+    maxAttempts,
+    attemptsMade: failures + crashes,
+    failures,
+    crashes,
+    error,
+    errors: failedAttemptsIn(record),
+  };
 }

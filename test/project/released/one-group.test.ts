@@ -35,6 +35,7 @@ describe.each(releasesSince())('%s', (commit, release) => {
       ...(release.isAtLeast('26dedad') && {
         group: 'a',
         attempts: 1,
+        attemptsMade: 1,
         enqueuedAt: expect.any(Date) as unknown,
       }),
     });

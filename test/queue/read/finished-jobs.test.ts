@@ -6,18 +6,22 @@ import { mentioning } from '../../support/mentioning.js';
 const endings = [
   {
     name: 'completed',
-    details: { attempts: 2 },
+    details: { attempts: 2, attemptsMade: 2 },
     finish: async (queue: Queue) => (await queue.receive()).ack(1),
   },
   {
     name: 'dead',
-    details: { attempts: 2, value: 'value' },
+    details: { attempts: 2, attemptsMade: 2, maxAttempts: 3, value: 'value' },
     finish: async (queue: Queue) => (await queue.receive()).fail('no'),
   },
-  { name: 'canceled while waiting', details: { attempts: 1 }, finish: (queue: Queue) => queue.cancel('job') },
+  {
+    name: 'canceled while waiting',
+    details: { attempts: 1, attemptsMade: 1 },
+    finish: (queue: Queue) => queue.cancel('job'),
+  },
   {
     name: 'canceled while running',
-    details: { attempts: 2 },
+    details: { attempts: 2, attemptsMade: 2 },
     async finish(queue: Queue) {
       const delivery = await queue.receive();
       await queue.cancel('job');
