@@ -11,7 +11,7 @@ process.chdir(fileURLToPath(new URL('..', import.meta.url)));
 const stampPath = '.cache/build-stamp';
 const settings = ['package.json', 'package-lock.json', 'tsconfig.json', 'tsconfig.build.json'];
 const steps = ['bundle.js', 'build-page.js', 'build-handler-programs.js'];
-const scripts = ['build.js', ...steps].map((name) => `scripts/${name}`);
+const scripts = ['build.js', 'declarations.js', ...steps].map((name) => `scripts/${name}`);
 const outputs = ['.modules', 'dist'];
 
 const inputs = digest([...filesIn('src'), ...settings.filter(existsSync), ...scripts]);

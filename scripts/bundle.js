@@ -1,9 +1,9 @@
 // Bundles tsc's output in `.modules` into `dist`. Node loads a few large modules much faster than hundreds of
 // small ones. This uses Rolldown because esbuild renames classes, or with `keepNames` slows down every closure.
-import { chmodSync, cpSync, readFileSync } from 'node:fs';
-import { dirname, join, relative, resolve, sep } from 'node:path';
+import { chmodSync, readFileSync } from 'node:fs';
+import { relative, resolve, sep } from 'node:path';
 import { build } from 'rolldown';
-import ts from 'typescript';
+import { writeDeclarations } from './declarations.js';
 
 /** @type {{ exports: Record<string, string | { default: string }> }} */
 const manifest = JSON.parse(readFileSync('package.json', 'utf8'));
@@ -50,15 +50,4 @@ await build({
   },
 });
 chmodSync('dist/cli/main.js', 0o755);
-copyPublicDeclarations();
-
-/** Copies the declarations of the entry points, and all declarations that they import. */
-function copyPublicDeclarations() {
-  const files = new Set(publicEntries.map((name) => `${name}.d.ts`));
-  for (const file of files) {
-    const source = join('.modules', file);
-    cpSync(source, join('dist', file));
-    for (const { fileName } of ts.preProcessFile(readFileSync(source, 'utf8')).importedFiles)
-      if (fileName.startsWith('.')) files.add(join(dirname(file), fileName.replace(/\.js$/, '.d.ts')));
-  }
-}
+writeDeclarations(publicEntries);

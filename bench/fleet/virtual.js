@@ -30,7 +30,7 @@ export async function measureVirtual(shape, peer) {
 export async function countRevisions(shape) {
   const world = await openWorld(shape);
   const count = await new Fleet(environmentOf(world, shape, [loadConclave('conclave')]), shape).runToEnd();
-  return Number(world.engine.execute('status', {}).header.revision) / count;
+  return Number(world.revision) / count;
 }
 
 async function openWorld({ seed, maxTxnOps }) {

@@ -329,6 +329,8 @@ export class Store {
    * The caller must recover from `OutcomeUnknownError`, which is thrown as soon as a response has become
    * unlikely (see `Failover`).
    *
+   * It has no guard. Applications use `hold.commit` or `store.txn`.
+   *
    * @throws the same errors as `txn`
    * @hidden
    */

@@ -218,6 +218,7 @@ export class Leases {
     return this.#keepAlive.add(id, granted, listener);
   }
 
+  /** Stops all renewals, including those of the session. `Store.close` calls it. @hidden */
   close(): void {
     this.#keepAlive.close();
     for (const pipe of this.#streams) pipe.fail(new ClosedError('keep-alive: the connection was closed'));
