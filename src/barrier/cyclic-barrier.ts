@@ -53,6 +53,8 @@ export class CyclicBarrier {
    * the withdrawal reaches etcd, the call still resolves. If etcd does not respond to the withdrawal within
    * one request timeout, the call rejects with the original error, even though the round may have tripped.
    *
+   * @example
+   * const { index } = await cyclicBarrier.wait({ timeoutMs: 60_000 });
    * @throws BrokenBarrierError if a party died; ConflictError if other parties specify a different number of
    *   parties, or if another call arrives with the same `id`
    * @throws WaitTimeoutError; the signal's reason; SessionLostError; ClosedError; AuthError; TypeError,

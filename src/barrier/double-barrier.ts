@@ -53,6 +53,10 @@ export class DoubleBarrier {
    * aborted. If etcd does not respond to the withdrawal within one request timeout, the call rejects with the
    * original error. If the round did trip in that case, the other parties see this party as dead.
    *
+   * @example
+   * await using entry = await doubleBarrier.enter({ timeoutMs: 60_000 });
+   * await exportCatalog({ signal: entry.signal });
+   * await entry.leave();
    * @throws BrokenBarrierError if a party died; ConflictError if all parties have already arrived, if the
    *   previous round is still inside, if other parties specify a different number of parties, or if another
    *   call arrives with the same `id`
@@ -69,6 +73,8 @@ export class DoubleBarrier {
    * wait for the others to leave, but it ends only those two waits: it does not stop `work` or abort
    * `entry.signal`. To cancel `work` with it, use `AbortSignal.any([signal, entry.signal])` inside `work`.
    *
+   * @example
+   * await doubleBarrier.run(({ signal }) => exportCatalog({ signal }));
    * @throws any error of `enter`; the error thrown by `work`; otherwise any error of `leave`
    */
   async run<T>(work: (entry: BarrierEntry) => T | Promise<T>, options: ArrivalOptions = {}): Promise<T> {

@@ -71,6 +71,9 @@ export class Gate {
   /**
    * Closes the gate. Costs one round trip.
    *
+   * @example
+   * await gate.close({ whileAlive: true });
+   * await migrate({ signal }).finally(() => gate.open());
    * @throws AlreadyExistsError if the gate is already closed. Do not rely on it staying closed, because the
    *   process that closed it can open it at any time
    * @throws UnavailableError, SessionLostError (nothing was changed); OutcomeUnknownError (the gate may or
@@ -108,6 +111,8 @@ export class Gate {
    * Resolves when the gate is open. Costs one read, plus one watch if the gate is closed. Needs no session
    * and writes no keys. Keeps waiting while etcd is unreachable.
    *
+   * @example
+   * await gate.wait({ timeoutMs: 60_000 });
    * @throws WaitTimeoutError, which identifies the process that closed the gate; the signal's reason;
    *   ClosedError; AuthError; TypeError, RangeError for invalid options, before any request is sent
    */

@@ -98,6 +98,8 @@ export class CountDownLatch {
    * Records an arrival without waiting for the others. Costs one round trip, plus one for the first arrival
    * through this Conclave.
    *
+   * @example
+   * await latch.arrive('shard-1');
    * @param id identifies the arrival, so that it is counted only once. Pass an id from any job that may be
    *   retried. @default a new id for each call
    * @returns false if this id has already arrived
@@ -128,6 +130,8 @@ export class CountDownLatch {
    * Resolves when there have been `count` arrivals. Costs one read, plus one watch if arrivals are missing.
    * Needs no session and writes no keys. Keeps waiting while etcd is unreachable.
    *
+   * @example
+   * await latch.wait({ timeoutMs: 60_000 });
    * @throws ConflictError if the latch was created with a different count, or was reset before it opened;
    *   WaitTimeoutError; the signal's reason; ClosedError; AuthError; TypeError, RangeError for invalid
    *   options, before any request is sent

@@ -224,6 +224,8 @@ export class Conclave extends Primitives implements AsyncDisposable {
    * Reports whether etcd is reachable, and the state of the session and the event loop. Intended for health
    * probes: problems appear in the result and never cause a rejection. After `close`, it sends no request.
    *
+   * @example
+   * const { connected } = await conclave.health();
    * @throws TypeError, RangeError for invalid options
    */
   async health(options: HealthOptions = {}): Promise<Health> {
@@ -237,6 +239,9 @@ export class Conclave extends Primitives implements AsyncDisposable {
    *
    * Closing the new Conclave ends only its session. Closing this Conclave closes both.
    *
+   * @example
+   * await using session = await conclave.withSession({ ttlMs: 5_000 });
+   * await session.mutex('export').run(({ signal }) => exportCatalog({ signal }));
    * @throws UnavailableError if the session cannot be opened within `dialTimeoutMs`
    * @throws RangeError for an invalid TTL, before any I/O
    */
@@ -254,6 +259,8 @@ export class Conclave extends Primitives implements AsyncDisposable {
    *
    * Closing the new Conclave ends only its session. Closing this Conclave closes both.
    *
+   * @example
+   * await using billing = conclave.inNamespace('billing');
    * @throws TypeError for an invalid namespace
    * @throws ClosedError if this Conclave is closed
    */
@@ -276,6 +283,8 @@ export class Conclave extends Primitives implements AsyncDisposable {
    * Holds from `acquire`, `campaign` and `receive` have no callback, so they are released in step 3 without
    * delaying it. To wait for the code that uses them, return its promise from `onDrain`.
    *
+   * @example
+   * await conclave.shutdown({ drainTimeoutMs: 20_000 });
    * @throws the error of `onDrain`, after the client has closed
    * @throws TypeError, RangeError for invalid options, in which case nothing is stopped
    */
@@ -297,6 +306,8 @@ export class Conclave extends Primitives implements AsyncDisposable {
    * If other code listens to the same signal, the process exits when its event loop is empty, or when
    * `drainTimeoutMs` has elapsed and the client has closed.
    *
+   * @example
+   * conclave.shutdownOnSignals({ drainTimeoutMs: 20_000 });
    * @throws TypeError, RangeError for invalid options
    */
   shutdownOnSignals(options: SignalShutdownOptions = {}): void {

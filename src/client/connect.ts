@@ -81,6 +81,9 @@ const keptRevisions = 10_000;
  *   copies of this package. It exists as long as at least one Conclave is connected to it. Worker threads do
  *   not share it: each thread gets its own engine, so two threads can hold the same lock.
  *
+ * @example
+ * const conclave = await connect('localhost:2379');
+ * conclave.shutdownOnSignals();
  * @throws TypeError, RangeError for invalid options, before any I/O
  * @throws UnavailableError if no endpoint responds within `connectTimeoutMs`, or if the endpoints belong to
  *   different clusters and none has a majority. The message lists the endpoints.

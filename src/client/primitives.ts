@@ -56,6 +56,10 @@ export abstract class Primitives {
   /**
    * Creates a fair distributed mutex. Performs no I/O.
    *
+   * @example
+   * await conclave.mutex('orders/42').run(async ({ fencingToken, signal }) => {
+   *   await saveOrder({ fencingToken, signal });
+   * });
    * @throws TypeError, RangeError for an invalid name or option
    */
   mutex(name: NameOrPath, options: LockOptions = {}): Mutex {
@@ -65,6 +69,9 @@ export abstract class Primitives {
   /**
    * Creates a fair read/write lock, which admits either many readers or one writer. Performs no I/O.
    *
+   * @example
+   * const lock = conclave.rwLock('catalog');
+   * await lock.read.run(({ signal }) => exportCatalog({ signal }));
    * @throws TypeError, RangeError for an invalid name or option
    */
   rwLock(name: NameOrPath, options: ReentrantOptions = {}): RwLock {
@@ -74,6 +81,8 @@ export abstract class Primitives {
   /**
    * Creates a fair, weighted semaphore. Performs no I/O.
    *
+   * @example
+   * await conclave.semaphore('api', { limit: 5 }).run(({ signal }) => callApi({ signal }));
    * @throws TypeError, RangeError for an invalid name or limit
    */
   semaphore(name: NameOrPath, options: SemaphoreOptions = {}): Semaphore {
@@ -83,6 +92,10 @@ export abstract class Primitives {
   /**
    * Creates a lock that acquires up to 60 mutexes atomically. Performs no I/O.
    *
+   * @example
+   * await conclave.multiLock(['orders/42', 'stock/7']).run(async ({ fencingToken, signal }) => {
+   *   await saveOrder({ fencingToken, signal });
+   * });
    * @throws TypeError, RangeError for invalid names or options
    */
   multiLock(names: readonly NameOrPath[], options: LockOptions = {}): MultiLock {
@@ -92,6 +105,10 @@ export abstract class Primitives {
   /**
    * Creates a leader election. Performs no I/O.
    *
+   * @example
+   * await conclave.election('feed').lead(async ({ signal }) => {
+   *   while (!signal.aborted) await pollFeed({ signal });
+   * });
    * @throws TypeError, RangeError for an invalid name
    */
   election(name: NameOrPath): Election;
@@ -104,6 +121,8 @@ export abstract class Primitives {
    * Creates a gate, which blocks all waiters while it is closed. With `{ path }`, the path is used as the
    * key, as in etcd's Barrier recipe. Performs no I/O.
    *
+   * @example
+   * await conclave.gate('maintenance').wait({ timeoutMs: 60_000 });
    * @throws TypeError, RangeError for an invalid name
    */
   gate(name: NameOrPath): Gate;
@@ -115,6 +134,8 @@ export abstract class Primitives {
   /**
    * Creates a barrier that all parties enter together and leave together. Performs no I/O.
    *
+   * @example
+   * await conclave.doubleBarrier('export', { parties: 3 }).run(({ signal }) => exportCatalog({ signal }));
    * @throws TypeError, RangeError for an invalid name or number of parties
    */
   doubleBarrier(name: NameOrPath, options: BarrierOptions): DoubleBarrier {
@@ -124,6 +145,8 @@ export abstract class Primitives {
   /**
    * Creates a reusable barrier at which the parties wait for each other in every round. Performs no I/O.
    *
+   * @example
+   * await conclave.cyclicBarrier('phase', { parties: 3 }).wait({ timeoutMs: 60_000 });
    * @throws TypeError, RangeError for an invalid name or number of parties
    */
   cyclicBarrier(name: NameOrPath, options: BarrierOptions): CyclicBarrier {
@@ -133,6 +156,10 @@ export abstract class Primitives {
   /**
    * Creates a countdown latch, which opens after `count` arrivals and stays open. Performs no I/O.
    *
+   * @example
+   * const latch = conclave.latch('warm-up', { count: 3 });
+   * await latch.arrive();
+   * await latch.wait({ timeoutMs: 60_000 });
    * @throws TypeError, RangeError for an invalid name or count
    */
   latch(name: NameOrPath, options: LatchOptions): CountDownLatch {
@@ -143,6 +170,8 @@ export abstract class Primitives {
    * Creates a membership group. Member values are validated by the schema, or are strings if there is no
    * schema. Performs no I/O.
    *
+   * @example
+   * await using membership = await conclave.group('api').join('10.0.0.7:8080');
    * @throws TypeError, RangeError for an invalid name
    */
   group<Schema extends StandardSchema = StandardSchema<string>>(
@@ -156,13 +185,25 @@ export abstract class Primitives {
    * Creates a live configuration value that is validated by a schema. With `{ path }`, the path is used as
    * the key. Performs no I/O.
    *
+   * @example
+   * await using limit = conclave.config('limit', { schema: z.number(), fallback: 100 });
+   * await limit.ready();
+   * console.log(limit.current);
    * @throws TypeError, RangeError, InvalidValueError for an invalid name, path or option
    */
   config<Schema extends StandardSchema>(
     name: NameOrPath,
     options: ConfigOptions<Schema, InferInput<Schema>> & { readonly schema: Schema },
   ): LiveValue<InferOutput<Schema>, InferInput<Schema>>;
-  /** Creates a live configuration value without a schema. The `Value` type is not checked at runtime. */
+  /**
+   * Creates a live configuration value, which every process watches and reads from memory. Without a `schema`, the
+   * `Value` type is not checked at runtime. Performs no I/O.
+   *
+   * @example
+   * await using limit = conclave.config<number>('limit', { fallback: 100 });
+   * await limit.ready();
+   * console.log(limit.current);
+   */
   config<Value extends Json<Value>>(
     name: NameOrPath,
     options?: { readonly fallback?: Value | undefined },
@@ -182,13 +223,25 @@ export abstract class Primitives {
   /**
    * Creates a live tree of settings, with one key per setting, validated by a schema. Performs no I/O.
    *
+   * @example
+   * await using flags = conclave.settings('flags', { schema: z.boolean() });
+   * await flags.ready();
+   * console.log(flags.current.get('new-checkout'));
    * @throws TypeError, RangeError for an invalid name, path or option
    */
   settings<Schema extends StandardSchema>(
     name: NameOrPath,
     options: SettingsOptions<Schema> & { readonly schema: Schema },
   ): LiveSettings<InferOutput<Schema>, InferInput<Schema>>;
-  /** Creates a live tree of settings without a schema. The `Value` type is not checked at runtime. */
+  /**
+   * Creates a live tree of settings, with one key per setting, which every process watches and reads from memory.
+   * Without a `schema`, the `Value` type is not checked at runtime. Performs no I/O.
+   *
+   * @example
+   * await using flags = conclave.settings<boolean>('flags');
+   * await flags.ready();
+   * console.log(flags.current.get('new-checkout'));
+   */
   settings<Value extends Json<Value>>(name: NameOrPath): LiveSettings<Value>;
   /**
    * @deprecated This type does not survive JSON serialization: a `Date` becomes a string, a `Map` becomes
@@ -202,6 +255,8 @@ export abstract class Primitives {
   /**
    * Creates a distributed counter. Performs no I/O.
    *
+   * @example
+   * const visits = await conclave.counter('visits').add(1);
    * @throws TypeError, RangeError for an invalid name
    */
   counter(name: string): Counter;
@@ -213,6 +268,8 @@ export abstract class Primitives {
   /**
    * Creates a rate limiter whose limit applies across all processes. Performs no I/O.
    *
+   * @example
+   * await conclave.rateLimiter('api', { max: 10, perMs: 1_000 }).take();
    * @throws TypeError, RangeError for an invalid name or rate
    */
   rateLimiter(name: string, rate: Rate): RateLimiter {
@@ -222,6 +279,9 @@ export abstract class Primitives {
   /**
    * Creates a generator of unique integer IDs. Performs no I/O.
    *
+   * @example
+   * const orderIds = conclave.ids('orders');
+   * const id = await orderIds.next();
    * @throws TypeError, RangeError for an invalid name or option
    */
   ids(name: string, options: IdsOptions = {}): Ids {
@@ -229,25 +289,51 @@ export abstract class Primitives {
   }
 
   /**
-   * Creates a job queue whose values are validated by a schema. Performs no I/O.
+   * Creates a job queue, which stores jobs in etcd and delivers each at least once to a worker in any process.
+   * The schema validates the job values. Performs no I/O.
    *
+   * @example
+   * const mails = conclave.queue('mails', { schema: z.object({ to: z.string() }) });
+   * await mails.enqueue({ to: 'ada@example.org' });
    * @throws TypeError, RangeError for an invalid name or option
    */
   queue<Schema extends StandardSchema, Result extends JsonOnly<Result> = unknown>(
     name: string,
     options: QueueOptions<Schema> & { readonly schema: Schema },
   ): Queue<Schema, Result>;
-  /** Creates a job queue with several job types, each with its own value, handler and result. */
+  /**
+   * Creates a job queue with several job types, each with its own value, handler and result.
+   *
+   * @example
+   * const tasks = conclave.queue('tasks', { types: { mail: jobType<{ to: string }>() } });
+   * await tasks.enqueue({ type: 'mail', to: 'ada@example.org' });
+   */
   queue<Types extends JobTypes>(name: string, options: TypedQueueOptions<Types>): TypedQueue<Types>;
   /**
-   * Creates a job queue whose type is inferred from context, as in
-   * `const mails: Queue<Mail> = conclave.queue('mails')`.
+   * Creates a job queue, which stores jobs in etcd and delivers each at least once to a worker in any process.
+   * Pass a `schema` to validate the job values. Performs no I/O.
+   *
+   * @example
+   * const mails: Queue<{ to: string }> = conclave.queue('mails');
+   * await mails.enqueue({ to: 'ada@example.org' });
+   * await mails.work(({ value, signal }) => sendMail(value, { signal }));
+   * @throws TypeError, RangeError for an invalid name or option
    */
+  // The context gives `T`. A second required type parameter makes `queue<Value>()` skip this overload.
   queue<T, Schema extends StandardSchema, Result = unknown>(
     name: string,
     options?: Omit<QueueOptions<Schema>, 'schema'>,
   ): Queue<T, Result>;
-  /** Creates a job queue without a schema. The `Value` and `Result` types are not checked at runtime. */
+  /**
+   * Creates a job queue, which stores jobs in etcd and delivers each at least once to a worker in any process.
+   * Without a `schema`, the `Value` and `Result` types are not checked at runtime. Performs no I/O.
+   *
+   * @example
+   * const mails = conclave.queue<{ to: string }>('mails');
+   * await mails.enqueue({ to: 'ada@example.org' });
+   * await mails.work(({ value, signal }) => sendMail(value, { signal }));
+   * @throws TypeError, RangeError for an invalid name or option
+   */
   queue<Value extends Json<Value>, Result extends JsonOnly<Result> = unknown>(
     name: string,
     options?: Omit<QueueOptions, 'schema'>,
@@ -263,13 +349,20 @@ export abstract class Primitives {
   /**
    * Creates an at-most-once queue that is compatible with Go's `recipes.Queue`. Performs no I/O.
    *
+   * @example
+   * await conclave.queue({ path: '/tasks' }).enqueue('reindex');
    * @throws TypeError for an invalid path
    */
   queue(
     target: { readonly path: string },
     options?: { readonly prioritized?: false | undefined },
   ): RecipeQueue;
-  /** Creates an at-most-once priority queue that is compatible with Go's `recipes.PriorityQueue`. */
+  /**
+   * Creates an at-most-once priority queue that is compatible with Go's `recipes.PriorityQueue`.
+   *
+   * @example
+   * await conclave.queue({ path: '/tasks' }, { prioritized: true }).enqueue('reindex', 1);
+   */
   queue(target: { readonly path: string }, options: { readonly prioritized: true }): RecipePriorityQueue;
   /**
    * The signature that TypeScript infers from, and the only one that it explains if no overload matches. It has the
@@ -293,6 +386,8 @@ export abstract class Primitives {
   /**
    * Lists the names of all job queues that have data in etcd. Reads one key per queue.
    *
+   * @example
+   * for await (const name of conclave.queues()) console.log(name);
    * @throws UnavailableError, ClosedError, AuthError
    */
   queues(): AsyncGenerator<string, void, undefined> {
@@ -304,6 +399,11 @@ export abstract class Primitives {
    * response is lost. The transaction also writes a receipt, which is a key under the session's lease that
    * shows whether the transaction was applied.
    *
+   * @example
+   * await conclave.atomically(async (txn) => {
+   *   const stock = Number((await txn.getText('stock/7')) ?? 0);
+   *   txn.put('stock/7', String(stock + 1));
+   * });
    * @throws OutcomeUnknownError only if the outcome could not be determined in time, or if etcd is over quota
    * @throws SessionLostError on a Conclave created by `withSession`
    * @throws ConflictError, WaitTimeoutError, UnavailableError, InvalidRequestError, NotFoundError and any other
@@ -323,6 +423,8 @@ export abstract class Primitives {
    * Not guaranteed: that `fn` starts only once. If it throws, its process crashes, or the hold is lost before
    * the result is written, nothing is stored and a waiting caller runs next.
    *
+   * @example
+   * await conclave.once('migration/7', ({ signal }) => migrate({ signal }));
    * @throws the error thrown by `fn`, only in the caller that ran it
    * @throws UnstorableResultError (an InvalidValueError) if `fn` completed, here or in another caller, but its
    *   result is not JSON or is too large. `fn` does not run again.
@@ -349,6 +451,8 @@ export abstract class Primitives {
    * Deletes the result of `once`, so that the next call runs its function. It first waits for a run in
    * progress, so no call made afterward gets the result of a run that had already started.
    *
+   * @example
+   * await conclave.resetOnce('warm-cache');
    * @throws WaitTimeoutError, the signal's reason, SessionLostError, HoldLostError, UnavailableError,
    *   ResourceExhaustedError or ConflictError, in which case nothing was deleted
    * @throws OutcomeUnknownError if the outcome could not be determined. It is safe to retry.

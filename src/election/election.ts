@@ -103,6 +103,9 @@ export class Election {
    * If the call throws, the candidate has left the election. Any ticket (key in the election's wait queue)
    * that the call may have created is removed in the background, no later than the end of the session.
    *
+   * @example
+   * await using leadership = await election.campaign('10.0.0.7:8080');
+   * while (leadership.isHeld()) await pollFeed({ signal: leadership.signal });
    * @param value the value that observers see
    * @throws RangeError if the value is too large. No request was sent.
    * @throws WaitTimeoutError if `timeoutMs` elapses. The message identifies the leader.
@@ -134,6 +137,10 @@ export class Election {
    * leader. The promise resolves when `work` finishes or `drainTimeoutMs` elapses. If `work` is still running
    * at that point, leadership is released when it finishes.
    *
+   * @example
+   * await election.lead(async ({ signal }) => {
+   *   while (!signal.aborted) await pollFeed({ signal });
+   * });
    * @throws the error thrown by `work`, unless `onError` is set
    * @throws ClosedError if the Conclave is closed. This does not cause an unhandled rejection if you do not
    *   await the call.
@@ -191,6 +198,8 @@ export class Election {
    * `next()`, and none is sent per change. Use `break` to stop. While etcd is unreachable, the iterator keeps
    * waiting.
    *
+   * @example
+   * for await (const { leader } of election.observe({ signal })) console.log(leader?.value);
    * @throws the signal's reason if it aborts
    * @throws ClosedError if the Conclave is closed
    * @throws AuthError if a permission was revoked

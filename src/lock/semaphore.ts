@@ -112,6 +112,9 @@ export class Semaphore {
    * If the call throws, no permits are held. Any ticket (key in the semaphore's wait queue) that the call may
    * have created is removed in the background, no later than the end of the session.
    *
+   * @example
+   * await using hold = await semaphore.acquire({ permits: 2, timeoutMs: 5_000 });
+   * await callApi({ signal: hold.signal });
    * @throws ConflictError if the stored limit differs from the configured limit, if there is no limit, or if
    *   `permits` exceeds the stored limit
    * @throws any other error that `Lock.acquire` throws
@@ -125,6 +128,9 @@ export class Semaphore {
    * Acquires permits only if they are available and there are no waiters. A failed attempt leaves nothing in
    * etcd. Takes one round trip if there are no other holders, and two otherwise.
    *
+   * @example
+   * await using hold = await semaphore.tryAcquire();
+   * if (hold) await callApi({ signal: hold.signal });
    * @returns the hold, or undefined if the permits are unavailable
    * @throws ConflictError or HoldLostError in the same cases as `acquire`
    * @throws UnavailableError if etcd is unreachable for `dialTimeoutMs`
@@ -141,6 +147,8 @@ export class Semaphore {
    * Acquires permits, runs `work`, and releases them whether `work` succeeds or throws. Always waits for
    * `work` to finish.
    *
+   * @example
+   * await semaphore.run(({ signal }) => callApi({ signal }), { timeoutMs: 5_000 });
    * @throws the same errors as `Lock.run`
    */
   async run<T>(work: (hold: Hold) => T | Promise<T>, options: PermitOptions = {}): Promise<T> {
@@ -150,6 +158,9 @@ export class Semaphore {
   /**
    * Runs `work` like `run`, but only if the permits are available immediately, as for `tryAcquire`.
    *
+   * @example
+   * const result = await semaphore.tryRun(({ signal }) => callApi({ signal }));
+   * if (!result) console.log('no permit is available');
    * @returns the result of `work` as `value`, or undefined if the permits are unavailable and `work` was not called
    * @throws ConflictError in the same cases as `acquire`
    * @throws any other error that `Lock.tryRun` throws

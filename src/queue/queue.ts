@@ -165,6 +165,8 @@ export class Queue<T = unknown, Result = unknown> {
    * Adds a job to the queue, and resolves once the job is stored. Costs one round trip, which concurrent
    * calls share, or two with `maxSize` or if jobs from other processes are waiting.
    *
+   * @example
+   * await queue.enqueue({ to: 'ada@example.org' }, { id: 'welcome-ada', delayMs: 60_000 });
    * @throws InvalidValueError, TypeError or RangeError, before any I/O
    * @throws ResourceExhaustedError if the queue is full (`maxSize`)
    * @throws UnavailableError if etcd is unreachable, in which case nothing was enqueued
@@ -196,6 +198,8 @@ export class Queue<T = unknown, Result = unknown> {
    * Adds several jobs to the queue, in the given order. The call is atomic if it has at most 40 jobs, which fit
    * in a request of 1.5 MB, have distinct ids and do not use `replace`.
    *
+   * @example
+   * await queue.enqueueAll([{ value: { to: 'ada@example.org' } }, { value: { to: 'bob@example.org' } }]);
    * @throws the same errors as `enqueue`. Jobs that were stored before the failure stay in the queue, and the
    *   error's `enqueued` says which.
    */
@@ -224,15 +228,19 @@ export class Queue<T = unknown, Result = unknown> {
   }
 
   /**
-   * Enqueues jobs that depend on each other, such as
-   * `[{ id: 'charge', value }, { id: 'ship', value, after: ['charge'] }]`. A job starts once all its
-   * dependencies have completed, and its handler can read their results with `get`. If a job fails
-   * permanently, its `dependentsIfFailed` determines what happens to its dependents.
+   * Enqueues jobs that depend on each other. A job starts once all its dependencies have completed, and its
+   * handler can read their results with `get`. If a job fails permanently, its `dependentsIfFailed` determines
+   * what happens to its dependents.
    *
    * It is safe to call again, for example after a crash: existing jobs are kept, and missing jobs are
    * enqueued. The ids and outcomes of finished jobs are retained for `keepMs`, so the repeated call must come
    * within that time. A finished job with `reuseId` runs again.
    *
+   * @example
+   * await queue.enqueueFlow([
+   *   { id: 'invoice-42', value: { to: 'ada@example.org' } },
+   *   { id: 'copy-42', value: { to: 'bob@example.org' }, after: ['invoice-42'] },
+   * ]);
    * @returns the `enqueue` result of each job, in the given order
    * @throws TypeError if the dependencies form a cycle or refer to a job that is not in `jobs`
    * @throws the same errors as `enqueueAll`. Dependencies are enqueued before their dependents.
@@ -285,6 +293,12 @@ export class Queue<T = unknown, Result = unknown> {
    *
    * With `timeoutMs: 0`, the call promotes overdue and unblocked jobs before it reports an empty queue.
    *
+   * @example
+   * await using delivery = await queue.receive({ signal });
+   * await sendMail(delivery.value, { signal: delivery.signal }).then(
+   *   () => delivery.ack(),
+   *   (error: unknown) => delivery.retry({ error }),
+   * );
    * @throws WaitTimeoutError, the signal's reason, or ClosedError. A job that was claimed at that moment is
    *   returned to the queue.
    * @throws AuthError
@@ -317,6 +331,8 @@ export class Queue<T = unknown, Result = unknown> {
    * which still hold their jobs. It waits up to `drainTimeoutMs` for them and then resolves. If a handler
    * throws after `signal` has aborted, its job is returned to the queue and the attempt does not count.
    *
+   * @example
+   * await queue.work(({ value, signal }) => sendMail(value, { signal }), { concurrency: 10 });
    * @throws ClosedError if the Conclave is closed first. This does not cause an unhandled rejection if the
    *   call is not awaited.
    * @throws AuthError, and other errors that retrying cannot fix
@@ -332,6 +348,8 @@ export class Queue<T = unknown, Result = unknown> {
    * `drainTimeoutMs` after the job is canceled or `signal` aborts. No child process outlives this call or the
    * parent process.
    *
+   * @example
+   * await queue.work(new URL('./resize.js', import.meta.url), { concurrency: 4 });
    * @param module the URL of the handler module, such as `new URL('./resize.js', import.meta.url)`
    * @throws Error if the module cannot be loaded at first, or exports no handler. A later failure to load it
    *   is passed to `onError` and retried. Neither uses up an attempt of any job.
@@ -371,6 +389,8 @@ export class Queue<T = unknown, Result = unknown> {
    *
    * Not guaranteed: that the jobs of a batch are settled atomically.
    *
+   * @example
+   * await queue.workBatches((jobs, { signal }) => sendMails(jobs.map((job) => job.value), { signal }));
    * @throws the same errors as `work`
    */
   workBatches(
@@ -388,8 +408,12 @@ export class Queue<T = unknown, Result = unknown> {
   }
 
   /**
-   * Creates or updates a schedule whose jobs have the value null, which the queue's type must allow.
+   * Creates or updates a schedule, which enqueues a job at each occurrence until you call `unschedule`. `when` is a
+   * cron expression in UTC, `{ cron, timeZone }` or `{ everyMs }`. Every process can make this call at startup.
+   * Without a third argument, the jobs have the value null, which the queue's type must allow.
    *
+   * @example
+   * await conclave.queue('reports').schedule('nightly', '0 3 * * *');
    * @throws the same errors as with a value
    */
   async schedule(
@@ -411,6 +435,8 @@ export class Queue<T = unknown, Result = unknown> {
    * none of these processes is running; see `catchUp`. Scheduled jobs are enqueued even if the queue is full
    * (`maxSize`), because there is no caller to reject.
    *
+   * @example
+   * await queue.schedule('digest', { cron: '0 8 * * *', timeZone: 'Europe/Berlin' }, { to: 'ada@example.org' });
    * @returns the schedule, including its next occurrence
    * @throws TypeError, RangeError or InvalidValueError, before any write
    * @throws ConflictError if a newer version of Conclave wrote the schedule with this name
@@ -492,6 +518,8 @@ export class Queue<T = unknown, Result = unknown> {
    * claims one of its jobs. Running jobs continue. A longer pause is never shortened. Within one Conclave, `pause` and
    * `resume` take effect in call order, unless one rejects with `OutcomeUnknownError`.
    *
+   * @example
+   * await queue.pause({ group: 'tenant-7', forMs: 60_000 });
    * @throws the same errors as `enqueue`
    */
   pause(options?: PauseOptions): Promise<void>;
@@ -517,6 +545,8 @@ export class Queue<T = unknown, Result = unknown> {
    * Stores limits for the queue or one `group`, which replace the defaults from the code until they are set to
    * `null`. Every claim after this resolves obeys them. Lowering a limit stops no running job.
    *
+   * @example
+   * await queue.setLimits({ group: 'tenant-7', rate: { max: 10, perMs: 1_000 } });
    * @throws TypeError or RangeError, before any I/O
    * @throws the same errors as `enqueue`
    */
@@ -568,6 +598,9 @@ export class Queue<T = unknown, Result = unknown> {
    * Returns the current state of a job, or its outcome and group if it has finished and they are still retained.
    * If the job has finished and its pending next run is not enqueued yet, returns that run as a `held` job.
    *
+   * @example
+   * const job = await queue.get('welcome-ada');
+   * if (job?.state === 'completed') console.log(job.result);
    * @returns undefined if there is no such job, or nothing about it is retained
    * @throws ConflictError if a newer version of Conclave wrote the job
    * @throws UnavailableError, ClosedError, AuthError
@@ -576,7 +609,14 @@ export class Queue<T = unknown, Result = unknown> {
     id: JobId,
     options?: AbortOptions & { readonly details?: false | undefined },
   ): Promise<JobInfo<Value> | FinishedJob<Result> | undefined>;
-  /** With `details`, a finished job also has its attempts, its times and, if it is dead, its value. */
+  /**
+   * Returns the state or outcome of a job, or undefined if nothing about it is retained. With `details`, a finished
+   * job also has its attempts, its times and, if it is dead, its value.
+   *
+   * @example
+   * const job = await queue.get('welcome-ada', { details: true });
+   * console.log(job?.state, job?.attemptsMade);
+   */
   get<Value extends InputOf<T> = InputOf<T>>(
     id: JobId,
     options: GetJobOptions,
@@ -597,13 +637,20 @@ export class Queue<T = unknown, Result = unknown> {
    * Lists the jobs in one state, one page at a time. Each page is a snapshot at one revision. Ready jobs
    * are listed in queue order, delayed jobs by due time, and dead-letter jobs by id.
    *
+   * @example
+   * const { jobs, next } = await queue.jobs({ state: 'dead', limit: 50 });
    * @throws TypeError or RangeError for invalid options, before any I/O
    * @throws the same errors as `get`
    */
   async jobs<State extends keyof JobsByState, Value extends InputOf<T> = InputOf<T>>(
     options: JobsOptions<State> & AbortOptions & { readonly state: State },
   ): Promise<JobPage<JobsByState<Value, Result>[State]>>;
-  /** Lists unfinished jobs one page at a time, in queue order. The default state is `ready`. */
+  /**
+   * Lists unfinished jobs one page at a time, in queue order. The default state is `ready`.
+   *
+   * @example
+   * const { jobs, next } = await queue.jobs({ limit: 50 });
+   */
   async jobs<Value extends InputOf<T> = InputOf<T>>(
     options?: JobsOptions<JobInfo['state'] | 'waiting'> & AbortOptions,
   ): Promise<JobPage<JobInfo<Value>>>;
@@ -678,6 +725,8 @@ export class Queue<T = unknown, Result = unknown> {
    * handler throws or its worker is lost. If a `work` handler does not return within `drainTimeoutMs`, its
    * job finishes as canceled. A pending next run (`replace`) is dropped.
    *
+   * @example
+   * if (!(await queue.cancel('welcome-ada'))) console.log('nothing to cancel');
    * @returns whether the job was `waiting` or `running`, or undefined if it has finished or does not exist
    * @throws the same errors as `enqueue`
    */
@@ -724,6 +773,9 @@ export class Queue<T = unknown, Result = unknown> {
    * is retained, because `keepMs` is 0 or etcd was over quota, a job that was canceled but still acknowledged
    * is reported as canceled.
    *
+   * @example
+   * const outcome = await queue.waitFor('welcome-ada', { timeoutMs: 30_000 });
+   * if (outcome.state === 'completed') console.log(outcome.result);
    * @typeParam Expected the type of the result, for a queue that does not declare it
    * @throws NotFoundError if the job was never enqueued or its outcome has expired (`keepMs`, `keepDeadMs`), or
    *   if it finished while etcd could not be watched and its outcome was not retained
@@ -757,6 +809,8 @@ export class Queue<T = unknown, Result = unknown> {
    *
    * Uses one single-key watch, receives no data of other jobs, and waits while etcd is unreachable.
    *
+   * @example
+   * for await (const event of queue.events({ id: 'welcome-ada', signal })) console.log(event.kind);
    * @throws TypeError or RangeError for an invalid id, before any I/O
    * @throws the signal's reason, ClosedError, AuthError
    * @throws ConflictError if a newer version of Conclave wrote the job
@@ -776,6 +830,8 @@ export class Queue<T = unknown, Result = unknown> {
    * watch pauses while the stream is not being read, and resumes where it stopped. The stream never ends on
    * its own, and waits while etcd is unreachable.
    *
+   * @example
+   * for await (const event of queue.events({ signal })) console.log(event.kind);
    * @throws the signal's reason, ClosedError, AuthError
    * @throws ConflictError if a newer version of Conclave has written to the queue
    */

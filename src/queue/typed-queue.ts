@@ -32,7 +32,12 @@ export interface TypedQueue<Types extends JobTypes> extends Queue<
   /** Used only for type inference, by `relayOutbox`. @hidden */
   readonly '~schema'?: StandardSchema<JobInput<Types>, JobOutput<Types>>;
 
-  /** Adds a job like `Queue.enqueue`. The returned `id` carries the job's type to `waitFor`, `get` and `events`. */
+  /**
+   * Adds a job like `Queue.enqueue`. The returned `id` carries the job's type to `waitFor`, `get` and `events`.
+   *
+   * @example
+   * const { id } = await tasks.enqueue({ type: 'mail', to: 'ada@example.org' });
+   */
   enqueue<Name extends JobTypeName<Types>>(
     value: { readonly type: Name } & JobInput<Types, Name>,
     options?: EnqueueOptions<JobId> & AbortOptions,
@@ -41,18 +46,30 @@ export interface TypedQueue<Types extends JobTypes> extends Queue<
   /**
    * Runs jobs like `Queue.work`, with one handler for each job type.
    *
+   * @example
+   * await tasks.work({ mail: ({ value, signal }) => sendMail(value, { signal }) });
    * @throws TypeError if a job type has no handler
    */
   work(
     handlers: JobHandlers<Types>,
     options?: WorkOptions<JobOutput<Types>, JobResult<Types>>,
   ): Promise<void>;
-  /** Runs jobs like `Queue.work`, with a single handler for all job types. */
+  /**
+   * Runs jobs like `Queue.work`, with a single handler for all job types.
+   *
+   * @example
+   * await tasks.work(({ value, signal }) => sendMail(value, { signal }));
+   */
   work(
     handler: JobHandler<JobOutput<Types>, JobResult<Types>>,
     options?: WorkOptions<JobOutput<Types>, JobResult<Types>>,
   ): Promise<void>;
-  /** Runs jobs in child processes like `Queue.work`. The module exports a single handler for all job types. */
+  /**
+   * Runs jobs in child processes like `Queue.work`. The module exports a single handler for all job types.
+   *
+   * @example
+   * await tasks.work(new URL('./tasks.js', import.meta.url), { concurrency: 4 });
+   */
   work(module: URL, options?: ProcessWorkOptions<JobOutput<Types>, JobResult<Types>>): Promise<void>;
   /** The only signature that TypeScript explains if none matches, so it covers the others. @hidden */
   work(
@@ -63,6 +80,9 @@ export interface TypedQueue<Types extends JobTypes> extends Queue<
   /**
    * Waits for a job like `Queue.waitFor`. For an id that did not come from `enqueue`, the result can be that of any
    * type, unless you assert the job's type, as in `waitFor<'mail'>(id)`.
+   *
+   * @example
+   * const outcome = await tasks.waitFor<'mail'>('welcome-ada', { timeoutMs: 30_000 });
    */
   waitFor<Name extends JobTypeName<Types>>(
     id: TypedJobId<Name> | number,
@@ -74,7 +94,10 @@ export interface TypedQueue<Types extends JobTypes> extends Queue<
     id: TypedJobId<Name> | number,
     options?: AbortOptions & { readonly details?: false | undefined },
   ): Promise<JobInfo<JobInput<Types, Name>> | FinishedJob<JobResult<Types, Name>> | undefined>;
-  /** With `details`, a finished job also has its attempts, its times and, if it is dead, its value. */
+  /**
+   * Returns the state or outcome of a job, or undefined if nothing about it is retained. With `details`, a finished
+   * job also has its attempts, its times and, if it is dead, its value.
+   */
   get<Name extends JobTypeName<Types>>(
     id: TypedJobId<Name> | number,
     options: GetJobOptions,

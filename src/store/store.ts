@@ -239,6 +239,8 @@ export class Store {
   /**
    * Writes a value. The response header contains the revision of this write.
    *
+   * @example
+   * await conclave.store.put('orders/42', 'paid');
    * @throws NotFoundError if the lease does not exist, or if the key does not exist and `ignoreValue` or
    *   `ignoreLease` is set; nothing was written
    * @throws OutcomeUnknownError if the request was sent but got no response, or if etcd is over quota
@@ -257,6 +259,9 @@ export class Store {
    * Reads a key or a range. A missing key yields an empty list, not an error. The read is retried, with
    * failover, until a member responds.
    *
+   * @example
+   * const { kvs } = await conclave.store.get(prefix('orders/'), { limit: 100 });
+   * for (const { key, value } of kvs) console.log(toText(key), toText(value));
    * @throws CompactedError if `revision` has been compacted; FutureRevisionError if the member has not
    *   reached it yet; UnavailableError; AuthError
    */
@@ -287,6 +292,11 @@ export class Store {
    * Runs `then` if all comparisons succeed, and `else` otherwise. The transaction is atomic and uses a single
    * revision. Each result is typed according to its operation.
    *
+   * @example
+   * const { succeeded } = await conclave.store.txn({
+   *   if: [compare.createRevision('orders/42', '=', 0n)],
+   *   then: [put('orders/42', 'new')],
+   * });
    * @throws InvalidRequestError if there are too many operations (by default 128 per nesting level) or a key
    *   is put twice; nothing was written. If etcd has a lower limit, up to 128 operations are resent nested.
    * @throws the same errors as `put`, or as `get` if the transaction only reads
@@ -396,6 +406,11 @@ export class Store {
    * without limit.
    *
    * Throws `CompactedError` if undelivered events have been compacted, `AuthError`, or the signal's reason.
+   *
+   * @example
+   * for await (const notice of conclave.store.watch(prefix('orders/'), { signal })) {
+   *   if (notice.kind === 'events') console.log(notice.events);
+   * }
    */
   watch(target: RangeLike, options: WatchOptions = {}): AsyncGenerator<WatchNotice, void, undefined> {
     return watchNotices(this.#hub, target, options);

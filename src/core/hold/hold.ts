@@ -213,6 +213,10 @@ export class Hold implements AsyncDisposable {
    * Reentrant holds share one ticket, so their conditions stay true until the last of them is released.
    *
    * Like `isHeld`, this method checks the local clock and may abort `signal`.
+   *
+   * @example
+   * const { succeeded } = await conclave.store.txn({ if: hold.guard(), then: [put('orders/42', 'paid')] });
+   * if (!succeeded) throw new Error('the lock was lost');
    */
   guard(): Compare[] {
     this.isHeld();
@@ -222,6 +226,8 @@ export class Hold implements AsyncDisposable {
   /**
    * Runs the operations in one transaction, only if this hold's ticket still exists.
    *
+   * @example
+   * await hold.commit([put('orders/42', 'paid')]);
    * @throws HoldLostError if the hold is known to be lost or released. No request was sent.
    * @throws FencedOutError if etcd rejected the transaction because the hold is lost. Nothing was written.
    * @throws OutcomeUnknownError if the response was lost. The transaction may still be applied, but not after

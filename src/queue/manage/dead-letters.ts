@@ -73,6 +73,8 @@ export class DeadLetters<Input = unknown> {
    * Iterates over all dead-letter jobs, or those of one `group`, ordered by id. Pages are read as you iterate,
    * so the result is not a single snapshot.
    *
+   * @example
+   * for await (const { id, error } of queue.deadLetters.list()) console.log(id, error);
    * @throws UnavailableError, ClosedError, AuthError
    */
   list<Value extends Input = Input>(
@@ -121,6 +123,8 @@ export class DeadLetters<Input = unknown> {
    * has dependencies, it waits for those that are still in the queue or in the dead-letter queue. If dead letters
    * expire (`keepDeadMs`), a dependency that is gone without proof of completion dead-letters the job again.
    *
+   * @example
+   * await queue.deadLetters.retry('welcome-ada');
    * @returns false if there is no such dead-letter job
    * @throws ConflictError if the job is unreadable
    * @throws ResourceExhaustedError or UnavailableError, in which case the job stays in the dead-letter queue

@@ -165,6 +165,8 @@ export class LiveSettings<Value, Input = Value> implements AsyncDisposable {
   /**
    * Yields the current settings, and then the changes of each revision.
    *
+   * @example
+   * for await (const { changed, removed } of settings.changes({ signal })) console.log(changed, removed);
    * @throws the same errors as `LiveValue.changes`
    */
   async *changes(options: ReadOptions = {}): AsyncGenerator<SettingsChange<Value>, void, undefined> {
@@ -201,6 +203,8 @@ export class LiveSettings<Value, Input = Value> implements AsyncDisposable {
   /**
    * Stores a setting, provided that it has not changed since this object last read or wrote it.
    *
+   * @example
+   * await settings.set('new-checkout', true);
    * @returns the revision of the new value
    * @throws the same errors as `LiveValue.set`
    */

@@ -131,6 +131,8 @@ export class LiveValue<Value, Input = Value> implements AsyncDisposable {
    * Yields the current value as soon as there is one, and then each new value. Storing the same value again
    * is not a change.
    *
+   * @example
+   * for await (const value of config.changes({ signal })) console.log(value);
    * @throws the signal's reason; ClosedError; AuthError if this process lacks permission to read the key.
    *   After an AuthError, `current` keeps its value and the read is retried every 5 s. Call `changes` again
    *   to continue from the current value
@@ -175,6 +177,8 @@ export class LiveValue<Value, Input = Value> implements AsyncDisposable {
    * concurrently, so `change` may be called more than once. `change` receives the fallback if nothing is
    * stored. Does not require `ready`.
    *
+   * @example
+   * await config.update((limit) => limit + 10);
    * @returns the revision of the new value
    * @throws the error thrown by `change`; InvalidValueError if the stored value or the result of `change` is
    *   invalid; NotFoundError if nothing is stored and there is no fallback; WaitTimeoutError; the signal's

@@ -56,6 +56,8 @@ export class Counter {
    * Adds to the counter. Takes one round trip, plus one if another process changed the counter since this
    * process last did, and about four if many processes change it concurrently.
    *
+   * @example
+   * const total = await counter.add(5);
    * @param amount the amount to add, which may be negative @default 1
    * @returns the value after the addition
    * @throws UnavailableError or the signal's reason, in which case nothing was added

@@ -64,6 +64,8 @@ export class Ids {
   /**
    * Returns the next ID. Needs no round trip if a reserved ID is available.
    *
+   * @example
+   * const id = String(await ids.next());
    * @throws UnavailableError if no reserved ID is left and etcd does not respond
    * @throws ConflictError if the stored value is not a number, or if the 64-bit range is exhausted
    * @throws OutcomeUnknownError, AuthError, ClosedError

@@ -80,6 +80,8 @@ export class Group<T = StandardSchema<string>> {
    * Joins the group and remains a member until `leave`. Costs one round trip. If the id is in use, waits
    * until that member is gone. After a crash and restart, that happens when the old lease expires.
    *
+   * @example
+   * await using membership = await group.join('10.0.0.7:8080', { id: 'api-1' });
    * @throws InvalidValueError if the schema rejects the value; TypeError, RangeError for invalid arguments,
    *   such as a value of more than 1,570,000 bytes. In these cases no request is sent
    * @throws WaitTimeoutError, which identifies the member that has the id; the signal's reason;
@@ -129,6 +131,8 @@ export class Group<T = StandardSchema<string>> {
    * repeats a change, however slow the reader is. Costs one read and one watch, which start at the first
    * `next()`, and no requests per change. Use `break` to stop.
    *
+   * @example
+   * for await (const { joined, left } of group.watch({ signal })) console.log(joined, left);
    * @throws the signal's reason; ClosedError; AuthError if a permission was revoked. No other error ends the
    *   iteration, and it keeps waiting while etcd is unreachable
    */

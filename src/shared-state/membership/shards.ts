@@ -111,6 +111,10 @@ export class Shards<Membership extends ShardMember = ShardMember> {
    * The call resolves when all work has finished, or after `drainTimeoutMs`. Work that is still running at
    * that point releases its shard when it finishes.
    *
+   * @example
+   * await group.shards(16).run(async (shard, { signal }) => {
+   *   while (!signal.aborted) await pollFeed({ shard, signal });
+   * });
    * @throws the error thrown by `work`, unless `onError` is set, after stopping and waiting for the work on
    *   the other shards; ConflictError if other members specify a different number of shards; ClosedError
    *   (which is not an unhandled rejection if the call is not awaited); AuthError; the error that ended the

@@ -67,6 +67,9 @@ export class RateLimiter {
    * Waits for a token. Perform the rate-limited operation right after this resolves. Most calls need no round
    * trip; the first token of each reserved block needs three.
    *
+   * @example
+   * await limiter.take({ signal });
+   * await callApi({ signal });
    * @throws RangeError if `tokens` exceeds `max`
    * @throws WaitTimeoutError, ClosedError or the signal's reason, in which case no token was taken
    * @throws AuthError; SessionLostError on a Conclave that has only one session
@@ -97,6 +100,8 @@ export class RateLimiter {
    * Takes a token if one is available and no other caller is waiting. Like `take`, it reserves blocks, so
    * most successful calls need no round trip. A call that returns false costs one read.
    *
+   * @example
+   * if (await limiter.tryTake()) await callApi({ signal });
    * @returns false if no token is available
    * @throws RangeError if `tokens` exceeds `max`
    * @throws UnavailableError if etcd does not respond; ResourceExhaustedError if it is over quota
