@@ -1,3 +1,4 @@
+// round/round.ts opens with this barrier's transactions, lease and watch.
 import type { NameOrPath } from '../base/keys.js';
 import { serializable } from '../base/serializable.js';
 import type { ClientContext } from '../core/context/client-context.js';

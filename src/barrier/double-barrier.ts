@@ -1,3 +1,4 @@
+// round/round.ts opens with this barrier's transactions, lease and watch.
 import { boundMethod } from '../base/bound-method.js';
 import { Cancellation, untilAborted } from '../base/cancellation.js';
 import type { NameOrPath } from '../base/keys.js';

@@ -1,3 +1,17 @@
+/*
+ * An election is a key prefix in etcd. Each candidate has a *ticket*, a key under it that stores its value.
+ *
+ * 1. Txn: if createRevision(ticket) = 0, put it on the session's lease (core/wait-queue/create-ticket.ts).
+ * 2. The ticket with the lowest create revision leads, and that revision is its fencing token. Candidates watch the
+ *    whole prefix, until one revision shows that their ticket exists and is first (until-leader.ts).
+ * 3. A waiting candidate *yields* to a higher priority or to the target of a transfer. Txn: if its ticket's mod
+ *    revision is unchanged, replace the ticket with a new one at the back (yield-ticket.ts).
+ * 4. Proclaim. Txn: if the ticket's mod revision is unchanged, put the new value (core/wait-queue/ticket-writer.ts).
+ * 5. Resign. Txn: if its create revision is unchanged, delete the ticket (core/wait-queue/remove-ticket.ts).
+ *
+ * If the leader crashes, its lease expires and etcd deletes its ticket. A leader that cannot renew the lease aborts
+ * `leadership.signal` before that (core/session/deadline.ts).
+ */
 import { abortableRead, type AbortOptions, signalOf } from '../base/abort-options.js';
 import { toText } from '../base/bytes.js';
 import { type NameOrPath, placeName } from '../base/keys.js';
@@ -14,7 +28,7 @@ import { observe } from '../core/context/observe.js';
 import type { WaitQueue } from '../core/wait-queue/wait-queue.js';
 import { waitQueueOf } from '../core/wait-queue/kinds.js';
 import { readTicket, type TicketInfo } from '../core/wait-queue/ticket-value.js';
-import { candidateAdmission } from './admission.js';
+import { candidateWaitStrategy } from './until-leader.js';
 import { type CandidateFormat, candidateSpec, checkValue, namedFormat, pathFormat } from './candidacy.js';
 import { lead, type LeadOptions } from './lead.js';
 import { Leadership } from './leadership.js';
@@ -91,7 +105,7 @@ export class Election {
       waitQueues: [this.#waitQueue],
       title: this.#waitQueue.title,
       lock: { kind: 'election', name: placeName(place) },
-      waitStrategy: candidateAdmission(this.#waitQueue, { mayYield: this.#format === namedFormat }),
+      waitStrategy: candidateWaitStrategy(this.#waitQueue, { mayYield: this.#format === namedFormat }),
     });
   }
 

@@ -1,3 +1,17 @@
+/*
+ * A job is a body key and a small record, whose key gives its state. Each change of state is one txn that compares
+ * the old key and writes the new one. model/table.ts lists all of them, and these are the usual ones:
+ *
+ * 1. Enqueue. If createRevision(body) = 0, put the body and a ready key, without a lease (enqueue/transaction.ts).
+ *    Ready keys sort by priority, and then by a revision that the producer has seen.
+ * 2. Wait. Idle workers form a wait queue, and the first of them watches the ready keys (worker/idle).
+ * 3. Claim. If the ready key's mod revision is unchanged, replace it with a running record and a *claim* key on the
+ *    session's lease (worker/claim.ts). The claim's create revision is the fencing token.
+ * 4. Settle. If that create revision is unchanged, delete the claim, and finish or retry the job (worker/settle.ts).
+ *
+ * If a worker crashes, its lease expires and etcd deletes its claims. The process that runs the queue's maintenance
+ * watches for that, and makes each running job without a claim ready again (maintenance/rescue-orphans.ts).
+ */
 import { isUrl } from '../base/addresses.js';
 import { abortableRead, type AbortOptions, signalOf } from '../base/abort-options.js';
 import type { Json, NotJson } from '../base/json.js';

@@ -1,14 +1,17 @@
 /*
  * One round of a cyclic or double barrier. There is no coordinator: every party runs these steps.
  *
- * 1. Arrive: create a ticket, which is a key on the session's lease. Create revisions order the tickets.
- * 2. Wait: watch the barrier until an outcome covers the ticket. A party that gives up withdraws instead: it
- *    deletes its ticket and changes the barrier's one withdrawal key. Another party can then take its place.
- * 3. Trip or break: while they wait, parties propose `tripped` once enough have arrived, or `broken` once one
- *    dies: its ticket vanishes without a withdrawal. The first outcome written is final. Its key holds the
- *    round's number, a create revision. It covers the tickets up to that revision that no earlier outcome covers.
+ * 1. Arrive. Txn: if createRevision(ticket) = 0, put that key on the session's lease
+ *    (core/wait-queue/create-ticket.ts). Create revisions order the tickets.
+ * 2. Wait: watch the barrier's prefix until an outcome covers the ticket (local-parties.ts). A party that gives up
+ *    withdraws, so that another can take its place. Txn: if no outcome covers its ticket, delete the ticket and
+ *    change the barrier's one withdrawal key (withdrawal.ts).
+ * 3. Trip or break: while they wait, parties propose `tripped` once enough have arrived, or `broken` once one dies:
+ *    its ticket vanishes without a withdrawal. Txn: if the sender's ticket exists, and it has seen every outcome and
+ *    withdrawal, put the outcome (local-parties.ts). The first one is therefore final. Its key holds the round's
+ *    number, a create revision. It covers the tickets up to that revision that no earlier outcome covers.
  * 4. Leave: at a cyclic barrier, delete the ticket. At a double barrier, keep it while inside, and then wait
- *    until all parties have left.
+ *    until all parties have left (departure.ts).
  */
 import { toText } from '../../base/bytes.js';
 import { BrokenBarrierError, ConflictError, isConclaveError } from '../../base/errors.js';

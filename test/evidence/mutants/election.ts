@@ -3,7 +3,7 @@ import type { Mutant } from './mutant.js';
 export const electionMutants: readonly Mutant[] = [
   {
     name: 'a candidate whose response was lost leads because it finds its ticket first',
-    file: 'src/election/admission.ts',
+    file: 'src/election/until-leader.ts',
     find: 'const { session, request } = ticket;',
     replace: "if (ticket.entries[0]?.isFirst) return 'admitted';\n    const { session, request } = ticket;",
     test: 'found-out-of-turn',
@@ -53,7 +53,7 @@ export const electionMutants: readonly Mutant[] = [
   },
   {
     name: 'a candidate leads because an earlier one has just yielded',
-    file: 'src/election/admission.ts',
+    file: 'src/election/until-leader.ts',
     find: 'isFirstOutOfOrder ? oldest : undefined, ',
     replace: '',
     test: 'first-out-of-turn',

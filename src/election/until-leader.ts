@@ -17,7 +17,7 @@ import { yieldTicket } from './yield-ticket.js';
 const candidatesOf = weakMemo<Session, Registry<WaitingCandidates>>(() => new Registry());
 
 /** Returns how the candidates of an election wait for leadership. */
-export function candidateAdmission(
+export function candidateWaitStrategy(
   waitQueue: WaitQueue,
   { mayYield }: { readonly mayYield: boolean },
 ): WaitStrategy {
