@@ -28,6 +28,22 @@ export default {
       'PropertyDefinition[definite=true], VariableDeclarator[definite=true]',
       'Initialize this, or add undefined to its type.',
     ),
+    'no-assignment-in-expression': forbid(
+      'AssignmentExpression:not(ExpressionStatement > .expression, ForStatement > .update)',
+      'Make this assignment a statement of its own.',
+    ),
+    'no-increment-in-expression': forbid(
+      'UpdateExpression:not(ExpressionStatement > .expression, ForStatement > .update)',
+      'Make this increment or decrement a statement of its own.',
+    ),
+    'no-packed-literals': forbid(
+      [
+        'SpreadElement > :matches(ObjectExpression, ArrayExpression)',
+        'VariableDeclarator[id.type="ArrayPattern"][init.type="ArrayExpression"]',
+        'AssignmentExpression[left.type="ArrayPattern"][right.type="ArrayExpression"]',
+      ].join(),
+      'Write these values out, instead of packing them into a literal that is taken apart again.',
+    ),
     'no-destructured-globals': forbid(
       'VariableDeclarator[id.type="ObjectPattern"][init.name="globalThis"]',
       'Use the global directly, so that no-restricted-globals can check it.',

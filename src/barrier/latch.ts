@@ -327,7 +327,8 @@ export class CountDownLatch {
       if (known.keys === unread && keys.revision < known.revision) return false;
       now = this.#stateOf(keys);
       if (generationOf(now) !== generationOf(known)) return true;
-      onProgress((last = now));
+      last = now;
+      onProgress(last);
       return now.arrived >= this.#count;
     };
     await this.#client.views.view(this.#waitQueue).until(known.keys, isDecided, signal);

@@ -40,7 +40,8 @@ export class Registry<T> {
     try {
       return await work(entry.value);
     } finally {
-      if (--entry.users === 0) this.#retire(name);
+      entry.users--;
+      if (entry.users === 0) this.#retire(name);
     }
   }
 

@@ -218,7 +218,8 @@ async function connectMemory(target: string, runtime: Runtime, options: ClientOp
   const shared = engines.get(name) ?? { engine: new Engine({ runtime, keptRevisions }), users: 0 };
   const transport = new MemoryTransport(shared.engine, [target]);
   const releaseEngine = (): void => {
-    if (--shared.users > 0) return;
+    shared.users--;
+    if (shared.users > 0) return;
     engines.delete(name);
     shared.engine.close();
   };

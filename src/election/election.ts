@@ -228,7 +228,9 @@ export class Election {
       const leader = ticket && this.#leaderOf(ticket);
       // A leader also uses its ticket to send messages to waiting candidates. Observers ignore those updates.
       const hasChanged = leader?.key !== last?.leader?.key || leader?.value !== last?.leader?.value;
-      if (!last || hasChanged) yield (last = serializable({ leader, revision }));
+      if (last && !hasChanged) continue;
+      last = serializable({ leader, revision });
+      yield last;
     }
   }
 

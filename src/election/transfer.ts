@@ -38,7 +38,10 @@ export async function appointSuccessor(leader: Transferor, key: string, wait: Wa
     if (!target) throw new NotFoundError(`candidate ${key} is not waiting in ${waitQueue.title}`);
     if (wait.immediate && !isNext) throw wait.timeout();
     // Released versions recognize the target only by its current key.
-    if (toText(target.key) !== requested) await wait.race(leader.request((requested = toText(target.key))));
+    if (toText(target.key) !== requested) {
+      requested = toText(target.key);
+      await wait.race(leader.request(requested));
+    }
     if (!isNext) continue;
     const confirming = confirm(ticket, target);
     ticket.session.runInBackground(confirming.then(noop, noop)); // `close` waits for the outcome

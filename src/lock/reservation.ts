@@ -118,7 +118,8 @@ export class Reservations {
     const client = this.#client;
     const call = { key: this.#waitQueue.prefix, what, signal: checkSignal(options, what) };
     return pendingCalls(client).use(call.key, noCalls, (pending) => {
-      const position = pending.count++;
+      const position = pending.count;
+      pending.count++;
       const attempt = async (signal: AbortSignal): Promise<T> => {
         let { read } = pending;
         pending.read = undefined;

@@ -447,5 +447,8 @@ export class Store {
 /** Returns a function that returns the request for the next attempt. */
 function attemptsOf<Read>(first: Read, options: RebuildOptions<Read>): () => Read {
   let attempts = 0;
-  return () => (attempts++ === 0 ? first : (options[rebuild]?.() ?? first));
+  return () => {
+    attempts++;
+    return attempts === 1 ? first : (options[rebuild]?.() ?? first);
+  };
 }

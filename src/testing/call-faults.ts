@@ -130,7 +130,9 @@ export class CallFaults {
     // Probes depend on timing, so they would consume faults that are aimed at other requests.
     if (call.request === memberProbe) return undefined;
     for (const armed of this.#armed) {
-      if (!armed.matches(call) || --armed.remaining > 0) continue;
+      if (!armed.matches(call)) continue;
+      armed.remaining--;
+      if (armed.remaining > 0) continue;
       this.#armed.delete(armed);
       return armed.injection;
     }

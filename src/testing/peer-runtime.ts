@@ -128,7 +128,8 @@ export class PeerRuntime implements Runtime {
 
   id(): bigint {
     const { idBase, index } = this.#options;
-    return (BigInt(idBase) << 32n) | (BigInt(index) << 20n) | BigInt(++this.#lastId);
+    this.#lastId++;
+    return (BigInt(idBase) << 32n) | (BigInt(index) << 20n) | BigInt(this.#lastId);
   }
 
   probe(name: Probe): void {

@@ -17,7 +17,8 @@ export class TimerQueue {
   }
 
   add(at: number, callback: () => void): QueuedTimer {
-    const timer = { at, sequence: ++this.#lastSequence, callback };
+    this.#lastSequence++;
+    const timer = { at, sequence: this.#lastSequence, callback };
     this.#timers.splice(this.#indexOf(timer), 0, timer);
     return timer;
   }

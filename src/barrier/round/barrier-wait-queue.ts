@@ -109,11 +109,13 @@ export class BarrierWaitQueue<Result> {
     known.set(id, group);
     this.#group = group;
     this.#leaveGroup = () => {
-      if (--group.size > 0) return;
+      group.size--;
+      if (group.size > 0) return;
       known.delete(id);
       group.parties.close();
     };
-    return ++group.size === 1;
+    group.size++;
+    return group.size === 1;
   }
 
   #opsToLeave(ticketKey: string): readonly Op[] {

@@ -224,8 +224,10 @@ async function giveUp(party: Party, creating: Promise<Ticket>): Promise<ArrivalR
   if (result) return result;
   const removeTicket = async (): Promise<void> => leaveWaitQueue(await creating);
   const removal = withdrawing
-    .then((late) => late && removeTicket(), removeTicket)
-    .then(() => session.isAlive() && abandoned.forget(call));
+    .then((late) => (late ? removeTicket() : undefined), removeTicket)
+    .then(() => {
+      if (session.isAlive()) abandoned.forget(call);
+    });
   finishBeforeClose(session, removal);
   return undefined;
 }

@@ -86,9 +86,12 @@ function wrap(text: string, indent = 0): string {
   return text
     .split(/\s+/)
     .map((word, i) => {
-      const isNext = i > 0 && column + 1 + word.length > lineWidth;
-      const gap = i === 0 ? '' : isNext ? `\n${' '.repeat(indent)}` : ' ';
-      column = isNext ? indent + word.length : column + word.length + (i === 0 ? 0 : 1);
+      if (i > 0 && column + 1 + word.length > lineWidth) {
+        column = indent + word.length;
+        return `\n${' '.repeat(indent)}${word}`;
+      }
+      const gap = i === 0 ? '' : ' ';
+      column += gap.length + word.length;
       return gap + word;
     })
     .join('');

@@ -33,8 +33,9 @@ export class TextReader {
     const [first, second] = this.#head;
     if (first === 0 || second === 0)
       throw encodingError(`${this.#source} appears to be UTF-16 without a byte order mark`, 'utf-16le');
-    const isUtf16 = (first === 0xff && second === 0xfe) || (first === 0xfe && second === 0xff);
-    const encoding = isUtf16 ? (first === 0xff ? 'utf-16le' : 'utf-16be') : 'utf-8';
+    let encoding = 'utf-8';
+    if (first === 0xff && second === 0xfe) encoding = 'utf-16le';
+    if (first === 0xfe && second === 0xff) encoding = 'utf-16be';
     this.#decoder = new TextDecoder(encoding, { fatal: true });
     return this.#decoder;
   }

@@ -30,7 +30,10 @@ export function reporterFor(logger: Logger | undefined, clock: Clock): Reporter 
   return new Reporter(
     Object.fromEntries(names.map((name) => [name, (event: never) => log.write(name, event)])),
     () => log.flush(),
-    (error) => (!isObject(error) ? 'unknown' : log.errors.has(error) ? 'yes' : 'no'),
+    (error) => {
+      if (!isObject(error)) return 'unknown';
+      return log.errors.has(error) ? 'yes' : 'no';
+    },
   );
 }
 
@@ -74,7 +77,8 @@ class EventLog {
   #admit(event: EventName, { level, message, perMinute, scope }: LogEntry): boolean {
     if (perMinute === undefined) return true;
     const window = this.#windows.get(message) ?? this.#openWindow(message);
-    const isWithinLimit = ++window.count <= perMinute;
+    window.count++;
+    const isWithinLimit = window.count <= perMinute;
     const scopeId = JSON.stringify({ scope });
     const summary = window.summaries.get(scopeId);
     if (!summary) window.summaries.set(scopeId, { level, fields: { event, ...scope, suppressed: 0 } });

@@ -26,13 +26,12 @@ export function checkLogger(logger: unknown): void {
 
 /** Never throws, because events are reported in the middle of protocol steps. */
 export function writeLine(logger: Logger, { level, message, fields }: LogLine): void {
-  const write = (): unknown =>
+  const write = (): unknown => {
     // A console and winston both treat a leading string as a format.
-    logger instanceof Console
-      ? logger[level]('conclave: %s', message, fields)
-      : isWinston(logger)
-        ? logger.log({ ...fields, level, message })
-        : logger[level](fields, message);
+    const isConsole = logger instanceof Console;
+    if (!isConsole && isWinston(logger)) return logger.log({ ...fields, level, message });
+    return isConsole ? logger[level]('conclave: %s', message, fields) : logger[level](fields, message);
+  };
   new Promise((resolve) => resolve(write())).catch(() => {});
 }
 

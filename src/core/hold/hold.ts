@@ -151,7 +151,8 @@ export class Hold implements AsyncDisposable {
     this.#grantedAt = session.options.runtime.now();
     const { lock } = ticket.request;
     // The library acquires its own holds in the async context of an arbitrary caller.
-    this.#owners = replaced ? replaced.#owners : lock ? enclosingCallbacks() : [];
+    if (replaced) this.#owners = replaced.#owners;
+    else this.#owners = lock ? enclosingCallbacks() : [];
     this.#dependents = ticket.entries.map(({ key, waitQueue }) =>
       session.remember({
         key,
@@ -551,7 +552,11 @@ export class Hold implements AsyncDisposable {
 
   /** Stays pending if the hold is lost, because the code under it may still be running. */
   #untilReleased(): Promise<void> {
-    return new Promise((resolve) => this.#whenFinished(() => this.#latest().#loss ?? resolve()));
+    return new Promise((resolve) =>
+      this.#whenFinished(() => {
+        if (!this.#latest().#loss) resolve();
+      }),
+    );
   }
 
   /**

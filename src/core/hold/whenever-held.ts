@@ -109,7 +109,8 @@ export async function wheneverHeld<H extends Hold>(
   let failures = 0;
   const backOff = (minMs: number, failure?: Failure): Promise<void> => {
     const maxMs = Math.max(maxBackoffMs, minMs);
-    const delayMs = restartDelayMs(runtime, failures++, failure?.error, { minMs, maxMs, jitter: 'quarter' });
+    const delayMs = restartDelayMs(runtime, failures, failure?.error, { minMs, maxMs, jitter: 'quarter' });
+    failures++;
     if (failure) monitor.retrying(failure.error, delayMs);
     return sleep(runtime, delayMs, { signal: lifetime.signal });
   };

@@ -47,7 +47,8 @@ export class BlockLeases {
 
   /** Records that a ticket no longer needs the lease, and revokes it after the last one. Never rejects. */
   async release(lease: BlockLease): Promise<void> {
-    if (--lease.tickets > 0) return;
+    lease.tickets--;
+    if (lease.tickets > 0) return;
     this.discard(lease);
     await this.#store.lease.revoke(lease.id).catch(() => {}); // on failure, the lease expires
   }

@@ -11,7 +11,11 @@ import type { Rate } from './rate.js';
 export function withinRate({ max, perMs }: Rate): Rule {
   return withId(`${max} per ${perMs}`, (older, mine) => {
     let total = countedTokens(mine, perMs);
-    return older.every((ticket) => (total += countedTokens(ticket, perMs)) <= max);
+    for (const ticket of older) {
+      total += countedTokens(ticket, perMs);
+      if (total > max) return false;
+    }
+    return true;
   });
 }
 

@@ -89,7 +89,8 @@ export class TokenBlock {
       if (!isOpen) return;
       isOpen = false;
       if (isSpent) this.#recordUse(1);
-      if (--this.#reserved > 0) return;
+      this.#reserved--;
+      if (this.#reserved > 0) return;
       if (this.#phase === 'ended') this.#retire();
       else if (this.#used === 0) this.#end(0); // other processes may need the whole block
     };

@@ -160,7 +160,10 @@ export class TokenSupply {
   /** Like `tryTake` for one token, but leaves it to the caller to spend or refund it. */
   async reserveIfFree(wait: Wait): Promise<Reservation | undefined> {
     let reservation: Reservation | undefined;
-    const reserve = (): boolean => (reservation = this.#block?.reserve()) !== undefined;
+    const reserve = (): boolean => {
+      reservation = this.#block?.reserve();
+      return reservation !== undefined;
+    };
     await this.#withoutQueuing({ count: 1, wanted: 1, wait }, reserve);
     return reservation;
   }
@@ -192,7 +195,7 @@ export class TokenSupply {
         await wait.race(this.#block.giveUp());
         continue;
       }
-      // The fewer tokens are free, the more likely it is that spare tokens are missed by another process.
+      // The fewer tokens are free, the more likely it is that surplus tokens are missed by another process.
       const ahead = Math.min(this.#expectedDemand(), Math.ceil(waitQueue.free / parts));
       const size = Math.max(count, ahead, Math.min(wanted, waitQueue.free));
       const strategy = conflicts < maxConflicts ? 'if unchanged' : 'regardless';
@@ -222,7 +225,9 @@ export class TokenSupply {
         await this.#takeBlock(next.count, this.#unwanted);
         failures = 0;
       } catch (error) {
-        if (error !== notWanted) await this.#onError(error, ++failures);
+        if (error === notWanted) continue;
+        failures++;
+        await this.#onError(error, failures);
       }
     }
     keepAlive?.cancel();

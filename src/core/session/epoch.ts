@@ -128,7 +128,8 @@ export class Epoch {
     const { revision, results } = await this.#bump(reads, isUnavailableOrUnknown);
     let next = 0;
     for (const { ops, resolve } of batch) {
-      resolve({ revision, results: results.slice(next, (next += ops.length)) });
+      resolve({ revision, results: results.slice(next, next + ops.length) });
+      next += ops.length;
     }
   }
 

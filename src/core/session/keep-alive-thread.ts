@@ -116,7 +116,8 @@ export class KeepAliveThread {
   #ended(error: unknown): void {
     this.catchUp();
     this.#thread = undefined;
-    const delayMs = backoffMs(this.#store.runtime, this.#failures++, threadBackoff);
+    const delayMs = backoffMs(this.#store.runtime, this.#failures, threadBackoff);
+    this.#failures++;
     this.#restart = this.#store.runtime.setTimer(delayMs, () => this.start(), { background: true });
     this.#store.reporter.report('conclave:retry', () => ({
       what: 'keep-alive thread',

@@ -17,7 +17,7 @@ export const staleSlot: unique symbol = Symbol('stale slot');
 export class Receipts {
   readonly #prefix: string;
   readonly #idle: Slot[] = [];
-  #slots = 0;
+  #keyCount = 0;
   #operations = 0;
 
   /** @param keyPrefix the key prefix of the session's receipts */
@@ -32,9 +32,10 @@ export class Receipts {
    * @param use returns `staleSlot` to abandon the slot and run again with another
    */
   async with<R extends Settled>(use: (receipt: Receipt) => Promise<R | typeof staleSlot>): Promise<R> {
-    const slot = this.#idle.pop() ?? { key: `${this.#prefix}${++this.#slots}`, modRevision: 0n };
+    const slot = this.#idle.pop() ?? this.#newKey();
     try {
-      const result = await use({ value: String(++this.#operations), ...slot });
+      this.#operations++;
+      const result = await use({ value: String(this.#operations), ...slot });
       if (result !== staleSlot) {
         this.#idle.push(result.isDone ? { ...slot, modRevision: result.revision } : slot);
         return result;
@@ -46,6 +47,11 @@ export class Receipts {
       throw error;
     }
     return this.with(use);
+  }
+
+  #newKey(): Slot {
+    this.#keyCount++;
+    return { key: `${this.#prefix}${this.#keyCount}`, modRevision: 0n };
   }
 }
 

@@ -42,12 +42,11 @@ export class RoleLease {
   /** Returns the id, after granting the lease if necessary. @throws ConflictError if it has ended */
   async open(): Promise<bigint> {
     this.ended.throwIfAborted();
-    return (
-      this.id ??
-      (this.#granting ??= this.#grant().finally(() => {
-        this.#granting = undefined;
-      }))
-    );
+    if (this.id !== undefined) return this.id;
+    this.#granting ??= this.#grant().finally(() => {
+      this.#granting = undefined;
+    });
+    return this.#granting;
   }
 
   /** Stops the renewals. Idempotent. */

@@ -52,7 +52,8 @@ export class SessionInThread {
   }
 
   remember(monitored: MonitoredKey): void {
-    const id = ++this.#lastId;
+    this.#lastId++;
+    const id = this.#lastId;
     this.#ids.set(monitored, id);
     this.#send({ kind: 'remember', id, key: monitored.key, createRevision: monitored.createRevision });
   }

@@ -48,7 +48,8 @@ export class TicketMessages {
 
   receive(message: TicketMessage): void {
     if (this.#createRevision === undefined) {
-      (this.#early ??= []).push(message);
+      this.#early ??= [];
+      this.#early.push(message);
     } else if (message.revision > this.#createRevision) {
       if (message.kind === 'ask') this.releaseRequest.abort(new ReleaseRequest(this.#title, message.content));
       else this.#force(message);

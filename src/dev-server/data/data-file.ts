@@ -219,7 +219,8 @@ function* inLines(entries: readonly JournalEntry[]): Generator<readonly JournalE
 
 /** Estimates the encoded size of an entry. */
 function bytesOf(entry: JournalEntry): number {
-  const pairs = entry.kind === 'revision' ? entry.changes : entry.kind === 'pair' ? [entry] : [];
+  if (entry.kind !== 'revision' && entry.kind !== 'pair') return 40;
+  const pairs = entry.kind === 'revision' ? entry.changes : [entry];
   return pairs.reduce((bytes, { kv }) => bytes + kv.key.length + kv.value.length + 40, 40);
 }
 

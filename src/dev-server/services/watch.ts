@@ -151,7 +151,9 @@ class Watches implements Requests<Request> {
 
   #freeId(): bigint {
     while (this.#open.has(this.#nextId)) this.#nextId++;
-    return this.#nextId++;
+    const id = this.#nextId;
+    this.#nextId++;
+    return id;
   }
 
   #forward(message: WatchMessage): void {

@@ -182,7 +182,9 @@ export class Producer {
     const { client, layout } = this.#context;
     const { sending } = await deferredOf(client).run(layout.prefix, client.closing, async () => {
       const jobs: PreparedJob[] = [];
-      await mapInTurns(client.runtime, steps, (job) => job && jobs.push(job));
+      await mapInTurns(client.runtime, steps, (job) => {
+        if (job) jobs.push(job);
+      });
       const validations = this.#options.schema && (await mapInTurns(client.runtime, jobs, this.#validate));
       return { sending: this.#submit(jobs, validations, call) };
     });

@@ -164,7 +164,8 @@ export class EnqueueTransaction<Batch extends JobBatch> {
     const outcomeOf = (job: PreparedJob): JobOutcome => {
       if (job !== sent[next])
         return { existing: existing[sent.findIndex(({ id }) => id === job.id)] ?? 'waiting', groups: [] };
-      const i = next++;
+      const i = next;
+      next++;
       return { existing: existing[i], groups: this.#groupsToPromote(job, this.#targets[i], responses?.[i]) };
     };
     return this.batches.map((batch) => [batch, batch.jobs.map(outcomeOf)]);
@@ -255,8 +256,11 @@ export class EnqueueStrategy {
    * as reading first does, but it also sends the jobs twice and goes through the Raft log.
    */
   nextSource(): RevisionSource {
-    if (this.limit || this.#readsLeft-- > 0) return 'read';
-    return this.#witnessesLeft-- > 0 ? 'witness' : 'receipt';
+    if (this.limit) return 'read';
+    this.#readsLeft--;
+    if (this.#readsLeft >= 0) return 'read';
+    this.#witnessesLeft--;
+    return this.#witnessesLeft >= 0 ? 'witness' : 'receipt';
   }
 
   /** Records that a transaction committed without a read. */

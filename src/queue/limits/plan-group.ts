@@ -83,8 +83,12 @@ export function planGroup(group: GroupSnapshot): GroupPlan {
   for (const job of ordered.slice(0, capacity)) {
     if (ready.has(job) && isAdmitted(job, group)) continue;
     while (slots.has(free)) free++;
-    if (!ready.has(job)) occupied++;
-    const slot = ready.has(job) ? (job.record.slot ?? 0) : free++;
+    let slot = job.record.slot ?? 0;
+    if (!ready.has(job)) {
+      slot = free;
+      free++;
+      occupied++;
+    }
     admitted.push({ job, slot, admission: { ...basis, slots: Math.max(occupied, slot + 1) } });
   }
   return { demoted, admitted, isLimited: ordered.length >= capacity };

@@ -112,7 +112,10 @@ export class MaintenanceCatchUp {
 
   async #untilNextSearch(step: Promise<unknown>): Promise<void> {
     let wake = (): void => {};
-    const woken = new Promise<void>((resolve) => this.#sleepers.add((wake = resolve)));
+    const woken = new Promise<void>((resolve) => {
+      wake = resolve;
+      this.#sleepers.add(wake);
+    });
     await settledWithin(this.#context.client.runtime, Promise.race([step, woken]), searchEveryMs);
     this.#sleepers.delete(wake);
   }

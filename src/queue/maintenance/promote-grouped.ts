@@ -150,21 +150,28 @@ export class GroupPromotion {
     const previous = fills.latest.get(key);
     let search = previous && (await previous);
     if (fills.running < maxRunning) fills.running++;
-    else await (fills.allStarted = new Promise((start) => fills.waiting.add(start)));
+    else {
+      fills.allStarted = new Promise((start) => fills.waiting.add(start));
+      await fills.allStarted;
+    }
     fills.due.delete(key);
     const recheck = fills.rechecks.delete(key) ? [] : undefined;
-    const fill = async (): Promise<void> =>
-      this.#fill({ group, recheck, search: (search ??= new Search(store, layout.group(group))), signal });
+    const fill = async (): Promise<void> => {
+      search ??= new Search(store, layout.group(group));
+      return this.#fill({ group, recheck, search, signal });
+    };
     const shouldRetry = (error: unknown): boolean => {
       this.onError(error);
       return isWorthRetrying(client, error);
     };
-    while (!signal.aborted && (await fill().then(() => false, shouldRetry)))
-      await (fills.retrying ??= retry(runtime, fill, { signal, shouldRetry, isBackground: true })
+    while (!signal.aborted && (await fill().then(() => false, shouldRetry))) {
+      fills.retrying ??= retry(runtime, fill, { signal, shouldRetry, isBackground: true })
         .catch(() => {})
         .then(() => {
           fills.retrying = undefined;
-        }));
+        });
+      await fills.retrying;
+    }
     if (fills.waiting.isEmpty) fills.running--;
     else fills.waiting.shift()?.();
     if (!fills.due.has(key)) fills.latest.delete(key);

@@ -90,7 +90,8 @@ export async function reconcile(
       return error;
     });
     if (runtime.now() - startedAt > retryBackoff.maxMs) failures = 0;
-    const delayMs = restartDelayMs(runtime, failures++, failure, retryBackoff);
+    const delayMs = restartDelayMs(runtime, failures, failure, retryBackoff);
+    failures++;
     if (failure !== undefined) monitorOf(context).retrying(failure, delayMs);
     await sleep(runtime, delayMs, { signal, background: true }).catch(() => {});
   }

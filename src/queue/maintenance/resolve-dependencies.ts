@@ -183,11 +183,9 @@ async function resolve(
   await check.run(edges);
   // A dependency that was satisfied earlier may have been enqueued again.
   const candidates: Pending['edges'] = new Map();
-  await mapInTurns(
-    runtime,
-    edges.keys(),
-    (job) => isReady(job) && candidates.set(job, new Set(job.after.keys())),
-  );
+  await mapInTurns(runtime, edges.keys(), (job) => {
+    if (isReady(job)) candidates.set(job, new Set(job.after.keys()));
+  });
   await check.run(candidates);
   graph.mayHaveTombstones ||= check.mayHaveExpired;
 

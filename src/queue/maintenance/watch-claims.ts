@@ -66,9 +66,10 @@ export class ClaimWatch {
     const mayDeleteClaims = ({ type, kv }: StoreEvent): boolean =>
       type === 'delete' || toText(kv.key).includes(messageKey('', 'forced', ''), sessions.length);
     this.#switchTo(sessions, { startRevision }, (events, revision) => {
-      if (events.some(mayDeleteClaims)) this.#watchJobs(revision);
+      if (events.some(mayDeleteClaims)) return this.#watchJobs(revision);
+      this.#events.sessions++;
       // Hand-over notices can far outnumber the jobs. Doubling keeps the number of switches logarithmic.
-      else if (++this.#events.sessions > 2 * this.#events.jobs) this.#watchJobs(revision);
+      if (this.#events.sessions > 2 * this.#events.jobs) this.#watchJobs(revision);
     });
   }
 

@@ -38,7 +38,8 @@ export class BulkScan {
       return readAt(0n);
     });
     // A restore reuses revisions, so later jobs would pass for older ones.
-    if (this.#store.generation !== (this.#generation ??= this.#store.generation))
+    this.#generation ??= this.#store.generation;
+    if (this.#store.generation !== this.#generation)
       throw new UnavailableError(
         `${this.#what} stopped because etcd was restored or replaced. Call it again.`,
       );

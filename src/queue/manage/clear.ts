@@ -211,11 +211,12 @@ class Clearing {
     return isDeepStrictEqual(content(past), content(body));
   }
 
-  /** The move compares what was read, so it spares a job that has changed its group since. */
+  /** The move compares what was read, so it skips a job that has changed its group since. */
   #removal(from: JobLocation, isNextRun: boolean): Removal | undefined {
     const { layout } = this.#context;
     const { id, nextRun } = from;
-    const routing = isNextRun ? nextRun?.body : isWaiting(from) ? from.routing : undefined;
+    const ownRouting = isWaiting(from) ? from.routing : undefined;
+    const routing = isNextRun ? nextRun?.body : ownRouting;
     if (this.#reader && routing?.group !== this.#reader.group) return undefined;
     if (isNextRun) {
       if (!nextRun || nextRun.body.enqueuedAt > this.#options.latest) return undefined;

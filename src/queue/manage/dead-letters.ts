@@ -252,7 +252,10 @@ export class DeadLetters<Input = unknown> {
     const run = async (): Promise<number> => {
       client.closing.throwIfAborted();
       for await (const page of bulk.pages(layout.dead, { pageSize, signal: call.signal })) {
-        await act(page.filter(isIncluded), (jobs) => reportCount(options, (total += jobs)));
+        await act(page.filter(isIncluded), (jobs) => {
+          total += jobs;
+          return reportCount(options, total);
+        });
         client.closing.throwIfAborted();
       }
       return total;

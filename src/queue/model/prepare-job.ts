@@ -199,7 +199,11 @@ export function areDuplicates(a: PreparedJob, b: PreparedJob): boolean {
 /** Returns the first job with each id. */
 export function withoutDuplicates(jobs: readonly PreparedJob[]): readonly PreparedJob[] {
   const ids = new Set<string>();
-  return jobs.filter(({ id }) => !ids.has(id) && ids.add(id));
+  return jobs.filter(({ id }) => {
+    if (ids.has(id)) return false;
+    ids.add(id);
+    return true;
+  });
 }
 
 /** Jobs that are enqueued or rejected together. */

@@ -58,7 +58,10 @@ export class Retention {
     const now = runtime.now();
     const wallNow = runtime.wallNow();
     const ageMs = Math.max(now - this.#grantedAt, Math.abs(wallNow - this.#grantedAtWall));
-    if (this.#lease && ageMs < this.keepMs / 10 && ++this.#keys <= keysPerLease) return this.#lease;
+    if (this.#lease && ageMs < this.keepMs / 10 && this.#keys < keysPerLease) {
+      this.#keys++;
+      return this.#lease;
+    }
     const lease = store.lease.grant({ ttlSeconds: this.ttlSeconds }, unthrottled).then(({ id }) => id);
     lease.catch(() => this.forget(lease)); // the next call requests a new lease
     this.#grantedAt = now;

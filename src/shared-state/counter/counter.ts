@@ -152,7 +152,10 @@ export class Counter {
     return counterWriters(this.#client).use(
       this.#writer.stored.key,
       () => this.#writer,
-      (shared) => work((this.#writer = shared)),
+      (shared) => {
+        this.#writer = shared;
+        return work(shared);
+      },
     );
   }
 }
@@ -219,7 +222,8 @@ const allAborted = new Error('every call in the transaction has timed out or was
 function share(wait: Wait, calls: Calls): void {
   let wanted = calls.length;
   const onAbort = (): void => {
-    if (--wanted === 0) wait.ended.abort(allAborted);
+    wanted--;
+    if (wanted === 0) wait.ended.abort(allAborted);
   };
   const waitReason = (): string | undefined => wait.reason;
   for (const call of calls) {

@@ -98,7 +98,10 @@ export class Ids {
     return idPools(this.#client).use(
       `${this.#block} ${this.#stored.key}`,
       () => this.#pool ?? new IdPool(this.#client, this.#stored, this.#block),
-      (shared) => (this.#pool ??= shared).take(count),
+      (shared) => {
+        this.#pool ??= shared;
+        return this.#pool.take(count);
+      },
     );
   }
 }
@@ -158,7 +161,8 @@ class IdPool {
     while (ids.length < count) {
       const [block] = this.#blocks;
       if (!block) break;
-      ids.push(block.next++);
+      ids.push(block.next);
+      block.next++;
       if (block.next === block.end) this.#blocks.shift();
     }
     return ids;

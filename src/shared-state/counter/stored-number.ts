@@ -119,7 +119,8 @@ export class StoredNumber implements NumberKeys {
         const isContended = conflicts >= 2 || this.#proposals > 0;
         const before = await this.#try(plan, isContended ? contended : uncontended, signal);
         if (before !== undefined) return before;
-        if (++conflicts > 1) wait.setReason(`conflicts with concurrent updates: ${conflicts}`);
+        conflicts++;
+        if (conflicts > 1) wait.setReason(`conflicts with concurrent updates: ${conflicts}`);
         if (isContended) throw tryAgain;
       }
     };

@@ -48,7 +48,10 @@ function quotasOf(shards: number, before: Assignment, members: readonly string[]
 /** Endlessly yields the member that gets the next shard, which is always a member with the fewest shards. */
 function* fewestFirst(counts: ReadonlyMap<string, number>): Generator<string, never, undefined> {
   const byCount: string[][] = [];
-  for (const [member, count] of counts) (byCount[count] ??= []).push(member);
+  for (const [member, count] of counts) {
+    byCount[count] ??= [];
+    byCount[count].push(member);
+  }
   for (let count = 0; ; count++) {
     const now = byCount[count] ?? [];
     yield* now;

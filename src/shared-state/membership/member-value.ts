@@ -61,7 +61,8 @@ export class MemberValue {
   }
 
   nextSequence(): number {
-    return ++this.#lastSequence;
+    this.#lastSequence++;
+    return this.#lastSequence;
   }
 
   /**

@@ -33,7 +33,13 @@ export class PlanWatch {
   plans(signal: AbortSignal): AsyncIterable<KeyValue> {
     const plans = new Pipe<KeyValue>(signal, 1);
     this.#view()
-      .subscribe(unread, ({ kv }) => kv && plans.push(kv), signal)
+      .subscribe(
+        unread,
+        ({ kv }) => {
+          if (kv) plans.push(kv);
+        },
+        signal,
+      )
       .catch((error: unknown) => plans.fail(error));
     return plans;
   }

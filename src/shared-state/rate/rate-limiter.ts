@@ -117,7 +117,10 @@ export class RateLimiter {
     return tokenSources(this.#client).use(
       this.#sourceName,
       () => this.#source,
-      (shared) => work((this.#source = shared)),
+      (shared) => {
+        this.#source = shared;
+        return work(shared);
+      },
     );
   }
 

@@ -147,7 +147,13 @@ export class GuardedTransport implements Transport {
     };
     if (this.#mustChoose) void this.#identity.choose(endpoint).then(start);
     else start();
-    return { send: (command) => (inner ? inner.send(command) : void buffered.push(command)), close };
+    return {
+      send: (command) => {
+        if (inner) inner.send(command);
+        else buffered.push(command);
+      },
+      close,
+    };
   }
 
   /** Checks the outcome of a request that has just been sent. */

@@ -289,7 +289,8 @@ export class KeepAlive {
   #send(lease: KeptLease): void {
     if (!lease.listener.mayRenew()) return this.remove(lease);
     if (this.#leases.get(lease.id) !== lease) return; // stopped during `mayRenew`
-    const sent = { sequence: ++this.#sent, at: this.#runtime.now(), atWall: this.#runtime.wallNow() };
+    this.#sent++;
+    const sent = { sequence: this.#sent, at: this.#runtime.now(), atWall: this.#runtime.wallNow() };
     lease.pending.push(sent);
     lease.isUrgent = false;
     lease.dueAt = sent.at + lease.ttlMs / 3;
@@ -340,7 +341,8 @@ export class KeepAlive {
   #refused(lease: KeptLease, error: TransportError): void {
     this.#disconnect();
     const backoff: BackoffPolicy = { ...fastBackoff, maxMs: lease.ttlMs / 3, jitter: 'none' };
-    lease.backoffUntil = this.#runtime.now() + backoffMs(this.#runtime, ++lease.rejections, backoff);
+    lease.rejections++;
+    lease.backoffUntil = this.#runtime.now() + backoffMs(this.#runtime, lease.rejections, backoff);
     lease.dueAt = lease.backoffUntil;
     this.#schedule();
     if (lease.rejections >= rejectionsBeforeReport)

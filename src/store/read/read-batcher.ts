@@ -79,6 +79,9 @@ export class ReadBatcher {
 /** Dequeues as many pending reads as fit in `maxOps` operations, and always at least one. */
 export function dequeueReads(pending: PendingRead[], maxOps: number): readonly PendingRead[] {
   let count = 0;
-  const tooMany = pending.findIndex(({ ops }) => (count += ops.length) > maxOps);
+  const tooMany = pending.findIndex(({ ops }) => {
+    count += ops.length;
+    return count > maxOps;
+  });
   return pending.splice(0, tooMany < 0 ? Infinity : Math.max(1, tooMany));
 }

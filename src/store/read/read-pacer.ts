@@ -68,7 +68,10 @@ export class ReadPacer {
    */
   async readSome(items: readonly (readonly GetOp[])[], options: CallOptions): Promise<readonly ReadItem[]> {
     let requested = items;
-    const reads = (): readonly GetOp[] => (requested = items.slice(0, this.#limit)).flat();
+    const reads = (): readonly GetOp[] => {
+      requested = items.slice(0, this.#limit);
+      return requested.flat();
+    };
     const { response, tookMs } = await this.#send(
       (retries) => readTogether(this.#store, reads(), { ...options, ...retries }),
       () => txn({ then: reads() }),

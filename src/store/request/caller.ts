@@ -387,7 +387,8 @@ export class Caller {
     }
     if (!lastError || !isTimeout) call.lastError = error;
     if (isTimeout) call.timeouts++;
-    const attempt = ++call.attempts;
+    call.attempts++;
+    const attempt = call.attempts;
     this.#reporter.report('conclave:retry', () => ({ what: request.what(), attempt, error }));
     return true;
   }

@@ -146,7 +146,8 @@ export class Failover {
   }
 
   #probeMembers(silent: string, silence: Silence): void {
-    const isProlonged = ++silence.checks >= this.#allowedChecksFor(silent);
+    silence.checks++;
+    const isProlonged = silence.checks >= this.#allowedChecksFor(silent);
     const others = isProlonged ? this.#context.endpoints.all.filter((other) => other !== silent) : [];
     for (const endpoint of [silent, ...others])
       if (!silence.probed.has(endpoint)) void this.#probe(endpoint, silent, silence);

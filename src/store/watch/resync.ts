@@ -114,8 +114,10 @@ export class PeriodicResync {
         unthrottled,
       );
       let next = 0;
-      for (const { reads, onResult } of batch)
-        onResult(revision, results.slice(next, (next += reads.length)));
+      for (const { reads, onResult } of batch) {
+        onResult(revision, results.slice(next, next + reads.length));
+        next += reads.length;
+      }
     } catch (error) {
       // An AuthError may concern the keys of only one watcher, so retry each watcher's reads separately.
       // After any other error, wait for the next resync.

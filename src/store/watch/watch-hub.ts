@@ -90,7 +90,7 @@ export class WatchHub {
 
   #attach(watch: Watch): void {
     // Use a new id for each creation, so that late events for an earlier id are ignored.
-    watch.id = ++this.#lastId;
+    watch.id = this.#newId();
     this.#watches.set(watch.id, watch);
     if (this.#link) this.#link.create(watch);
     else if (!this.#reconnect) this.#connect();
@@ -109,6 +109,11 @@ export class WatchHub {
     this.#reconnect?.cancel();
     this.#reconnect = undefined;
     this.#unlink();
+  }
+
+  #newId(): bigint {
+    this.#lastId++;
+    return this.#lastId;
   }
 
   /** Fails all watches. Clears the map first, because a listener may open new watches, which must survive. */
@@ -164,7 +169,7 @@ export class WatchHub {
     const exclude = ['put', 'delete'] as const;
     return {
       kind: 'create',
-      watchId: ++this.#lastId,
+      watchId: this.#newId(),
       range: { key },
       startRevision: 0n,
       prevKv: false,
@@ -196,7 +201,8 @@ export class WatchHub {
       error,
     }));
     const ours = toConclaveError(error, 'watch', false);
-    (this.#tried ??= new TriedEndpoints(this.#context)).record(link.endpoint, error);
+    this.#tried ??= new TriedEndpoints(this.#context);
+    this.#tried.record(link.endpoint, error);
     if (ours instanceof AuthError && !isAwaitingCredentials(ours) && !this.#tried.mayFailOver(error))
       return this.#endAll(ours);
     // Until then, this is an ordinary failover.
@@ -266,7 +272,8 @@ export class WatchHub {
     // watches continue on this stream until the new stream opens, and one reconnect covers all watches
     // rejected in the meantime.
     if (outcomeOf(error) === 'not-done' || watch.rejections === 0) {
-      const attempt = ++watch.rejections;
+      watch.rejections++;
+      const attempt = watch.rejections;
       this.#context.reporter.report('conclave:retry', () => ({ what, attempt, error }));
       return this.#scheduleReconnect(attempt - 1);
     }

@@ -99,8 +99,8 @@ export class CredentialGate {
   }
 
   #backOff(rejected: Rejected): void {
-    rejected.retryAt =
-      this.#runtime.now() + backoffMs(this.#runtime, rejected.attempts++, this.#check.backoff);
+    rejected.retryAt = this.#runtime.now() + backoffMs(this.#runtime, rejected.attempts, this.#check.backoff);
+    rejected.attempts++;
   }
 
   #warn(endpoint: string, error: TransportError): void {

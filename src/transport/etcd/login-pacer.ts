@@ -55,7 +55,8 @@ export class LoginPacer {
       await probe().catch((error: unknown) => {
         if (isConnectionFailure(asTransportError(error))) throw error;
       });
-    if (++member.unanswered > 1)
+    member.unanswered++;
+    if (member.unanswered > 1)
       member.retryAt = this.#runtime.now() + backoffMs(this.#runtime, member.unanswered - 2, backoff);
     try {
       member.token = await logIn();

@@ -91,7 +91,10 @@ export class Mvcc implements KeyspaceView {
   #record(change: KeyChange): void {
     const { type, key, kv } = change;
     let history = this.#histories.get(key);
-    if (history === undefined) this.#histories.set(key, (history = new KeyHistory()));
+    if (history === undefined) {
+      history = new KeyHistory();
+      this.#histories.set(key, history);
+    }
     history.add(change);
     if (type === 'put') this.#current.set(key, kv);
     else this.#current.delete(key);

@@ -73,7 +73,8 @@ const comparePairs: Record<SortTarget, (a: KeyValue, b: KeyValue) => number> = {
 };
 
 function compareNumbers(a: bigint, b: bigint): number {
-  return a < b ? -1 : a > b ? 1 : 0;
+  if (a === b) return 0;
+  return a < b ? -1 : 1;
 }
 
 function satisfies(difference: number, { result }: Compare): boolean {

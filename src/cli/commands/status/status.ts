@@ -40,7 +40,9 @@ async function printOnce(overview: Overview, { print }: Context): Promise<number
 async function watch(overview: Overview, { isJson, print, signals }: Context): Promise<number> {
   const screen = process.stdout.isTTY && !isJson ? new Screen(process.stdout) : undefined;
   let home: HomeView | undefined;
-  const draw = (): void => home && screen?.show(reportOf(home, Date.now(), viewport()));
+  const draw = (): void => {
+    if (home) screen?.show(reportOf(home, Date.now(), viewport()));
+  };
   // Ages advance between changes. The timer also keeps the process alive while etcd is unavailable.
   const ticker = setInterval(draw, 1_000);
   try {

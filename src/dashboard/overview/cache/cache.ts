@@ -191,7 +191,10 @@ export class Cache {
 
   async #nextChange(signal: AbortSignal): Promise<void> {
     let listener = (): void => {};
-    const change = new Promise<void>((resolve) => this.#listeners.add((listener = resolve)));
+    const change = new Promise<void>((resolve) => {
+      listener = resolve;
+      this.#listeners.add(listener);
+    });
     await raceSignal(change, signal).finally(() => this.#listeners.delete(listener));
   }
 

@@ -39,16 +39,19 @@ export function checkQueues(
     const capacity = missing || isExplained ? undefined : checkCapacity(queue, waits);
     const isRepeated =
       capacity?.causedBy !== undefined && handlers.some(({ causedBy }) => causedBy === capacity.causedBy);
-    const backlog =
-      (missing && typoChecks++ < maxTypoChecks ? withSimilarQueue(missing, queue, idle) : missing) ??
-      (isRepeated ? undefined : capacity);
+    let backlog = missing ?? (isRepeated ? undefined : capacity);
+    if (missing && typoChecks < maxTypoChecks) {
+      typoChecks++;
+      backlog = withSimilarQueue(missing, queue, idle);
+    }
     const pause = checkPause(queue, now);
     const groups = checkJobGroups(queue).filter(
       ({ cause }) => cause === 'group-paused' || !(missing ?? isExplained),
     );
     const others = [missing || pause ? undefined : checkPostponed(queue, now), checkOutdatedWorkers(queue)];
     return [
-      ...(pause ? [pause] : backlog ? [{ causedBy: overQuota, ...backlog }] : []),
+      ...(pause ? [pause] : []),
+      ...(backlog && !pause ? [{ causedBy: overQuota, ...backlog }] : []),
       ...handlers,
       ...failures,
       ...groups.map((finding) =>

@@ -55,7 +55,8 @@ export class JobReader implements PageReader<JobRequest, JobPageData> {
     const job = await this.#readStored(layout, id);
     if (job === 'unreadable') return { isUnreadable: true };
     if (!job) return {};
-    const held = await (this.#held ??= new HeldJobs(this.#store, layout)).read();
+    this.#held ??= new HeldJobs(this.#store, layout);
+    const held = await this.#held.read();
     const dependencies = (job.after ?? []).slice(0, maxOnPage).map((each) => ({ queue, id: each }));
     const dependents = held.filter(({ after }) => after.some((each) => each.id === id));
     return {

@@ -80,7 +80,8 @@ export class PageCache<Input, Page> {
     const startedAt = this.#runtime.now();
     entry.staleAt = Infinity;
     try {
-      entry.page = await (entry.reader ??= this.#createReader()).read(input);
+      entry.reader ??= this.#createReader();
+      entry.page = await entry.reader.read(input);
       entry.tookMs = this.#runtime.now() - startedAt;
     } catch (error) {
       entry.tookMs = 0;

@@ -13,7 +13,8 @@ export function ticketView(kind: ResourceKind, ticket: KeyValue): TicketView {
   const info = content && readTicket(ticket);
   const owner = reservationOwner(ticket);
   // A Go client stores only the value of the candidate.
-  const value = kind === 'election' ? (content ? content.value : toText(ticket.value)) : undefined;
+  let value: string | undefined;
+  if (kind === 'election') value = content ? content.value : toText(ticket.value);
   return {
     key: toText(ticket.key),
     fencingToken: String(ticket.createRevision),

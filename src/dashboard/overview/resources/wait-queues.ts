@@ -45,7 +45,10 @@ function* decodeWaitQueues({
     const { folder } = waitQueueKinds[kind] as { readonly folder: 'lock' | 'rw' | 'semaphore' | 'election' };
     for (const [name, entry] of folders[folder]) {
       let waitQueue = decoded.get(entry);
-      if (!waitQueue) decoded.set(entry, (waitQueue = divide(namespace, kind, name, entry)));
+      if (!waitQueue) {
+        waitQueue = divide(namespace, kind, name, entry);
+        decoded.set(entry, waitQueue);
+      }
       if (waitQueue.holders.length + waitQueue.waiters.length > 0) yield waitQueue; // an unused semaphore has a key
     }
   }

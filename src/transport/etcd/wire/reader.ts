@@ -83,7 +83,8 @@ export class Reader {
   /** Reads the nested message in the current field with `read`. */
   message<T>(read: (reader: Reader) => T): T {
     const end = this.#endOfValue();
-    if (++this.#depth > maxDepth)
+    this.#depth++;
+    if (this.#depth > maxDepth)
       throw new MalformedMessage(`messages are nested more than ${maxDepth} levels deep`);
     const outerEnd = this.#end;
     this.#end = end;

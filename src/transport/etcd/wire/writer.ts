@@ -91,7 +91,10 @@ export class Writer {
     this.#start -= length;
     let at = this.#start;
     let rest = value;
-    for (; length > 1; length--, rest = Math.floor(rest / 0x80)) this.#slab[at++] = (rest & 0x7f) | 0x80;
+    for (; length > 1; length--) {
+      this.#slab[at++] = (rest & 0x7f) | 0x80;
+      rest = Math.floor(rest / 0x80);
+    }
     this.#slab[at] = rest | mark;
   }
 
