@@ -52,7 +52,7 @@ async function exchange(ticket: Ticket, nextKey: string, seen: Seen): Promise<Ti
   const { session, request, key } = ticket;
   const writes = [
     remove(key),
-    ticket.removeRequest(),
+    ticket.removeReleaseRequest(),
     put(nextKey, valueAfterYield(seen), { lease: session.leaseId }),
   ];
   const { succeeded, header, responses } = await session.store.commit(

@@ -84,7 +84,7 @@ export class Reservations {
     return this.#update(what, options, async (holder, signal) => {
       if (holder && this.#ownerOf(holder) !== owner) return undefined;
       if (fencingToken !== undefined && holder?.createRevision !== fencingToken) return undefined;
-      // Both writes share a slot, because a short lease would expire while its ticket waits behind a burst.
+      // Both writes share a request slot, because a short lease would expire while its ticket waits behind a burst.
       return this.#client.store.throttle.run({ signal }, () => this.#write(holder, { owner, ttlMs }, signal));
     });
   }

@@ -168,7 +168,7 @@ async function exchangeIfAlone(ticket: Ticket): ReturnType<typeof createTicketIf
     {
       signal: session.signal,
       if: [...ticket.guards(), ...entries.flatMap(({ waitQueue }) => waitQueue.onlyTicketConditions(key))],
-      then: [remove(key), ticket.removeRequest()],
+      then: [remove(key), ticket.removeReleaseRequest()],
     },
   );
 }

@@ -808,11 +808,11 @@ export class Queue<T = unknown, Result = unknown> {
     options?: WaitOptions,
   ): Promise<JobEnd<Expected>>;
   async waitFor(id: JobId, options: WaitOptions = {}): Promise<JobEnd> {
-    const keeper = keepProcessAlive(this.#client.runtime);
+    const keepAlive = keepProcessAlive(this.#client.runtime);
     try {
       return await waitFor(this.#context, toJobId(id, this.#title('waitFor')), options);
     } finally {
-      keeper.cancel();
+      keepAlive.cancel();
     }
   }
 

@@ -1,7 +1,7 @@
-import { Keeper } from '../core/session/keeper.js';
+import { Renewer } from '../core/session/renewer.js';
 import type {
   FromThread,
-  KeeperSettings,
+  RenewerSettings,
   Thread,
   ThreadListener,
   ToThread,
@@ -10,7 +10,7 @@ import type { Transport } from '../store/transport.js';
 import type { PeerRuntime } from './peer-runtime.js';
 
 /**
- * The keep-alive thread of a simulated process. It runs the real `Keeper`, with timers and connections that
+ * The keep-alive thread of a simulated process. It runs the real `Renewer`, with timers and connections that
  * keep working while the main thread is blocked by `world.stall`.
  */
 export class PeerThread {
@@ -33,12 +33,12 @@ export class PeerThread {
     };
   }
 
-  start(settings: KeeperSettings, listener: ThreadListener): Thread {
+  start(settings: RenewerSettings, listener: ThreadListener): Thread {
     const { runtime } = this;
     const events = new Mailbox<FromThread>(this.#main, (message) => listener.message(message));
     const death = new Mailbox<Error>(this.#main, (error) => listener.ended(error));
-    const commands = new Mailbox<ToThread>(runtime, (message) => keeper.receive(message));
-    const keeper = new Keeper({
+    const commands = new Mailbox<ToThread>(runtime, (message) => renewer.receive(message));
+    const renewer = new Renewer({
       ...settings,
       runtime,
       openTransport: () => this.#transport,
@@ -47,7 +47,7 @@ export class PeerThread {
     const end = (): Promise<void> => {
       this.kill = () => {};
       commands.close();
-      return keeper.close();
+      return renewer.close();
     };
     this.kill = () => {
       void end();

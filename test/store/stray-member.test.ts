@@ -3,7 +3,7 @@ import { whenAborted } from '../../src/base/cancellation.js';
 import { Conclave } from '../../src/client/conclave.js';
 import { Engine } from '../../src/transport/memory/engine.js';
 import { MemoryTransport } from '../../src/transport/memory/transport.js';
-import { Keeper } from '../../src/core/session/keeper.js';
+import { Renewer } from '../../src/core/session/renewer.js';
 import { put } from '../../src/store/model/operations.js';
 import { hasConflictingClusters } from '../../src/store/request/rejections.js';
 import { type AdminTransport, type Transport, TransportError } from '../../src/store/transport.js';
@@ -217,11 +217,11 @@ describe('when the member in use becomes a cluster of its own', () => {
       keepAlive: 'thread',
       startThread: (settings) => {
         const send = ({ kind }: { kind: string }): void => void events.push(kind);
-        const keeper = new Keeper({ ...settings, runtime, openTransport: () => network, send });
+        const renewer = new Renewer({ ...settings, runtime, openTransport: () => network, send });
         return {
-          send: (message) => keeper.receive(message),
+          send: (message) => renewer.receive(message),
           receive: () => undefined,
-          terminate: () => keeper.close(),
+          terminate: () => renewer.close(),
         };
       },
     });

@@ -59,7 +59,7 @@ export async function withdraw(
       return session.isAlive() && isUnavailableOrUnknown(error);
     },
   });
-  if (!outcome) ticket.markRemoved(false);
+  if (!outcome) ticket.recordRemoval(false);
   return outcome;
 }
 

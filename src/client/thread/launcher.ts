@@ -6,7 +6,7 @@ import type { EtcdTransportOptions } from '../../transport/etcd/options.js';
 import type { TlsOptions } from '../../transport/etcd/tls.js';
 import type {
   FromThread,
-  KeeperSettings,
+  RenewerSettings,
   Thread,
   ThreadListener,
 } from '../../core/session/thread-protocol.js';
@@ -61,7 +61,7 @@ export class Launcher {
     };
   }
 
-  start(settings: KeeperSettings, listener: ThreadListener): Thread {
+  start(settings: RenewerSettings, listener: ThreadListener): Thread {
     const { port1: port, port2 } = new MessageChannel();
     const worker = this.#spawn({ settings, port: port2 });
     let failure: Error | undefined;

@@ -6,7 +6,7 @@ import type { DiagnosticEvents } from '../../base/diagnostics.js';
 import { runtimeFrom, systemRuntime } from '../../base/runtime.js';
 import { settledWithin } from '../../base/wait.js';
 import { EtcdTransport } from '../../transport/etcd/transport.js';
-import { Keeper } from '../../core/session/keeper.js';
+import { Renewer } from '../../core/session/renewer.js';
 import type { ToThread } from '../../core/session/thread-protocol.js';
 import type { FromWorker, Secrets, ToWorker, WorkerData } from './worker-data.js';
 
@@ -58,7 +58,7 @@ function readMainClock(): Promise<number> {
 function start({ minMs, maxMs }: ClockOffset): void {
   // The lower bound, because a renewal that appears to be sent later than it was would outlast its lease.
   const runtime = runtimeFrom(clockOriginMs - minMs);
-  const keeper = new Keeper({
+  const renewer = new Renewer({
     ...settings,
     runtime,
     maxClockLagMs: maxMs - minMs,
@@ -71,7 +71,7 @@ function start({ minMs, maxMs }: ClockOffset): void {
         runtime,
       }),
   });
-  port.on('message', (message: ToThread) => keeper.receive(message));
+  port.on('message', (message: ToThread) => renewer.receive(message));
   post({ kind: 'ready' });
 }
 

@@ -1,7 +1,7 @@
 import type { MessagePort } from 'node:worker_threads';
 import type { EtcdTransportOptions } from '../../transport/etcd/options.js';
 import type { TlsOptions } from '../../transport/etcd/tls.js';
-import type { KeeperSettings } from '../../core/session/thread-protocol.js';
+import type { RenewerSettings } from '../../core/session/thread-protocol.js';
 
 /** The options that may be functions, which only the main thread can call. */
 export interface Secrets {
@@ -15,7 +15,7 @@ export interface WorkerData {
    * `Secrets`.
    */
   readonly port: MessagePort;
-  readonly settings: KeeperSettings;
+  readonly settings: RenewerSettings;
   readonly clockOriginMs: number;
   /** The transport options, except for those that are functions. */
   readonly options: Omit<EtcdTransportOptions, 'runtime'>;

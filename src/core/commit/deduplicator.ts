@@ -16,7 +16,7 @@ import { isSpaceExceeded } from '../../store/request/outcome.js';
 import { isDenied } from '../../store/request/rejections.js';
 import { firstPut } from '../../store/request/txn-limit.js';
 import type { Store } from '../../store/store.js';
-import { isUnchanged, provesApplied, type Receipt, Receipts, staleSlot } from '../session/receipts.js';
+import { isUnchanged, provesApplied, type Receipt, Receipts, staleReceipt } from '../session/receipts.js';
 
 /** The lease is used for half of its TTL and never renewed, so a receipt outlasts its request by a minute. */
 const ttlMs = 120_000;
@@ -78,7 +78,7 @@ export class Deduplicator {
     op: TxnOp,
     receipt: Receipt,
     lease: bigint,
-  ): Promise<{ isDone: boolean; revision: bigint; response?: WithHeader<TxnResult> } | typeof staleSlot> {
+  ): Promise<{ isDone: boolean; revision: bigint; response?: WithHeader<TxnResult> } | typeof staleReceipt> {
     const { key, value, modRevision } = receipt;
     const response = await this.#store
       .txn({
@@ -99,7 +99,7 @@ export class Deduplicator {
       const [kv] = kvsOf(responses.slice(-1));
       if (!kv) await this.#confirm(lease);
       else if (provesApplied(receipt, kv)) return { isDone: true, revision: kv.modRevision };
-      if (!isUnchanged(receipt, kv)) return staleSlot;
+      if (!isUnchanged(receipt, kv)) return staleReceipt;
     }
     return {
       isDone,

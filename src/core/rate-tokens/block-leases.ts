@@ -4,7 +4,7 @@ import { parts } from './rate.js';
 import { Stopwatch } from './stopwatch.js';
 
 /** The minimum extra lifetime of a block's lease, which lets the next block reuse the lease. */
-const minSpareMs = 1_000;
+const minExtraMs = 1_000;
 
 /** A lease that is never renewed. */
 export interface BlockLease {
@@ -18,19 +18,19 @@ export interface BlockLease {
 /** Provides leases that last for the use of a block and one window. Consecutive blocks share a lease. */
 export class BlockLeases {
   readonly #store: Store;
-  readonly #spareMs: number;
+  readonly #extraMs: number;
   readonly #ttlSeconds: number;
   #latest: BlockLease | undefined;
 
   constructor(store: Store, perMs: number) {
     this.#store = store;
-    this.#spareMs = spareMs(perMs);
+    this.#extraMs = extraMs(perMs);
     this.#ttlSeconds = leaseTtlSeconds(perMs);
   }
 
   /** Returns a lease for one more ticket. */
   async acquire(): Promise<BlockLease> {
-    if (this.#latest && this.#latest.age.elapsedMs() < this.#spareMs) {
+    if (this.#latest && this.#latest.age.elapsedMs() < this.#extraMs) {
       this.#latest.tickets++;
       return this.#latest;
     }
@@ -56,13 +56,13 @@ export class BlockLeases {
 
 /** Returns the TTL of a block's lease, which is the same in every release. */
 export function leaseTtlSeconds(perMs: number): number {
-  return Math.ceil((neededMs(perMs) + 2 * spareMs(perMs)) / 1_000);
+  return Math.ceil((neededMs(perMs) + 2 * extraMs(perMs)) / 1_000);
 }
 
 function neededMs(perMs: number): number {
   return perMs * (1 + 1 / parts);
 }
 
-function spareMs(perMs: number): number {
-  return Math.max(minSpareMs, neededMs(perMs) / 10);
+function extraMs(perMs: number): number {
+  return Math.max(minExtraMs, neededMs(perMs) / 10);
 }

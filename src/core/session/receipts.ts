@@ -3,7 +3,7 @@ import { isConclaveError } from '../../base/errors.js';
 import type { KeyValue } from '../../store/model/results.js';
 
 /** Reports that a transaction was not applied because another client deleted or changed its receipt's key. */
-export const staleSlot: unique symbol = Symbol('stale slot');
+export const staleReceipt: unique symbol = Symbol('stale receipt');
 
 /**
  * Records whether a transaction was applied, even if its response was lost and other clients have overwritten
@@ -16,7 +16,7 @@ export const staleSlot: unique symbol = Symbol('stale slot');
  */
 export class Receipts {
   readonly #prefix: string;
-  readonly #idle: Slot[] = [];
+  readonly #idle: ReceiptKey[] = [];
   #keyCount = 0;
   #operations = 0;
 
@@ -26,30 +26,30 @@ export class Receipts {
   }
 
   /**
-   * Runs an operation with a receipt. A slot is reused once the outcome of its operation is known, so the
+   * Runs an operation with a receipt. A key is reused once the outcome of its operation is known, so the
    * number of keys equals the peak number of concurrent operations.
    *
-   * @param use returns `staleSlot` to abandon the slot and run again with another
+   * @param use returns `staleReceipt` to abandon the key and run again with another
    */
-  async with<R extends Settled>(use: (receipt: Receipt) => Promise<R | typeof staleSlot>): Promise<R> {
-    const slot = this.#idle.pop() ?? this.#newKey();
+  async with<R extends Settled>(use: (receipt: Receipt) => Promise<R | typeof staleReceipt>): Promise<R> {
+    const receiptKey = this.#idle.pop() ?? this.#newKey();
     try {
       this.#operations++;
-      const result = await use({ value: String(this.#operations), ...slot });
-      if (result !== staleSlot) {
-        this.#idle.push(result.isDone ? { ...slot, modRevision: result.revision } : slot);
+      const result = await use({ value: String(this.#operations), ...receiptKey });
+      if (result !== staleReceipt) {
+        this.#idle.push(result.isDone ? { ...receiptKey, modRevision: result.revision } : receiptKey);
         return result;
       }
     } catch (error) {
       // If the outcome is unknown, a duplicate request may still arrive and would overwrite the next receipt
-      // in this slot.
-      if (!isConclaveError(error, 'OUTCOME_UNKNOWN')) this.#idle.push(slot);
+      // under this key.
+      if (!isConclaveError(error, 'OUTCOME_UNKNOWN')) this.#idle.push(receiptKey);
       throw error;
     }
     return this.with(use);
   }
 
-  #newKey(): Slot {
+  #newKey(): ReceiptKey {
     this.#keyCount++;
     return { key: `${this.#prefix}${this.#keyCount}`, modRevision: 0n };
   }
@@ -63,9 +63,9 @@ export function isUnchanged({ modRevision }: Receipt, kv: KeyValue | undefined):
   return (kv?.modRevision ?? 0n) === modRevision;
 }
 
-interface Slot {
+interface ReceiptKey {
   readonly key: string;
-  /** The mod revision of the key before this operation, or 0n if the slot has not been written yet. */
+  /** The mod revision of the key before this operation, or 0n if the key has not been written yet. */
   readonly modRevision: bigint;
 }
 
@@ -74,7 +74,7 @@ interface Settled {
   readonly revision: bigint;
 }
 
-export interface Receipt extends Slot {
+export interface Receipt extends ReceiptKey {
   /** A value that is unique within the session. */
   readonly value: string;
 }

@@ -65,7 +65,7 @@ export interface ThreadListener {
 }
 
 /** The settings that a keep-alive thread starts with. */
-export interface KeeperSettings {
+export interface RenewerSettings {
   /** The thread stops renewing all sessions if it receives no heartbeat for this long. */
   readonly stallTimeoutMs: number;
   readonly timeoutMs: number;
@@ -73,4 +73,4 @@ export interface KeeperSettings {
 }
 
 /** Starts a keep-alive thread. Never calls the listener synchronously. */
-export type StartThread = (settings: KeeperSettings, listener: ThreadListener) => Thread;
+export type StartThread = (settings: RenewerSettings, listener: ThreadListener) => Thread;

@@ -231,7 +231,7 @@ export class Ticket {
    * Returns the operation that deletes a release request for this ticket. A transaction that removes the
    * ticket includes it, unless its comparisons rule out a request. None can be written once the ticket is gone.
    */
-  removeRequest(): RemoveOp {
+  removeReleaseRequest(): RemoveOp {
     return remove(this.messageKey('ask'));
   }
 
@@ -252,7 +252,7 @@ export class Ticket {
    *
    * @param isSettled true if no duplicate of the removal request can be in flight
    */
-  markRemoved(isSettled: boolean): void {
+  recordRemoval(isSettled: boolean): void {
     if (this.#isRemoved) return;
     this.#isRemoved = true;
     const { names, messages } = this.session;

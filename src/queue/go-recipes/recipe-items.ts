@@ -81,12 +81,12 @@ export class RecipeItems {
     if (this.#client.isForOneSession) wait.abortOn(session.signal);
     const queue = this.#client.queues.of(session, `${this.#prefix} dequeue`);
     if (queue.isBusy) wait.setReason('earlier calls in this process are waiting for an item or for etcd');
-    const turn = await queue.enter(wait.signal);
+    const seat = await queue.enter(wait.signal);
     wait.clearReason();
     try {
       return await this.#dequeueFirst(wait);
     } finally {
-      void turn.end();
+      void seat.end();
     }
   }
 

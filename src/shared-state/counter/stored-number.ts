@@ -14,8 +14,8 @@ import { parseNumber, readNumber, type Update } from './number-value.js';
 import { type ProposalResult, Proposal, updateBackoff } from './proposal.js';
 
 /** Proposals reuse a few key names, because etcd walks deleted keys too. Fewer names collide more often. */
-const minSlots = 8;
-const slotsPerProposal = 4;
+const minKeys = 8;
+const keysPerProposal = 4;
 /** How long a process does without proposals after etcd denied access to them. */
 const deniedMs = 60_000;
 
@@ -187,14 +187,16 @@ export class StoredNumber implements NumberKeys {
   }
 
   #proposeIn(session: Session, update: Update, signal: AbortSignal): Promise<ProposalResult> {
-    const slot = Math.floor(this.#client.runtime.random() * (minSlots + slotsPerProposal * this.#proposals));
+    const keyNumber = Math.floor(
+      this.#client.runtime.random() * (minKeys + keysPerProposal * this.#proposals),
+    );
     const onRead = (stored: KeyValue | undefined, proposals: number): void => {
       const value = parseNumber(stored);
       this.#cached = stored && value !== undefined ? { value, modRevision: stored.modRevision } : absent;
       this.#proposals = proposals;
     };
     return session.receipts.with(async (receipt) => {
-      const proposal = new Proposal(session, { keys: this, update, receipt, slot, onRead });
+      const proposal = new Proposal(session, { keys: this, update, receipt, keyNumber, onRead });
       try {
         return { ...(await proposal.run(signal)), isDone: true }; // the receipt is written in either outcome
       } catch (error) {

@@ -90,10 +90,15 @@ export class KeptLease {
   rejections = 0;
   /** When the backoff after the latest rejection ends. Reconnecting the stream does not reset it. */
   backoffUntil = 0;
-  readonly #keeper: KeepAlive;
+  readonly #keepAlive: KeepAlive;
 
-  constructor(keeper: KeepAlive, id: bigint, { ttlMs, sentAt }: GrantedLease, listener: KeepAliveListener) {
-    this.#keeper = keeper;
+  constructor(
+    keepAlive: KeepAlive,
+    id: bigint,
+    { ttlMs, sentAt }: GrantedLease,
+    listener: KeepAliveListener,
+  ) {
+    this.#keepAlive = keepAlive;
     this.id = id;
     this.ttlMs = ttlMs;
     this.dueAt = sentAt + ttlMs / 3;
@@ -103,12 +108,12 @@ export class KeptLease {
 
   /** Sends a renewal immediately instead of waiting until it is due. */
   renewNow(): void {
-    this.#keeper.renewNow(this);
+    this.#keepAlive.renewNow(this);
   }
 
   /** Stops renewing. The listener is not called after this returns. Idempotent. */
   stop(): void {
-    this.#keeper.remove(this);
+    this.#keepAlive.remove(this);
   }
 }
 

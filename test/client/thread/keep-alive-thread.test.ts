@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { Conclave, connect, type ConnectOptions, type Hold, put } from '../../../src/index.js';
-import { Keeper } from '../../../src/core/session/keeper.js';
+import { Renewer } from '../../../src/core/session/renewer.js';
 import type { FromThread, ThreadEvent, StartThread } from '../../../src/core/session/thread-protocol.js';
 import { World } from '../../../src/testing/index.js';
 
@@ -324,7 +324,7 @@ it('a thread whose clock may lag reports the latest time at which a response can
   const { runtime, transport } = world.peer();
   const session = await rival.withSession();
   const lateByMs: number[] = [];
-  const keeper = new Keeper({
+  const renewer = new Renewer({
     ...{ runtime, maxClockLagMs: 40, stallTimeoutMs: 60_000, timeoutMs: 5_000, watchHeartbeatMs: 5_000 },
     openTransport: () => transport,
     send: (event) => {
@@ -332,13 +332,13 @@ it('a thread whose clock may lag reports the latest time at which a response can
     },
   });
   const { generation, endpoints, context } = rival.store;
-  keeper.receive({
+  renewer.receive({
     ...{ kind: 'keep', leaseId: session.leaseId, ttlMs: 3_000, sentAt: runtime.now() },
     ...{ key: hold.key, createRevision: hold.fencingToken },
     cluster: { generation, endpoints, mark: context.highWater.latest },
   });
   await world.advance(1_500);
-  await world.run(keeper.close());
+  await world.run(renewer.close());
   expect(lateByMs).toEqual([expect.closeTo(40)]);
 });
 

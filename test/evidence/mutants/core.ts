@@ -509,14 +509,14 @@ export const coreMutants: readonly Mutant[] = [
   },
   {
     name: 'thread: a lagging clock makes a late response appear timely',
-    file: 'src/core/session/keeper.ts',
+    file: 'src/core/session/renewer.ts',
     find: 'runtime.now() + maxClockLagMs',
     replace: 'runtime.now()',
     test: 'thread-clock-lag',
   },
   {
     name: 'thread: the thread keeps renewing for a hung process',
-    file: 'src/core/session/keeper.ts',
+    file: 'src/core/session/renewer.ts',
     find: "() => this.#endAll({ kind: 'stalled' })",
     replace: '() => {}',
     test: 'session-9',
@@ -524,21 +524,21 @@ export const coreMutants: readonly Mutant[] = [
   },
   {
     name: 'thread: the thread does not receive the term that the main thread has seen',
-    file: 'src/core/session/keeper.ts',
+    file: 'src/core/session/renewer.ts',
     find: 'store.context.highWater.merge(mark);',
     replace: '',
     test: 'session-7',
   },
   {
     name: 'thread: the thread keeps renewing after the cluster is replaced',
-    file: 'src/core/session/keeper.ts',
+    file: 'src/core/session/renewer.ts',
     find: 'store.generation === generation ?',
     replace: 'store.generation >= generation ?',
     test: 'session-17',
   },
   {
     name: 'thread: the thread does not report a revoked lease',
-    file: 'src/core/session/keeper.ts',
+    file: 'src/core/session/renewer.ts',
     find: "this.#end(leaseId, { kind: 'gone' })",
     replace: 'this.#end(leaseId)',
     test: 'session-13',
@@ -901,8 +901,8 @@ export const coreMutants: readonly Mutant[] = [
   {
     name: 'a ticket name is reused while a request that refers to it may still arrive',
     file: 'src/core/wait-queue/remove-ticket.ts',
-    find: 'ticket.markRemoved(existed && !attempts.isRepeated);',
-    replace: 'ticket.markRemoved(true);',
+    find: 'ticket.recordRemoval(existed && !attempts.isRepeated);',
+    replace: 'ticket.recordRemoval(true);',
     test: 'lock-75',
   },
   {

@@ -25,8 +25,8 @@ export const lockMutants: readonly Mutant[] = [
   {
     name: 'an upgrade leaves the old ticket behind',
     file: 'src/lock/rw-lock.ts',
-    find: 'then: [remove(key), ticket.removeRequest()],',
-    replace: 'then: [ticket.removeRequest()],',
+    find: 'then: [remove(key), ticket.removeReleaseRequest()],',
+    replace: 'then: [ticket.removeReleaseRequest()],',
     test: 'lock-115',
     simulation: { workload: 'rw-lock', size: 'micro', rule: 'I1' },
   },

@@ -7,13 +7,13 @@ import { type MonitoredKey, SessionMonitor } from './session-monitor.js';
 import type {
   ThreadCommand,
   FromThread,
-  KeeperSettings,
+  RenewerSettings,
   ClusterView,
   ThreadEvent,
   ToThread,
 } from './thread-protocol.js';
 
-export interface KeeperOptions extends KeeperSettings {
+export interface RenewerOptions extends RenewerSettings {
   /** Its clock must never be ahead of the main thread's. */
   readonly runtime: Runtime;
   /** How far the clock may be behind the main thread's. @default 0 */
@@ -35,14 +35,14 @@ interface KeptSession {
  * thread does, over its own connection. It only reports what it observes; each `Session` decides whether it
  * is still valid.
  */
-export class Keeper {
-  readonly #options: KeeperOptions;
+export class Renewer {
+  readonly #options: RenewerOptions;
   readonly #sessions = new Map<bigint, KeptSession>();
   /** The thread's store, and the main thread's `generation` for which it was opened. */
   #current: { readonly store: Store; readonly generation: number } | undefined;
   #watchdog: Timer | undefined;
 
-  constructor(options: KeeperOptions) {
+  constructor(options: RenewerOptions) {
     this.#options = options;
   }
 
