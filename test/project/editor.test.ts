@@ -194,6 +194,15 @@ describe('a method with a hidden overload', () => {
     'accepts its own Parameters': `
       (...args: Parameters<Queue['cancel']>) => queue.cancel(...args);
       (...args: Parameters<Queue['jobs']>): Promise<C.JobPage> => queue.jobs(...args);`,
+    // A further optional parameter in the last overload would break each of these.
+    'keeps the Parameters of its released signature': `
+      declare function fakeCancel(id: string): void;
+      (...args: Parameters<Queue['cancel']>) => fakeCancel(...args);
+      const calls: [string][] = [] as Parameters<Queue['cancel']>[];
+      declare function withLimit<A extends unknown[]>(f: (...args: A) => unknown): (...args: [...A, number]) => void;
+      withLimit(queue.pause)(5_000);`,
+    'gets its options through a wrapped arrow function': `
+      wrap((options?: C.PauseOptions) => queue.pause(options))({ group: 'a' });`,
     'can be mocked': `
       const mock: Pick<Queue, 'unschedule' | 'pause'> = {
         unschedule: async (name) => name.length > 0,
