@@ -320,8 +320,8 @@ export const coreMutants: readonly Mutant[] = [
   {
     name: 'close releases the upgraded or downgraded hold of a late callback',
     file: 'src/core/hold/hold.ts',
-    find: 'replaced ? replaced.#owners',
-    replace: 'replaced ? []',
+    find: 'this.#owners = replaced.#owners',
+    replace: 'this.#owners = []',
     test: 'close-late-owner',
   },
   {

@@ -11,15 +11,15 @@ export const electionMutants: readonly Mutant[] = [
   {
     name: 'an observer reports the same leader again',
     file: 'src/election/election.ts',
-    find: 'if (!last || hasChanged) yield (last = serializable({ leader, revision }));',
-    replace: 'yield (last = serializable({ leader, revision }));',
+    find: 'if (last && !hasChanged) continue;',
+    replace: '',
     simulation: { workload: 'election', size: 'micro', rule: 'I7' },
   },
   {
     name: 'an observer does not report that there is no leader',
     file: 'src/election/election.ts',
-    find: 'if (!last || hasChanged) yield (last = serializable({ leader, revision }));',
-    replace: 'if (!last || (leader && hasChanged)) yield (last = serializable({ leader, revision }));',
+    find: 'if (last && !hasChanged) continue;',
+    replace: 'if (last && !(leader && hasChanged)) continue;',
     simulation: { workload: 'election', size: 'micro', rule: 'I7' },
   },
   {
