@@ -431,10 +431,9 @@ export class Queue<T = unknown, Result = unknown> {
    * @throws the same errors as with a value
    */
   async schedule(
+    this: null extends InputOf<T> ? unknown : 'pass the job value as the third argument',
     name: string,
-    when: null extends InputOf<T>
-      ? Timing | string
-      : string & { readonly 'pass the job value as the third argument': never },
+    when: null extends InputOf<T> ? Timing | string : never,
   ): Promise<Schedule>;
   /**
    * Creates or updates a schedule, which enqueues a job at each occurrence until you call `unschedule`.
@@ -677,16 +676,16 @@ export class Queue<T = unknown, Result = unknown> {
   /**
    * The signature that TypeScript infers from, and the only one that it explains if none matches. Inference uses the
    * constraint of `IsInferred`, and gets the previous signature. A call uses the default, so its error lists all states.
+   * The unused type parameters keep `typeof queue.jobs<'dead'>` from selecting this overload.
    *
    * @hidden
    */
-  // oxlint-disable-next-line typescript/no-unnecessary-type-parameters
-  async jobs<IsInferred extends boolean = false>(
+  async jobs<_A, _B, _C, IsInferred extends boolean = false>(
     options?: true extends IsInferred
       ? JobsOptions<JobInfo['state'] | 'waiting'> & AbortOptions
       : Omit<JobsOptions, 'state'> &
           AbortOptions & { readonly state: JobInfo['state'] | 'waiting' | JobEnd['state'] },
-  ): Promise<JobPage>;
+  ): Promise<true extends IsInferred ? JobPage : JobPage<unknown>>;
   async jobs(options: JobsOptions<keyof JobsByState> & AbortOptions = {}): Promise<JobPage<unknown>> {
     this.#client.closing.throwIfAborted();
     const what = this.#title('jobs');

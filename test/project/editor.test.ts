@@ -171,6 +171,7 @@ describe('the compiler error', () => {
     ["tasks.schedule('s', { everyMs: 1_000 })", ['job value']],
     ["queue.jobs({ state: 'failed' })", ['"dead"', '"completed"', '"cancelled"', '"waiting"']],
     ["queue.jobs({ state: 'dead', limt: 1 })", ["'limt'"]],
+    ["(options?: { state: 'dead' }): Promise<C.JobPage> => queue.jobs(options)", ['unknown']],
     ["queue.pause({ grup: 'a' })", ["'grup'", "'group'"]],
     ["queue.get('a', { detials: true })", ["'detials'"]],
     ["queue.pause('tenant-7')", ['PauseOptions']],
@@ -203,7 +204,14 @@ describe('a method with a hidden overload', () => {
       withLimit(queue.pause)(5_000);`,
     'gets its options through a wrapped arrow function': `
       wrap((options?: C.PauseOptions) => queue.pause(options))({ group: 'a' });`,
+    'takes type arguments without a call': `
+      declare const untyped: Queue;
+      declare const page: Awaited<ReturnType<typeof untyped.jobs<'dead'>>>;
+      const diedAt: Date | undefined = page.jobs[0]?.diedAt;`,
     'can be mocked': `
+      const scheduler: Pick<Queue<Mail>, 'schedule'> = {
+        schedule: (name: string, when: C.Timing) => Promise.reject(new Error(name, { cause: when })),
+      };
       const mock: Pick<Queue, 'unschedule' | 'pause'> = {
         unschedule: async (name) => name.length > 0,
         pause: async () => {},
