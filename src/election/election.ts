@@ -119,7 +119,7 @@ export class Election {
    *
    * @example
    * await using leadership = await election.campaign('10.0.0.7:8080');
-   * while (leadership.isHeld()) await pollFeed({ signal: leadership.signal });
+   * while (!leadership.signal.aborted) await pollFeed({ signal: leadership.signal });
    * @param value the value that observers see
    * @throws RangeError if the value is too large. No request was sent.
    * @throws WaitTimeoutError if `timeoutMs` elapses. The message identifies the leader.

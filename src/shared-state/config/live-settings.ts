@@ -204,6 +204,7 @@ export class LiveSettings<Value, Input = Value> implements AsyncDisposable {
    * Stores a setting, provided that it has not changed since this object last read or wrote it.
    *
    * @example
+   * await settings.ready();
    * await settings.set('new-checkout', true);
    * @returns the revision of the new value
    * @throws the same errors as `LiveValue.set`
