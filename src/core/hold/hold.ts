@@ -435,7 +435,10 @@ export class Hold implements AsyncDisposable {
   /** Calls `listener` when this hold and all holds that replace it have ended. */
   #whenFinished(listener: () => void): void {
     const latest = this.#latest();
-    whenAborted(latest.ended, () => (latest === this.#latest() ? listener() : this.#whenFinished(listener)));
+    whenAborted(latest.ended, () => {
+      if (latest === this.#latest()) listener();
+      else this.#whenFinished(listener);
+    });
   }
 
   /** Returns this hold, or the latest hold that replaced it. */

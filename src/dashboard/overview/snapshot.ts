@@ -25,7 +25,7 @@ import type {
 } from './views.js';
 
 const maxProblems = 50;
-/** The slots reserved for etcd problems, which can explain the other problems or make them unreliable. */
+/** The entries reserved for etcd problems, which can explain the other problems or make them unreliable. */
 const reservedForEtcd = 10;
 
 export interface NamespaceState {

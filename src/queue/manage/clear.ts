@@ -205,7 +205,7 @@ class Clearing {
     const read = get(isCreated ? layout.heldOf(id) : layout.job(id), { revision: start });
     const kv = (await readHistory(this.#context, [read], this.#options.signal ?? client.closing))?.[0].kvs[0];
     const past = isCreated ? nextRunIn(kv)?.body : bodyIn(kv);
-    // The replace of an early build can write the same body again.
+    // The replace of build 1 or 2 of 0.1 can write the same body again.
     if (!past || isDeepStrictEqual(past, body)) return false;
     const content = (each: NewBody): object => ({ ...each, place: 0, priority: 0, steps: 0 });
     return isDeepStrictEqual(content(past), content(body));

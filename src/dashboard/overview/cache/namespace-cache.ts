@@ -111,7 +111,7 @@ export class NamespaceCache {
       const loaded = new Map<string, CacheEntry>();
       await mapInTurns(this.#store.runtime, kvs, (kv) => apply(loaded, start, { type: 'put', kv }));
       this.#folders[folder] = loaded;
-      return this.#folders[folder];
+      return loaded;
     };
     const known = await readAll(this.#store, prefix(start), { signal });
     let entries = await load(known.kvs);

@@ -1,5 +1,5 @@
 import { counted, durationText, exactDurationText, numberText } from '../../../base/format.js';
-import { limitingFactor, limitsOfQueue, workerSlotsOf } from '../queues/limits.js';
+import { limitingFactor, limitsOfQueue, runnersOf } from '../queues/limits.js';
 import { backlogOf, type PolledQueue } from '../queues/queue-state.js';
 import { idOf } from '../resource-id.js';
 import type { RateView, ResourceId } from '../views.js';
@@ -33,18 +33,18 @@ interface Limits {
   readonly rate: RateView | undefined;
   readonly maxRunning: number;
   /** The total concurrency, or NaN if a worker does not report it. */
-  readonly slots: number;
+  readonly runners: number;
 }
 
 function limitsOf(queue: PolledQueue): Limits {
   const { rate, concurrency } = limitsOfQueue(queue);
-  return { rate: rate?.value, maxRunning: concurrency?.value ?? Infinity, slots: workerSlotsOf(queue) };
+  return { rate: rate?.value, maxRunning: concurrency?.value ?? Infinity, runners: runnersOf(queue) };
 }
 
-function rateLimit(queue: PolledQueue, { rate, maxRunning, slots }: Limits): Limit | undefined {
+function rateLimit(queue: PolledQueue, { rate, maxRunning, runners }: Limits): Limit | undefined {
   const { durations, activity, overrides } = queue;
   // Every worker with a rate has a token ticket for a moment, so tickets decide only if the figures are missing.
-  const possiblePerMs = Math.min(slots, maxRunning) / (durations?.usualMs ?? NaN);
+  const possiblePerMs = Math.min(runners, maxRunning) / (durations?.usualMs ?? NaN);
   const applies =
     rate && possiblePerMs > 0 ? rate.max / rate.perMs < possiblePerMs : activity.isWaitingForTokens;
   if (!applies) return undefined;
@@ -81,9 +81,9 @@ function contention({ activity: { workers } }: PolledQueue, waits: Waits): Limit
 
 function runningLimit(
   { activity, overrides }: PolledQueue,
-  { maxRunning, slots }: Limits,
+  { maxRunning, runners }: Limits,
 ): Limit | undefined {
-  if (!(slots >= maxRunning || activity.claimCount >= maxRunning || activity.permits > maxRunning))
+  if (!(runners >= maxRunning || activity.claimCount >= maxRunning || activity.permits > maxRunning))
     return undefined;
   const isStored = overrides?.concurrency !== undefined;
   return {
@@ -96,12 +96,12 @@ function runningLimit(
 
 function workerLimit(
   { activity: { workers, claimCount }, perMinute }: PolledQueue,
-  { slots }: Limits,
+  { runners }: Limits,
 ): Limit {
   if (claimCount > 0 || (perMinute?.ended ?? 0) > 0) {
     const running =
-      slots > 0
-        ? `${numberText(Math.min(claimCount, slots))} of ${counted(slots, 'slot')} in use`
+      runners > 0
+        ? `${numberText(Math.min(claimCount, runners))} of ${counted(runners, 'slot')} in use`
         : counted(claimCount, 'running job');
     return {
       cause: 'workers-busy',

@@ -8,7 +8,7 @@ import { type Finding, groupsOf, groupsText, listText, longBacklogMs } from './f
 
 /** A job is failing repeatedly after this many failed attempts. */
 const repeatedFailures = 3;
-/** All jobs are failing after this many consecutive failed attempts, and at least two per slot. */
+/** All jobs are failing after this many consecutive failed attempts, and at least two per runner. */
 const minFailureStreak = 5;
 /** Failures are isolated if they affect at most this many groups, or this share of the recently completed jobs. */
 const maxIsolatedGroups = 3;
@@ -40,9 +40,9 @@ function checkFailureStreaks(queue: PolledQueue): Finding | undefined {
   // One group can fail many attempts between two jobs of the other groups.
   if (queue.completions.recent > 0 && groupsOf(activity.retries.jobs).length === 1) return undefined;
   const streak = profiles.reduce((sum, profile) => sum + (profile?.failureStreak ?? 0), 0);
-  // One brief outage, or one failed batch, fails an attempt in every slot.
-  const slots = profiles.reduce((sum, profile) => sum + (profile?.concurrency ?? 1), 0);
-  if (streak < Math.max(minFailureStreak, 2 * slots)) return undefined;
+  // One brief outage, or one failed batch, fails an attempt in every runner.
+  const runners = profiles.reduce((sum, profile) => sum + (profile?.concurrency ?? 1), 0);
+  if (streak < Math.max(minFailureStreak, 2 * runners)) return undefined;
   const hasJustDied = jobs.dead > 0 && countedAt - (deadLetters.summaries[0]?.diedAt ?? 0) < longBacklogMs;
   if (!hasJustDied && jobs.ready + jobs.running + activity.retries.jobs.length === 0) return undefined;
   const error = profiles.find((profile) => profile?.lastError)?.lastError;

@@ -33,7 +33,7 @@ export function limitingFactor(queue: PolledQueue, group: JobGroup): GroupLimitN
 }
 
 /** Returns the total concurrency of the workers, or NaN if one of them does not report it. */
-export function workerSlotsOf({ activity }: PolledQueue): number {
+export function runnersOf({ activity }: PolledQueue): number {
   return activity.workers.reduce((sum, { profile }) => sum + (profile?.concurrency ?? NaN), 0) || NaN;
 }
 
@@ -41,7 +41,7 @@ export function workerSlotsOf({ activity }: PolledQueue): number {
 function isSaturated(queue: PolledQueue): boolean {
   const { jobs, activity, idleWorkers } = queue;
   if (jobs.ready === 0) return false;
-  const capacity = Math.min(workerSlotsOf(queue), limitsOfQueue(queue).concurrency?.value ?? Infinity);
+  const capacity = Math.min(runnersOf(queue), limitsOfQueue(queue).concurrency?.value ?? Infinity);
   const isFull = Number.isNaN(capacity) ? idleWorkers === 0 : jobs.ready + activity.claimCount > capacity;
   return isFull || activity.isWaitingForTokens;
 }
