@@ -4,8 +4,8 @@
  * 1. Txn: if createRevision(ticket) = 0, put it on the session's lease (core/wait-queue/create-ticket.ts).
  * 2. The ticket with the lowest create revision leads, and that revision is its fencing token. Candidates watch the
  *    whole prefix, until one revision shows that their ticket exists and is first (until-leader.ts).
- * 3. A waiting candidate *yields* to a higher priority or to the target of a transfer. Txn: if its ticket's mod
- *    revision is unchanged, replace the ticket with a new one at the back (yield-ticket.ts).
+ * 3. Until its `campaign` resolves, even the first candidate *yields* to a higher priority or a transfer's target.
+ *    Txn: if its ticket's mod revision is unchanged, replace it with a new ticket at the back (yield-ticket.ts).
  * 4. Proclaim. Txn: if the ticket's mod revision is unchanged, put the new value (core/wait-queue/ticket-writer.ts).
  * 5. Resign. Txn: if its create revision is unchanged, delete the ticket (core/wait-queue/remove-ticket.ts).
  *
@@ -87,8 +87,7 @@ export interface Observation {
  * cluster elects a new leader of its own in the meantime, which restarts the lease's TTL. The takeover then
  * takes twice the TTL plus the duration of that etcd election.
  *
- * The algorithm is the same as in etcd's Go client (`concurrency.Election`). With `{ path }`, the keys are
- * also the same.
+ * It is based on `concurrency.Election` in etcd's Go client, and uses the same keys with `{ path }`.
  */
 export class Election {
   readonly #client: ClientContext;

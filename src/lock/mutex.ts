@@ -3,13 +3,14 @@
  *
  * 1. Txn: if createRevision(ticket) = 0, put it on the session's lease and count the prefix (create-ticket.ts).
  * 2. The ticket with the lowest create revision holds the lock, and that revision is its fencing token.
- * 3. Any other ticket watches its predecessor, and reads again when that is deleted (until-first.ts). The watch
- *    never grants the lock: one revision must show that the ticket exists and that none is older.
+ * 3. Any other ticket watches its predecessor, and reads again when that is deleted (until-first.ts). A deletion
+ *    alone never grants the lock: one revision must show that the ticket exists and that none is older.
  * 4. Release. Txn: if the ticket's create revision is unchanged, delete it (remove-ticket.ts). On a busy lock, this
- *    txn also proves to the next waiter that it is first, which saves its read (hand-over.ts).
+ *    txn also writes that proof to a key that the next waiter watches, which saves its read (hand-over.ts).
  *
- * If a holder crashes, its lease expires and etcd deletes its ticket. A holder that cannot renew the lease aborts
- * `hold.signal` before that (core/session/deadline.ts). core/hold/acquirer.ts runs the steps for `Lock.acquire`.
+ * If a holder crashes, its lease expires and etcd deletes its ticket. The next ticket then holds the lock, after any
+ * `lockDelayMs`. A holder that cannot renew its lease aborts `hold.signal` before the expiry
+ * (core/session/deadline.ts). core/hold/acquirer.ts runs these steps for `Lock.acquire`.
  */
 import { abortableRead, type AbortOptions } from '../base/abort-options.js';
 import { toText } from '../base/bytes.js';

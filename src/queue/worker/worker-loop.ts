@@ -6,21 +6,21 @@
  *
  * 1. Wait. A free runner calls `Consumer.receive`. That *call* is *pending* until a claim is sent for it. While any
  *    call is pending, the consumer searches for the first ready jobs. If there are none, it joins etcd's wait queue
- *    of idle workers, the first of which watches the ready jobs (idle/).
- * 2. Claim. One txn, with a job for each call: if the job's ready key is unchanged, replace it with a running record
- *    and a *claim* key on the session's lease (claim.ts). Only one process can win a job. Each call then gets a
- *    `Delivery`, which is a hold on the claim.
+ *    of idle workers, which has one entry per consumer. The first of them watches the ready jobs (idle/).
+ * 2. Claim. One txn, with a job for each call: if the job's ready key is unchanged, replace it with a permanent running
+ *    record and a *claim key* on the session's lease (claim.ts). Only one process can win a job. Each call then gets a
+ *    `Delivery`, which is a hold whose ticket is the claim key.
  * 3. Run. The runner calls the handler with the delivery.
- * 4. Settle. Txn: if the claim's create revision is unchanged, delete it and store the outcome (settle.ts). If the
+ * 4. Settle. Txn: if that key's create revision is unchanged, delete it and store the outcome (settle.ts). If the
  *    lease expires instead, the queue's maintenance returns the job, so it may run again.
  *
  * `Queue.receive` and `Queue.workBatches` share steps 1 and 2, and do not use `runJobs`. These can delay a start:
  *
- * - With `maxRunning`, a job needs a *permit* while it runs. With a rate limit, it needs a *token* to start.
+ * - With `maxRunning`, a job needs a *permit* while it runs. With a rate limit, it needs a *rate token* to start.
  * - A *group*, such as the jobs of one tenant, has limits of its own. Its jobs become ready only within them, and
  *   each stores those limits as its *admission*. A job whose admission is outdated cannot be claimed.
  * - A *suspect* is a job that may have crashed its worker. A process runs it without other jobs of its queue.
- * - A session is *in doubt* while this process cannot be sure that its lease is alive. No job starts then.
+ * - A session is *in doubt*, alive but not valid, while its lease may have expired. No job starts then.
  */
 import { AsyncResource } from 'node:async_hooks';
 import { inOwnContext, outsideCallbacks } from '../../base/callback-context.js';
@@ -213,7 +213,7 @@ export class Consumer {
   readonly #isolation: Isolation;
   readonly #claimer: Claimer;
   /** The number of jobs that are claimed and not yet settled. */
-  #running = 0;
+  #unsettled = 0;
   #state: State | { readonly name: 'stopped'; readonly next: State } = { name: 'stopped', next: searching };
   /** Ends the current state. A claim in flight is never interrupted. */
   #interrupt = new AbortController();
@@ -399,7 +399,7 @@ export class Consumer {
     }
   }
 
-  /** Searches for jobs, or completes the search of a claim that has just been lost. */
+  /** Searches for jobs, or completes the search of a claim that got no job. */
   async #find(readAhead: ReadAhead | undefined, signal: AbortSignal): Promise<State> {
     const { client, layout } = this.#context;
     const session = await raceSignal(client.session(), signal);
@@ -474,14 +474,14 @@ export class Consumer {
     const pending = this.#pending;
     pending.restartLostPermits();
     // The leading jobs whose admission is current, or that need none, each with the conditions of its group's limits.
-    const limits = this.#claimer.admissions.screen(found.jobs);
-    if (limits.size === 0) return { name: 'rechecking', jobs: found.jobs };
-    const screened = found.jobs.slice(0, limits.size);
+    const groupGuards = this.#claimer.admissions.screen(found.jobs);
+    if (groupGuards.size === 0) return { name: 'rechecking', jobs: found.jobs };
+    const screened = found.jobs.slice(0, groupGuards.size);
     // Isolation never delays `Queue.receive`, whose caller decides what runs concurrently.
     const startable = pending.runner ? this.#isolation.startable(screened) : screened;
     const areRunnersBlocked = startable === 'wait' || startable === 'defer';
     const jobs = areRunnersBlocked ? screened : startable;
-    const count = Math.min(jobs.length, pending.all.length, this.#claimer.shareOf(found, this.#running));
+    const count = Math.min(jobs.length, pending.all.length, this.#claimer.shareOf(found, this.#unsettled));
     // Wakes other idle workers for the remaining jobs. Under congestion, when claims keep losing to other
     // processes, they return one by one instead.
     if (position && !(this.#claimer.isCongested && position.joinedBacklog))
@@ -490,7 +490,7 @@ export class Consumer {
       if (runner && areRunnersBlocked) return false;
       return token.tryReserve();
     });
-    if (calls.length > 0) return this.#claim(calls, { ...found, jobs }, limits);
+    if (calls.length > 0) return this.#claim(calls, { ...found, jobs }, groupGuards);
     if (found.assumed) return searching; // the jobs come from an old read, and may not be worth waiting for
     if (startable === 'defer') return { name: 'deferring', jobs };
     if (startable === 'wait') return { name: 'isolating' };
@@ -504,12 +504,12 @@ export class Consumer {
   async #claim(
     calls: readonly PendingReceive[],
     found: Candidates,
-    limits: PlannedClaim['limits'],
+    groupGuards: PlannedClaim['limits'],
   ): Promise<State> {
     const hasOtherCalls = this.#pending.all.length > 0;
     const leave = this.#idleWorker.moveToLeave();
     const wanted = calls.length;
-    const plan = this.#claimer.plan(found, { wanted, running: this.#running, limits, leave });
+    const plan = this.#claimer.plan(found, { wanted, running: this.#unsettled, limits: groupGuards, leave });
     const result = await this.#sendAndDeliver(calls, plan);
     const { claimed, readAhead } = result;
     const delayMs = this.#claimer.record(plan, result);
@@ -559,30 +559,35 @@ export class Consumer {
 
   /**
    * Delivers a job to the `call` for which it was claimed. That call is not pending, and may be aborted at any
-   * `await`. Never rejects. Every path accounts for these three:
+   * `await`. Never rejects, because the callbacks of a runner never throw. Every path accounts for these four:
    *
-   * - The job becomes a `Delivery`, or is settled here or by `readJob`, or was lost with the session. If `settle`
-   *   throws, it either continues in the background or leaves the job to maintenance.
+   * - The job becomes a `Delivery`, or goes to `settle`, or was lost with the session. `readJob` throws only after it
+   *   has called `settle`. If that throws, it continues in the background or leaves the job to maintenance.
    * - The recipient is resolved, rejected, or pending again. `putBack` skips a call that `#abort` has rejected.
-   * - `onEnd` runs once: when the `Delivery` is settled, or at the bottom if none was created.
+   * - A permit goes to the `Delivery`, or stays with a pending call. `#waitWithPermit` releases the permit of a
+   *   rejected call once this method has finished, unless the `Delivery` has inherited it.
+   * - `uncount` runs once: when the `Delivery` is settled or lost, or at the bottom if none was created.
+   *
+   * @param call always set, because a claim gets at most one job per call. Otherwise the job would be returned.
    */
   async #deliver(claimed: ClaimedJob, call: PendingReceive | undefined): Promise<void> {
     const { runtime } = this.#context.client;
     const { session, messages } = claimed.ticket;
-    const onEnd = this.#countAsRunning(claimed);
+    const uncount = this.#countAsUnsettled(claimed);
     const claimedAt = runtime.now();
     let recipient = call;
     try {
       // This settles a job that has expired or is invalid, and then returns undefined.
       const read = await readJob(this.#context, claimed, call);
       if (read) {
+        // The listener only tunes how long `workBatches` waits for further jobs.
         if (call?.wait.ended.aborted) call.runner?.listener?.missed(runtime.now() - claimedAt);
         // Nothing is granted while the session is in doubt. The wait throws if the session is lost.
         if (!session.isValid()) await session.untilValid(session.signal);
         // No `await` comes between the checks below and `resolve`. From then on, the `Delivery` signals a loss.
         if (!messages.forced) {
           if (call?.wait.ended.aborted) recipient = this.#takeNextCall();
-          const delivery = this.#deliveryOf(read, { call, recipient }, onEnd);
+          const delivery = this.#deliveryOf(read, { call, recipient }, uncount);
           if (recipient) recipient.resolve(delivery);
           else await delivery[Symbol.asyncDispose](); // returns the job to the queue, and never rejects
           return;
@@ -596,25 +601,28 @@ export class Consumer {
         recipient?.reject(error);
         recipient = undefined;
       } else if (session.isAlive()) recipient?.runner?.onError(error);
-      // Otherwise the claim was lost with the session, and another worker gets the job.
+      // Otherwise the claim key was lost with the session, and another worker gets the job.
     }
     call?.runner?.listener?.dropped(call.runner);
     if (recipient) this.#pending.putBack([recipient]);
-    onEnd(recipient);
+    uncount(recipient);
   }
 
-  /** Counts a job as running until the returned function is called, with the call that is pending again, if any. */
-  #countAsRunning(job: ClaimedJob): (pendingAgain?: PendingReceive) => void {
+  /** Counts a job as unsettled until the returned function is called, with the call that is pending again, if any. */
+  #countAsUnsettled(job: ClaimedJob): (pendingAgain?: PendingReceive) => void {
     const untrack = this.#track(job, job.ticket.session);
-    this.#running++;
+    this.#unsettled++;
     return (pendingAgain) => {
-      this.#running--;
+      this.#unsettled--;
       untrack();
       this.#onChange(pendingAgain);
     };
   }
 
-  /** Removes the oldest pending call, if any, so that it can inherit the job of an aborted call. */
+  /**
+   * Removes the oldest pending call, if any, so that it can inherit the job of an aborted call. It still has to spend
+   * a rate token. Isolation is not checked again, because a crash already counts against a claimed job.
+   */
   #takeNextCall(): PendingReceive | undefined {
     const [next] = this.#pending.take(1);
     this.#onChange();
@@ -627,13 +635,14 @@ export class Consumer {
    * A permit without a job may be on the *role lease*, a second lease that expires if the process stalls. A running
    * job must not lose its permit, so the claim moved the permit of `call` to the session's lease. Another
    * recipient, whose own permit was created on the role lease, therefore inherits the moved permit with the job.
+   * If `call` has none, the job was claimed before the limit existed, and the limit counts it without a permit.
    *
    * @throws SessionLostError, in which case no delivery exists
    */
   #deliveryOf(
     { job, value }: ReadJob,
     { call, recipient }: Record<'call' | 'recipient', PendingReceive | undefined>,
-    onEnd: () => void,
+    uncount: () => void,
   ): Delivery {
     const { options, onGroup } = this.#context;
     const ownPermit = recipient?.permit;
@@ -648,7 +657,7 @@ export class Consumer {
       onEnd: ({ groupToFill }) => {
         void permit?.release().catch(() => {});
         onGroup(groupToFill);
-        onEnd();
+        uncount();
       },
     });
     // This releases the recipient's own permit, and keeps the aborted call from releasing the inherited one.
