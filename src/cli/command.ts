@@ -90,8 +90,10 @@ export function command<
         }),
       };
       const isJson = common.json;
-      const print = (json: unknown, ...lines: readonly string[]): void =>
-        isJson ? printJson(json) : lines.forEach(printLine);
+      const print = (json: unknown, ...lines: readonly string[]): void => {
+        if (isJson) printJson(json);
+        else lines.forEach(printLine);
+      };
       const status = await withConclave<unknown>(common, settings, (conclave, signals, login) => {
         const { username, tls } = login.options;
         const reportEmpty = async (nothing: string): Promise<void> =>

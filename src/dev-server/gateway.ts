@@ -73,7 +73,11 @@ function startCall(
         response.write(text);
       });
     },
-    end: (error) => responses.add(() => (error ? fail(error) : response.end())),
+    end: (error) =>
+      responses.add(() => {
+        if (error) fail(error);
+        else response.end();
+      }),
   });
 }
 

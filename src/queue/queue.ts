@@ -675,11 +675,12 @@ export class Queue<T = unknown, Result = unknown> {
   async jobs(options?: JobsOptions<JobInfo['state'] | 'waiting'> & AbortOptions): Promise<JobPage>;
   /**
    * The signature that TypeScript infers from, and the only one that it explains if none matches. Inference uses the
-   * constraint of `IsInferred`, and gets the previous signature. A call uses the default, so its error lists all states.
-   * The unused type parameters keep `typeof queue.jobs<'dead'>` from selecting this overload.
+   * constraint of `IsInferred`, and gets the previous signature. A call uses the default, so its error lists all
+   * states. The unused type parameters keep `typeof queue.jobs<'dead'>` from selecting this overload.
    *
    * @hidden
    */
+  // oxlint-disable-next-line typescript/no-unnecessary-type-parameters
   async jobs<_A, _B, _C, IsInferred extends boolean = false>(
     options?: true extends IsInferred
       ? JobsOptions<JobInfo['state'] | 'waiting'> & AbortOptions

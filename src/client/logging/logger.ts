@@ -28,9 +28,10 @@ export function checkLogger(logger: unknown): void {
 export function writeLine(logger: Logger, { level, message, fields }: LogLine): void {
   const write = (): unknown => {
     // A console and winston both treat a leading string as a format.
-    const isConsole = logger instanceof Console;
-    if (!isConsole && isWinston(logger)) return logger.log({ ...fields, level, message });
-    return isConsole ? logger[level]('conclave: %s', message, fields) : logger[level](fields, message);
+    // oxlint-disable-next-line typescript/no-confusing-void-expression -- a subclass may return a promise
+    if (logger instanceof Console) return logger[level]('conclave: %s', message, fields);
+    if (isWinston(logger)) return logger.log({ ...fields, level, message });
+    return logger[level](fields, message);
   };
   new Promise((resolve) => resolve(write())).catch(() => {});
 }

@@ -102,7 +102,10 @@ export class Renewer {
     const onGone = (): void => this.#end(leaseId, { kind: 'gone' });
     const lease = store.lease.keep(leaseId, command, {
       renewed: (renewal) => emit({ kind: 'renewed', renewal, respondedAt: runtime.now() + maxClockLagMs }),
-      doubted: () => (store.generation === generation ? emit({ kind: 'new-term' }) : onGone()),
+      doubted: () => {
+        if (store.generation === generation) emit({ kind: 'new-term' });
+        else onGone();
+      },
       gone: onGone,
       refused: () => {}, // the main thread gets the same rejection and records the reason
       mayRenew: () => true, // this thread does not know the deadline, which the main thread's renewals also extend

@@ -115,14 +115,15 @@ export async function runJobs(worker: Worker): Promise<void> {
       delivery = await receiving; // steps 1 and 2
       failures = 0;
       supervisor.claimed();
-      // Waiting for a session in doubt would count against the job's timeout, so return the job instead.
+      // Waiting for a session in doubt would count against the job's timeout, so return the job instead. A delivery
+      // that is already lost or canceled goes on to `handle`, which does not call the handler.
       const isInDoubt = !delivery.isHeld() && !delivery.stopped.aborted;
       let mayStart = false;
       if (!isInDoubt) {
         // No I/O may come between spending the token, or checking a prefetched job, and the handler.
         mayStart = token.spend();
         if (!mayStart) {
-          const hasNewToken = await token.spendLate(signal, delivery.signal); // the reserved token has expired
+          const hasNewToken = await token.spendLate(signal, delivery.signal); // it had no valid reservation
           mayStart = hasNewToken && delivery.isHeld();
         }
       }
@@ -562,7 +563,7 @@ export class Consumer {
    * `await`. Never rejects, because the callbacks of a runner never throw. Every path accounts for these four:
    *
    * - The job becomes a `Delivery`, or goes to `settle`, or was lost with the session. `readJob` throws only after it
-   *   has called `settle`. If that throws, it continues in the background or leaves the job to maintenance.
+   *   has called `settle`. A `settle` that throws either retries in the background, or leaves the job to maintenance.
    * - The recipient is resolved, rejected, or pending again. `putBack` skips a call that `#abort` has rejected.
    * - A permit goes to the `Delivery`, or stays with a pending call. `#waitWithPermit` releases the permit of a
    *   rejected call once this method has finished, unless the `Delivery` has inherited it.
@@ -608,7 +609,10 @@ export class Consumer {
     uncount(recipient);
   }
 
-  /** Counts a job as unsettled until the returned function is called, with the call that is pending again, if any. */
+  /**
+   * Counts a job as unsettled until the returned function is called. That function also resumes the search for jobs,
+   * so it gets the call that is pending again, if any.
+   */
   #countAsUnsettled(job: ClaimedJob): (pendingAgain?: PendingReceive) => void {
     const untrack = this.#track(job, job.ticket.session);
     this.#unsettled++;

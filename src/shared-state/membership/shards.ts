@@ -231,9 +231,10 @@ export class Shards<Membership extends ShardMember = ShardMember> {
     const forgetShutdown = whenAborted(stopping, () => {
       if (client.isShutdown(stopping.reason)) controller.abort(stopping.reason);
     });
-    const forgetLeft = whenAborted(member.ending, () =>
-      member.signal.aborted ? end(member.signal.reason) : controller.abort(left),
-    );
+    const forgetLeft = whenAborted(member.ending, () => {
+      if (member.signal.aborted) end(member.signal.reason);
+      else controller.abort(left);
+    });
     const workers = new ShardWorkers(this.#client, this.#layout, {
       ...others,
       work: (shard, hold) => this.#workOn(shard, hold, work),

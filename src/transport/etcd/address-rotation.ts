@@ -31,7 +31,10 @@ export class AddressRotation {
 function lookUp(host: string): Promise<readonly LookupAddress[]> {
   const hints = process.platform === 'win32' ? 0 : dns.ADDRCONFIG;
   return new Promise((resolve, reject) => {
-    dns.lookup(host, { all: true, hints }, (error, found) => (error ? reject(error) : resolve(found)));
+    dns.lookup(host, { all: true, hints }, (error, found) => {
+      if (error) reject(error);
+      else resolve(found);
+    });
   });
 }
 

@@ -532,8 +532,8 @@ export const coreMutants: readonly Mutant[] = [
   {
     name: 'thread: the thread keeps renewing after the cluster is replaced',
     file: 'src/core/session/renewer.ts',
-    find: 'store.generation === generation ?',
-    replace: 'store.generation >= generation ?',
+    find: 'if (store.generation === generation) emit',
+    replace: 'if (store.generation >= generation) emit',
     test: 'session-17',
   },
   {
