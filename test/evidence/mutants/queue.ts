@@ -471,8 +471,8 @@ export const queueMutants: readonly Mutant[] = [
   {
     name: 'queue: a bulk change continues after a restore',
     file: 'src/queue/manage/bulk-scan.ts',
-    find: 'this.#generation ??= this.#store.generation',
-    replace: 'this.#store.generation',
+    find: 'this.#store.generation !== this.#generation',
+    replace: 'false',
     test: 'bulk-stops-at-restore',
   },
   {
