@@ -430,11 +430,7 @@ export class Queue<T = unknown, Result = unknown> {
    * await conclave.queue('reports').schedule('nightly', '0 3 * * *');
    * @throws the same errors as with a value
    */
-  async schedule(
-    this: null extends InputOf<T> ? unknown : 'pass the job value as the third argument',
-    name: string,
-    when: null extends InputOf<T> ? Timing | string : never,
-  ): Promise<Schedule>;
+  async schedule(name: string, when: null extends InputOf<T> ? Timing | string : never): Promise<Schedule>;
   /**
    * Creates or updates a schedule, which enqueues a job at each occurrence until you call `unschedule`.
    * `when` is a cron expression in UTC, one with a time zone such as

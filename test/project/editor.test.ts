@@ -167,8 +167,6 @@ describe('the hover', () => {
 
 describe('the compiler error', () => {
   for (const [call, words] of [
-    ["queue.schedule('s', '* * * * *')", ['job value']],
-    ["tasks.schedule('s', { everyMs: 1_000 })", ['job value']],
     ["queue.jobs({ state: 'failed' })", ['"dead"', '"completed"', '"cancelled"', '"waiting"']],
     ["queue.jobs({ state: 'dead', limt: 1 })", ["'limt'"]],
     ["(options?: { state: 'dead' }): Promise<C.JobPage> => queue.jobs(options)", ['unknown']],
