@@ -116,7 +116,7 @@ export async function runJobs(worker: Worker): Promise<void> {
       failures = 0;
       supervisor.claimed();
       // Waiting for a session in doubt would count against the job's timeout, so return the job instead. A delivery
-      // that is already lost or canceled goes on to `handle`, which does not call the handler.
+      // that is already lost or canceled is passed to `handle`, which does not call the handler.
       const isInDoubt = !delivery.isHeld() && !delivery.stopped.aborted;
       let mayStart = false;
       if (!isInDoubt) {
