@@ -269,8 +269,9 @@ export class Consumer {
         }
         if (runner?.token) return result; // a runner spends its own token, when its handler starts
         if (token.spend()) return result;
-        if (await token.spendLate(wait.ended, result.signal)) return result;
-        await result[Symbol.asyncDispose](); // without a token, the job returns to the queue
+        const hasNewToken = await token.spendLate(wait.ended, result.signal);
+        if (hasNewToken && result.isHeld()) return result;
+        await result[Symbol.asyncDispose](); // without a token, or in doubt, the job returns to the queue
       }
     } finally {
       if (!runner?.token) token.refund();

@@ -800,6 +800,13 @@ export const queueMutants: readonly Mutant[] = [
     test: 'queue-suspect-delivery',
   },
   {
+    name: 'queue: a job is received in doubt after a wait for its rate token',
+    file: 'src/queue/worker/worker-loop.ts',
+    find: ' && result.isHeld()',
+    replace: '',
+    test: 'late-token-in-doubt',
+  },
+  {
     name: 'queue: a job is delivered although it was force-released',
     file: 'src/queue/worker/worker-loop.ts',
     find: '!messages.forced',

@@ -257,3 +257,30 @@ it('jobs start, and at the rate, even if validation outlasts every token', async
   expect(started[2]! - started[1]!).toBeGreaterThanOrEqual(1_000);
   expect(started[1]! - started[0]!).toBeGreaterThanOrEqual(1_000);
 });
+
+// guarantees.md: callback-starts-valid
+it('a receive gets no job if its session comes into doubt while it replaces a token #late-token-in-doubt', async () => {
+  await using world = await World.open({ trace: false });
+  const client = await world.client();
+  let validations = 0;
+  const validate = async (value: unknown) => {
+    validations++;
+    await world.sleep(client, 20_000); // outlasts the token
+    // Only the second expiry in a row makes the call wait for a token with the job claimed.
+    if (validations === 2) void world.sleep(client, 5).then(doubt);
+    return { value };
+  };
+  const doubt = () => {
+    world.delayReply(client, { method: 'keepAlive', ms: 500 });
+    world.jumpWall(client, 60_000);
+  };
+  const queue = client.queue('q', { schema: { '~standard': { version: 1, vendor: 'test', validate } } });
+  await client.queue('q').setLimits({ rate: { max: 1, perMs: 1_000 } });
+  await client.queue('q').enqueue(1);
+  world.latency(client, { requestMs: 10, replyMs: 10 });
+
+  const delivery = await world.run(queue.receive(), { limitMs: 100_000 });
+
+  expect([delivery.isHeld(), delivery.attempt, validations]).toEqual([true, 1, 3]);
+  await world.run(delivery.ack());
+});
