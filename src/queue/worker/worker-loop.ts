@@ -566,8 +566,8 @@ export class Consumer {
    * - The job becomes a `Delivery`, or goes to `settle`, or was lost with the session. `readJob` throws only after it
    *   has called `settle`. A `settle` that throws either retries in the background, or leaves the job to maintenance.
    * - The recipient is resolved, rejected, or pending again. `putBack` skips a call that `#abort` has rejected.
-   * - A permit goes to the `Delivery`, or stays with a pending call. `#waitWithPermit` releases the permit of a
-   *   rejected call once this method has finished, unless the `Delivery` has inherited it.
+   * - The permit of `call` goes to the `Delivery`, whichever call receives that. Without a `Delivery`, it stays with
+   *   a call that is pending again, or `#waitWithPermit` releases it once this method has finished.
    * - `uncount` runs once: when the `Delivery` is settled or lost, or at the bottom if none was created.
    *
    * @param call always set, because a claim gets at most one job per call. Otherwise the job would be returned.
@@ -637,10 +637,8 @@ export class Consumer {
   /**
    * Creates a delivery whose settlement releases its permit, and lets the next job of its group become ready.
    *
-   * A permit without a job may be on the *role lease*, a second lease that expires if the process stalls. A running
-   * job must not lose its permit, so the claim moved the permit of `call` to the session's lease. Another
-   * recipient, whose own permit was created on the role lease, therefore inherits the moved permit with the job.
-   * If `call` has none, the job was claimed before the limit existed, and the limit counts it without a permit.
+   * The job keeps the permit that it was claimed with, or none, because the claim has proven that this permit exists
+   * on the session's lease. The permit of another recipient may be lost, or on a lease that expires in a stall.
    *
    * @throws SessionLostError, in which case no delivery exists
    */
@@ -650,8 +648,7 @@ export class Consumer {
     uncount: () => void,
   ): Delivery {
     const { options, onGroup } = this.#context;
-    const ownPermit = recipient?.permit;
-    const permit = ownPermit?.roleLease ? call?.permit : ownPermit;
+    const permit = call?.permit;
     // The producer may have a lower `groupConcurrency`, and so have made too few of the group's jobs ready.
     if (options.groupConcurrency > 1) onGroup(job.body.group);
     const delivery = Delivery.of(this.#context, job, value, {
@@ -665,8 +662,8 @@ export class Consumer {
         uncount();
       },
     });
-    // This releases the recipient's own permit, and keeps the aborted call from releasing the inherited one.
-    if (permit !== ownPermit) this.#permits.replace(ownPermit, permit);
+    // This releases the recipient's own permit, and keeps the aborted call from releasing the job's.
+    if (recipient !== call) this.#permits.replace(recipient?.permit, permit);
     return delivery;
   }
 

@@ -830,8 +830,8 @@ export const queueMutants: readonly Mutant[] = [
   {
     name: 'queue: the job of an aborted call runs with a permit that no claim has moved',
     file: 'src/queue/worker/worker-loop.ts',
-    find: 'ownPermit?.roleLease ?',
-    replace: 'false ?',
+    find: 'const permit = call?.permit;',
+    replace: 'const permit = recipient?.permit;',
     test: 'permit-inherited',
   },
   {

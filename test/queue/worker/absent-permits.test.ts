@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { type Conclave, prefix } from '../../../src/index.js';
+import { Conclave, prefix } from '../../../src/index.js';
 import { World } from '../../../src/testing/index.js';
 
 const sessionTtlMs = 3_000;
@@ -97,6 +97,32 @@ it('the job of an aborted call takes its permit along to the next call #permit-i
   await world.advance(takeoverMs);
   expect(await permits()).toHaveLength(1);
   world.resume(busy);
+  await world.run(delivery.ack());
+  await world.advance(10);
+
+  expect(await permits()).toEqual([]);
+});
+
+it('the job of an aborted call counts against the limit if the next call has lost its own permit', async () => {
+  await using world = await World.open({ trace: false });
+  const { free, enqueue, permits } = await setUp(world);
+  const { transport, runtime } = world.peer();
+  await using client = Conclave.over(transport, { runtime }); // has no role lease, unlike `world.client`
+  const validate = async (value: unknown) => world.sleep(free, 500).then(() => ({ value }));
+  const schema = { '~standard': { version: 1, vendor: 'test', validate } } as const;
+  const queue = client.queue('q', { maxRunning: 2, schema });
+  await enqueue(1);
+  queue.receive({ timeoutMs: 100 }).catch(() => {});
+  const receiving = queue.receive();
+  await world.advance(200);
+  const [claimedWith, own] = (await permits()).toSorted((a, b) =>
+    Number(a.createRevision - b.createRevision),
+  );
+  await free.store.remove(own!.key);
+
+  const delivery = await world.run(receiving);
+  await world.advance(10);
+  expect(await permits()).toEqual([claimedWith]);
   await world.run(delivery.ack());
   await world.advance(10);
 
