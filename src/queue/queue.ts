@@ -100,6 +100,11 @@ export interface FlowJob<Input, Id extends JobId = string> extends FlowOptions<I
   readonly value: Input;
 }
 
+/** A `never` that a compiler error explains. Any other type would reject some existing mocks of `schedule`. */
+type MissingJobValue = { 'pass the job value as the third argument': true } & {
+  'pass the job value as the third argument': false;
+};
+
 /** The object that serves the pending `receive` calls, by queue and options. */
 const receivers = perClient<Queue>();
 
@@ -431,6 +436,11 @@ export class Queue<T = unknown, Result = unknown> {
    * @throws the same errors as with a value
    */
   async schedule(name: string, when: null extends InputOf<T> ? Timing | string : never): Promise<Schedule>;
+  /** Accepts no call that the previous signature rejects. It only makes the error name the missing value. @hidden */
+  async schedule(
+    name: null extends InputOf<T> ? string : MissingJobValue,
+    when: null extends InputOf<T> ? Timing | string : never,
+  ): Promise<Schedule>;
   /**
    * Creates or updates a schedule, which enqueues a job at each occurrence until you call `unschedule`.
    * `when` is a cron expression in UTC, one with a time zone such as

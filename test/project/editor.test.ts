@@ -167,6 +167,10 @@ describe('the hover', () => {
 
 describe('the compiler error', () => {
   for (const [call, words] of [
+    ["queue.schedule('s', '* * * * *')", ['job value']],
+    ["queue.schedule('s', JSON.parse(''))", ['job value']],
+    ["tasks.schedule('s', { everyMs: 1_000 })", ['job value']],
+    ["conclave.queue('m').schedule('s', { everyMS: 1_000 })", ["'everyMs'"]],
     ["queue.jobs({ state: 'failed' })", ['"dead"', '"completed"', '"cancelled"', '"waiting"']],
     ["queue.jobs({ state: 'dead', limt: 1 })", ["'limt'"]],
     ["(options?: { state: 'dead' }): Promise<C.JobPage> => queue.jobs(options)", ['unknown']],
@@ -207,15 +211,19 @@ describe('a method with a hidden overload', () => {
       declare const page: Awaited<ReturnType<typeof untyped.jobs<'dead'>>>;
       const diedAt: Date | undefined = page.jobs[0]?.diedAt;`,
     'can be mocked': `
-      const scheduler: Pick<Queue<Mail>, 'schedule'> = {
-        schedule: (name: string, when: C.Timing) => Promise.reject(new Error(name, { cause: when })),
-      };
+      const schedulers: (Pick<Queue<Mail>, 'schedule'> & { calls: string[] })[] = [
+        { calls: [], schedule: (name: 'digest', when: C.Timing) => Promise.reject(new Error(name, { cause: when })) },
+        { calls: [], schedule(name) { return Promise.reject(this.calls.push(name)); } },
+      ];
       const mock: Pick<Queue, 'unschedule' | 'pause'> = {
         unschedule: async (name) => name.length > 0,
         pause: async () => {},
       };
       // This is how test frameworks type a mock, and why the id of the last overload is not a JobId.
       const cancel: (...args: Parameters<Queue['cancel']>) => unknown = (id: string) => id;`,
+    'can be called on a generic queue': `
+      <T,>(generic: Queue<T>) => generic.schedule('s', '* * * * *');
+      <T extends C.JobTypes>(generic: C.TypedQueue<T>) => generic.schedule('s', '* * * * *' as never);`,
     'can be called on a union': `
       (lock as C.Mutex | C.Semaphore).inspect();
       (group as C.Group | C.Group<number>).members();
