@@ -13,11 +13,11 @@ import { transition } from '../model/transition.js';
 /** How long a running job keeps others from starting. It may be waiting for one of them. */
 const exclusiveMs = 60_000;
 /** How long after its crash a suspect waits for an idle process, before a busy one makes room for it. */
-const reserveAfterMs = 60_000;
+const makeRoomAfterMs = 60_000;
 /** Deferred suspects return one by one, at random within this time or a tenth of their wait. */
 const deferMs = 10_000;
 /** Long enough to wait for the running jobs, and then claim. */
-const reservationMs = exclusiveMs + deferMs;
+const makeRoomMs = exclusiveMs + deferMs;
 
 /** How long suspects start back to back, so that short ones do not each wait for the running jobs. */
 const turnMs = 5_000;
@@ -35,7 +35,7 @@ interface Run {
 interface Process {
   readonly runs: Set<Run>;
   /** A suspect that this process has deferred until its running jobs have finished. */
-  reserved?: { readonly queue: string; readonly job: WaitingJob; readonly since: number } | undefined;
+  next?: { readonly queue: string; readonly job: WaitingJob; readonly since: number } | undefined;
 }
 
 const processOf = weakMemo<Store, Process>(() => ({ runs: new Set() }));
@@ -59,15 +59,15 @@ export class Isolation {
   }
 
   /** The suspect to claim before any other job of this queue. */
-  get reserved(): WaitingJob | undefined {
-    const reserved = this.#reservation();
-    return reserved?.queue === this.#context.layout.prefix ? reserved.job : undefined;
+  get nextSuspect(): WaitingJob | undefined {
+    const next = this.#nextOfProcess();
+    return next?.queue === this.#context.layout.prefix ? next.job : undefined;
   }
 
   /** Returns the leading jobs that may start now, or what to do if the first one may not. */
   startable(jobs: readonly WaitingJob[]): readonly WaitingJob[] | 'wait' | 'defer' {
-    const { reserved } = this;
-    if (reserved) return jobs[0] === reserved && !this.#isBusy() ? [reserved] : 'wait';
+    const { nextSuspect } = this;
+    if (nextSuspect) return jobs[0] === nextSuspect && !this.#isBusy() ? [nextSuspect] : 'wait';
     if (this.#hasRun((run) => run.isSuspect && this.#excludes(run))) return 'wait';
     const firstSuspect = jobs.findIndex((job) => this.#isSuspect(job));
     if (firstSuspect < 0) return jobs;
@@ -75,7 +75,7 @@ export class Isolation {
     return this.#acceptsSuspect() && !this.#isBusy() ? jobs.slice(0, 1) : 'defer';
   }
 
-  /** Defers the suspects among these jobs, and reserves the first if it has waited long enough. */
+  /** Defers the suspects among these jobs, and makes room for the first if it has waited long enough. */
   async defer(jobs: readonly WaitingJob[]): Promise<void> {
     const { client, layout } = this.#context;
     const { runtime } = client;
@@ -83,26 +83,26 @@ export class Isolation {
     const now = runtime.wallNow();
     const deferOne = async (ready: WaitingJob, index: number): Promise<void> => {
       const waitedMs = Math.min(sinceCrashMs(ready.record, now), suspectMs);
-      const reserves = index === 0 && waitedMs >= reserveAfterMs && this.#acceptsSuspect();
+      const makesRoom = index === 0 && waitedMs >= makeRoomAfterMs && this.#acceptsSuspect();
       const delayMs = Math.ceil(runtime.random() * Math.max(deferMs, waitedMs / 10));
-      // A correction for clock skew would move the job, so a reservation has a fixed time.
-      const due = reserves ? { runAt: now + reservationMs } : { runAt: now + delayMs, delayMs };
+      // A correction for clock skew would move the job, so the next suspect has a fixed time.
+      const due = makesRoom ? { runAt: now + makeRoomMs } : { runAt: now + delayMs, delayMs };
       const job = await deferSuspect(this.#context, ready, { ...due, groupConcurrency });
-      if (job && reserves && this.#acceptsSuspect())
-        this.#process.reserved = { queue: layout.prefix, job, since: runtime.now() };
+      if (job && makesRoom && this.#acceptsSuspect())
+        this.#process.next = { queue: layout.prefix, job, since: runtime.now() };
     };
     await Promise.all(jobs.filter((job) => this.#isSuspect(job)).map(deferOne));
   }
 
   /** Counts a job as running until the returned function is called. */
   track(job: Pick<WaitingJob, 'record'>): () => void {
-    const { runs, reserved } = this.#process;
+    const { runs, next } = this.#process;
     const run = { queue: this.#context.layout.prefix, isSuspect: this.#isSuspect(job), since: this.#now() };
     runs.add(run);
     if (run.isSuspect && run.since >= this.#yieldsUntil) this.#yieldsFrom = run.since + turnMs;
-    if (job === reserved?.job) {
-      this.#process.reserved = undefined;
-      this.#yieldAfter(reserved.since);
+    if (job === next?.job) {
+      this.#process.next = undefined;
+      this.#yieldAfter(next.since);
     }
     return () => {
       runs.delete(run);
@@ -110,9 +110,9 @@ export class Isolation {
     };
   }
 
-  /** Gives up the reserved suspect, which becomes ready again when it is due. */
-  cancelReservation(): void {
-    if (this.reserved) this.#process.reserved = undefined;
+  /** Gives up the next suspect, which becomes ready again when it is due. */
+  giveUpNextSuspect(): void {
+    if (this.nextSuspect) this.#process.next = undefined;
   }
 
   /** Records that no job is waiting. */
@@ -127,13 +127,13 @@ export class Isolation {
   #acceptsSuspect(): boolean {
     const isYielding = this.#yieldsFrom <= this.#now() && this.#now() < this.#yieldsUntil;
     const hasSuspect = this.#hasRun((run) => run.isSuspect && this.#now() < run.since + suspectMs);
-    return !isYielding && !hasSuspect && !this.#reservation();
+    return !isYielding && !hasSuspect && !this.#nextOfProcess();
   }
 
-  /** A reservation ends when its job is due again. */
-  #reservation(): Process['reserved'] {
-    const { reserved } = this.#process;
-    return reserved && this.#now() < reserved.since + reservationMs ? reserved : undefined;
+  /** Returns the next suspect of any queue, until that job is due again. */
+  #nextOfProcess(): Process['next'] {
+    const { next } = this.#process;
+    return next && this.#now() < next.since + makeRoomMs ? next : undefined;
   }
 
   #isBusy(): boolean {

@@ -447,7 +447,7 @@ export class Consumer {
   /** Goes idle if the queue is empty or paused. The `immediate` calls, which have `timeoutMs: 0`, then time out. */
   #onFound(found: SearchResult, session: Session, immediate: readonly PendingReceive[]): State {
     this.#pending.setFailure(undefined);
-    const suspect = this.#isolation.reserved; // this process has made room for it, so it goes first
+    const suspect = this.#isolation.nextSuspect; // this process has made room for it, so it goes first
     const jobs = suspect ? [suspect] : found.jobs;
     const pause = QueueLimits.of(this.#context).observe(found.revision, found.others[0]?.kvs);
     if (jobs.length > 0 && !pause) return { name: 'claiming', session, jobs };
@@ -506,12 +506,12 @@ export class Consumer {
   async #claim(
     calls: readonly PendingReceive[],
     found: Candidates,
-    groupGuards: PlannedClaim['limits'],
+    groupGuards: PlannedClaim['groupGuards'],
   ): Promise<State> {
     const hasOtherCalls = this.#pending.all.length > 0;
     const leave = this.#idleWorker.moveToLeave();
     const wanted = calls.length;
-    const plan = this.#claimer.plan(found, { wanted, running: this.#unsettled, limits: groupGuards, leave });
+    const plan = this.#claimer.plan(found, { wanted, running: this.#unsettled, groupGuards, leave });
     const result = await this.#sendAndDeliver(calls, plan);
     const { claimed, readAhead } = result;
     const delayMs = this.#claimer.record(plan, result);
@@ -713,8 +713,8 @@ export class Consumer {
 
   /** Applies the current limits of their groups to jobs that became ready under other limits. */
   async #recheck(jobs: readonly WaitingJob[], signal: AbortSignal): Promise<State> {
-    // A suspect that this process has deferred and reserved is given up instead.
-    if (jobs[0]?.deferredTo) this.#isolation.cancelReservation();
+    // The next suspect is not ready, but delayed. It is given up instead, and becomes ready when it is due.
+    if (jobs[0]?.deferredTo) this.#isolation.giveUpNextSuspect();
     else await this.#claimer.admissions.recheck(jobs, signal);
     return searching;
   }
