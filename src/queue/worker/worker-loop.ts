@@ -271,7 +271,7 @@ export class Consumer {
         if (token.spend()) return result;
         const hasNewToken = await token.spendLate(wait.ended, result.signal);
         if (hasNewToken && result.isHeld()) return result;
-        await result[Symbol.asyncDispose](); // without a token, or in doubt, the job returns to the queue
+        await wait.race(result[Symbol.asyncDispose]()); // without a token, or in doubt, the job returns to the queue
       }
     } finally {
       if (!runner?.token) token.refund();

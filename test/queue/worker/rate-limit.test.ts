@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { prefix, type Queue, type StandardSchema } from '../../../src/index.js';
 import { World } from '../../../src/testing/index.js';
 import { errorMatching } from '../../support/error-matching.js';
-import { isClaim } from '../requests.js';
+import { isClaim, isSettlement } from '../requests.js';
 
 it('workers across processes start no more jobs than the rate allows, and leave throttled jobs in the queue', async () => {
   await using world = await World.open();
@@ -258,29 +258,54 @@ it('jobs start, and at the rate, even if validation outlasts every token', async
   expect(started[1]! - started[0]!).toBeGreaterThanOrEqual(1_000);
 });
 
-// guarantees.md: callback-starts-valid
-it('a receive gets no job if its session comes into doubt while it replaces a token #late-token-in-doubt', async () => {
-  await using world = await World.open({ trace: false });
-  const client = await world.client();
-  let validations = 0;
-  const validate = async (value: unknown) => {
-    validations++;
-    await world.sleep(client, 20_000); // outlasts the token
-    // Only the second expiry in a row makes the call wait for a token with the job claimed.
-    if (validations === 2) void world.sleep(client, 5).then(doubt);
-    return { value };
-  };
-  const doubt = () => {
-    world.delayReply(client, { method: 'keepAlive', ms: 500 });
-    world.jumpWall(client, 60_000);
-  };
-  const queue = client.queue('q', { schema: { '~standard': { version: 1, vendor: 'test', validate } } });
-  await client.queue('q').setLimits({ rate: { max: 1, perMs: 1_000 } });
-  await client.queue('q').enqueue(1);
-  world.latency(client, { requestMs: 10, replyMs: 10 });
+describe('if the session comes into doubt while a receive replaces its token', () => {
+  async function setUp(world: World) {
+    const client = await world.client();
+    const validatedAt: number[] = [];
+    const doubt = () => {
+      world.delayReply(client, { method: 'keepAlive', ms: 500 });
+      world.jumpWall(client, 60_000);
+    };
+    const validate = async (value: unknown) => {
+      await world.sleep(client, 20_000); // outlasts the token
+      validatedAt.push(world.now());
+      // Only the second expiry in a row makes the call wait for a token with the job claimed.
+      if (validatedAt.length === 2) void world.sleep(client, 5).then(doubt);
+      return { value };
+    };
+    await client.queue('q').setLimits({ rate: { max: 1, perMs: 1_000 } });
+    await client.queue('q').enqueue(1);
+    world.latency(client, { requestMs: 10, replyMs: 10 });
+    const queue = client.queue('q', { schema: { '~standard': { version: 1, vendor: 'test', validate } } });
+    return { client, queue, validatedAt };
+  }
 
-  const delivery = await world.run(queue.receive(), { limitMs: 100_000 });
+  // guarantees.md: callback-starts-valid
+  it('the job returns to the queue without using an attempt #late-token-in-doubt', async () => {
+    await using world = await World.open({ trace: false });
+    const { queue, validatedAt } = await setUp(world);
 
-  expect([delivery.isHeld(), delivery.attempt, validations]).toEqual([true, 1, 3]);
-  await world.run(delivery.ack());
+    const delivery = await world.run(queue.receive(), { limitMs: 100_000 });
+
+    expect([delivery.isHeld(), delivery.attempt, validatedAt.length]).toEqual([true, 1, 3]);
+    await world.run(delivery.ack());
+  });
+
+  it('an abort does not wait for that, but close does', async () => {
+    await using world = await World.open({ trace: false });
+    const { client, queue, validatedAt } = await setUp(world);
+    const stop = new AbortController();
+    const receiving = queue.receive({ signal: stop.signal });
+    while (validatedAt.length < 2) await world.advance(10);
+    world.delayRequest(client, { method: 'txn', where: isSettlement, ms: 1_000, isSilent: true });
+    await world.advance(200);
+    const other = (await world.client()).queue('q');
+    expect((await other.inspect()).running).toHaveLength(1);
+
+    stop.abort('enough');
+
+    await expect(world.run(receiving, { limitMs: 1 })).rejects.toBe('enough');
+    await world.run(client.close());
+    expect(await other.inspect()).toMatchObject({ ready: 1, running: [] });
+  });
 });
