@@ -226,7 +226,7 @@ export class Election {
       const [ticket] = this.#waitQueue.stateOf(revision, kvs).tickets;
       const leader = ticket && this.#leaderOf(ticket);
       // A leader also uses its ticket to send messages to waiting candidates. Observers ignore those updates.
-      const hasChanged = leader?.key !== last?.leader?.key || leader?.value !== last?.leader?.value;
+      const hasChanged = !isSameLeader(leader, last?.leader);
       if (last && !hasChanged) continue;
       last = serializable({ leader, revision });
       yield last;
@@ -251,6 +251,11 @@ export class Election {
     if (!Number.isFinite(priority)) throw new RangeError('priority must be finite');
     return priority;
   }
+}
+
+/** The key alone does not identify a leader, because a Go client reuses its key when it campaigns again. */
+function isSameLeader(a: Leader | undefined, b: Leader | undefined): boolean {
+  return a?.key === b?.key && a?.fencingToken === b?.fencingToken && a?.value === b?.value;
 }
 
 function keyOf({ key, createRevision }: KeyValue): { readonly key: string; readonly fencingToken: bigint } {

@@ -166,6 +166,28 @@ describe('observe', () => {
     await observer.stop();
   });
 
+  it('reports a leader that was re-elected under the same key and value during a compaction', async () => {
+    await using world = await World.open();
+    const client = await world.client();
+    // A Go client names its key after its lease, and so reuses it.
+    const first = await world.store.put('/e/1a', 'go');
+    const observer = new Observer(client.election({ path: '/e' }));
+    await world.settle();
+
+    world.partition(client, { refuses: true });
+    await world.store.remove('/e/1a');
+    const second = await world.store.put('/e/1a', 'go');
+    await world.store.put('elsewhere', 'x');
+    world.compact();
+    world.heal(client);
+    await world.advance(5_000);
+
+    const tokens = observer.seen.map(({ leader }) => leader?.fencingToken);
+    expect(tokens).toEqual([first.header.revision, second.header.revision]);
+    await observer.stop();
+    await world.store.remove('/e/1a');
+  });
+
   it('reports no duplicate if its watch is compacted and nothing has changed', async () => {
     await using world = await World.open();
     const [one, two] = [await world.client({ sessionTtlMs: 600_000 }), await world.client()];
