@@ -6,10 +6,10 @@
  * 3. Any other ticket watches its predecessor, and reads again when that is deleted (until-first.ts). A deletion
  *    alone never grants the lock: one revision must show that the ticket exists and that none is older.
  * 4. Release. Txn: if the ticket's create revision is unchanged, delete it (remove-ticket.ts). On a busy lock, this
- *    txn also writes that proof to a key that the next waiter watches, which saves its read (hand-over.ts).
+ *    txn also compares the next ticket, and writes that proof to a key that its waiter watches (hand-over.ts).
  *
- * If a holder crashes, its lease expires and etcd deletes its ticket. The next ticket then holds the lock, after any
- * `lockDelayMs`. A holder that cannot renew its lease aborts `hold.signal` before the expiry
+ * If a holder crashes, its lease expires and etcd deletes its ticket. The next ticket then holds the lock, once it has
+ * waited for any `lockDelayMs`. A holder that cannot renew its lease aborts `hold.signal` before the expiry
  * (core/session/deadline.ts). core/hold/acquirer.ts runs these steps for `Lock.acquire`.
  */
 import { abortableRead, type AbortOptions } from '../base/abort-options.js';

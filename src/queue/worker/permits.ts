@@ -31,8 +31,10 @@ export class Permits {
   #maxAhead = 1;
   /** Resumes the calls that are waiting locally. */
   readonly #waiting = new LinkedList<() => void>();
+  /** For each permit that a claim has used, resolves when that claim's job is delivered or returned. */
   readonly #uses = new WeakMap<Hold, Promise<void>>();
-  readonly #inherited = new WeakSet<Hold>();
+  /** The permits of aborted calls that their jobs have kept. */
+  readonly #keptByJobs = new WeakSet<Hold>();
 
   constructor(context: QueueContext, options: ProfileOptions) {
     const { client, layout } = context;
@@ -111,16 +113,15 @@ export class Permits {
     this.#uses.set(permit, delivered);
   }
 
-  /** Releases the permit of a call that has inherited the job of an aborted call, together with that call's permit. */
-  replace(own: Hold | undefined, inherited: Hold | undefined): void {
-    if (inherited) this.#inherited.add(inherited);
-    void own?.[Symbol.asyncDispose]();
+  /** Makes `releaseUnused` skip the permit of an aborted call, because the `Delivery` of its job releases it. */
+  leaveToJob(permit: Hold): void {
+    this.#keptByJobs.add(permit);
   }
 
   /** Releases the permit of a call that got no job, once no job is claimed with it. Never rejects. */
   async releaseUnused(permit: Hold): Promise<void> {
     await this.#uses.get(permit);
-    if (!this.#inherited.has(permit)) await permit[Symbol.asyncDispose]();
+    if (!this.#keptByJobs.has(permit)) await permit[Symbol.asyncDispose]();
   }
 
   #resumeWaiting(): void {

@@ -7,7 +7,7 @@
  * 1. Wait. A free runner calls `Consumer.receive`. That *call* is *pending* until a claim is sent for it. While any
  *    call is pending, the consumer searches for the first ready jobs. If there are none, it joins etcd's wait queue
  *    of idle workers, which has one entry per consumer. The first of them watches the ready jobs (idle/).
- * 2. Claim. One txn, with a job for each call: if the job's ready key is unchanged, replace it with a permanent running
+ * 2. Claim. One txn, with a job for each call: if the job's ready key is unchanged, replace it with an unleased running
  *    record and a *claim key* on the session's lease (claim.ts). Only one process can win a job. Each call then gets a
  *    `Delivery`, which is a hold whose ticket is the claim key.
  * 3. Run. The runner calls the handler with the delivery.
@@ -19,7 +19,7 @@
  * - With `maxRunning`, a job needs a *permit* while it runs. With a rate limit, it needs a *rate token* to start.
  * - A *group*, such as the jobs of one tenant, has limits of its own. Its jobs become ready only within them, and
  *   each stores those limits as its *admission*. A job whose admission is outdated cannot be claimed.
- * - A *suspect* is a job that may have crashed its worker. A process runs it without other jobs of its queue.
+ * - A *suspect* is a job that may have crashed its worker. Runners start it without other jobs of its queue.
  * - A session is *in doubt*, alive but not valid, while its lease may have expired. No job starts then.
  */
 import { AsyncResource } from 'node:async_hooks';
@@ -100,7 +100,7 @@ export async function runJobs(worker: Worker): Promise<void> {
     outsideCallbacks(() => {
       next = receive({ signal }, runner);
     });
-    // The next iteration handles errors, but rejected credentials also keep the settlement from ending.
+    // The next iteration handles errors, but it may never start: the settlement retries rejected credentials.
     next?.catch((error: unknown) => {
       if (isAwaitingCredentials(error)) supervisor.stopOrReport(error);
     });
@@ -123,7 +123,8 @@ export async function runJobs(worker: Worker): Promise<void> {
         // No I/O may come between spending the token, or checking a prefetched job, and the handler.
         mayStart = token.spend();
         if (!mayStart) {
-          const hasNewToken = await token.spendLate(signal, delivery.signal); // it had no valid reservation
+          // The token had expired, or none was reserved for an inherited job.
+          const hasNewToken = await token.spendLate(signal, delivery.signal); // never rejects
           mayStart = hasNewToken && delivery.isHeld();
         }
       }
@@ -269,7 +270,7 @@ export class Consumer {
         }
         if (runner?.token) return result; // a runner spends its own token, when its handler starts
         if (token.spend()) return result;
-        const hasNewToken = await token.spendLate(wait.ended, result.signal);
+        const hasNewToken = await token.spendLate(wait.ended, result.signal); // never rejects
         if (hasNewToken && result.isHeld()) return result;
         await wait.race(result[Symbol.asyncDispose]()); // without a token, or in doubt, the job returns to the queue
       }
@@ -290,6 +291,7 @@ export class Consumer {
         const permit = await this.#permits.acquire(call);
         if (permit === 'limits changed') return permit;
         const waiting = this.#wait(call, permit);
+        // If a claim is using the permit, this first waits for its `#deliver`. See `keepUntil` in `#sendAndDeliver`.
         const release = (): void => void this.#permits.releaseUnused(permit);
         waiting.then((result) => {
           if (!(result instanceof Delivery)) release();
@@ -626,7 +628,7 @@ export class Consumer {
 
   /**
    * Removes the oldest pending call, if any, so that it can inherit the job of an aborted call. It still has to spend
-   * a rate token. Isolation is not checked again, because a crash already counts against a claimed job.
+   * a rate token. A runner can thus get a suspect that was claimed for `Queue.receive`, which isolates none.
    */
   #takeNextCall(): PendingReceive | undefined {
     const [next] = this.#pending.take(1);
@@ -662,8 +664,10 @@ export class Consumer {
         uncount();
       },
     });
-    // This releases the recipient's own permit, and keeps the aborted call from releasing the job's.
-    if (recipient !== call) this.#permits.replace(recipient?.permit, permit);
+    if (permit !== recipient?.permit) {
+      if (permit) this.#permits.leaveToJob(permit); // the aborted call would release it as unused
+      void recipient?.permit?.[Symbol.asyncDispose](); // one job needs only one permit
+    }
     return delivery;
   }
 
