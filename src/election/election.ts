@@ -6,6 +6,7 @@
  *    whole prefix, until one revision shows that their ticket exists and is first (until-leader.ts).
  * 3. Until its `campaign` resolves, even the first candidate *yields* to a higher priority or a transfer's target.
  *    Txn: if its ticket's mod revision is unchanged, replace it with a new ticket at the back (yield-ticket.ts).
+ *    Candidates yield sequentially, best rank first, so that equal priorities keep their order (order.ts).
  * 4. Proclaim. Txn: if the ticket's mod revision is unchanged, put the new value (core/wait-queue/ticket-writer.ts).
  * 5. Resign. Txn: if its create revision is unchanged, delete the ticket (core/wait-queue/remove-ticket.ts).
  *

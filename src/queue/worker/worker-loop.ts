@@ -477,7 +477,7 @@ export class Consumer {
     const { session, position } = found;
     const pending = this.#pending;
     pending.restartLostPermits();
-    // The leading jobs whose admission is current, or that need none, each with the conditions of its group's limits.
+    // Maps each leading job whose admission is current, or that needs none, to the conditions of its group's limits.
     const groupGuards = this.#claimer.admissions.screen(found.jobs);
     if (groupGuards.size === 0) return { name: 'rechecking', jobs: found.jobs };
     const screened = found.jobs.slice(0, groupGuards.size);
@@ -628,7 +628,7 @@ export class Consumer {
 
   /**
    * Removes the oldest pending call, if any, so that it can inherit the job of an aborted call. It still has to spend
-   * a rate token. A runner can thus get a suspect that was claimed for `Queue.receive`, which isolates none.
+   * a rate token. A job that was claimed for `Queue.receive` stays exempt from isolation, even if a runner gets it.
    */
   #takeNextCall(): PendingReceive | undefined {
     const [next] = this.#pending.take(1);
