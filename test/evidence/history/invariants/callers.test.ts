@@ -143,6 +143,17 @@ it.each([
   expect(violatedRules(closedAt)).toEqual(rules);
 });
 
+it.each([
+  [1_000, []],
+  [2_500, ['loss']],
+])('the ticket of a lost session may stay for a TTL: the client closes at %i ms', (closedAt, rules) => {
+  const ticket = ticketOf('a');
+  note('loss reported', { ...ticket, method: 'commit', isSignaled: true, hasSessionEnded: true });
+  builder.now = closedAt;
+  next().delete(ticket.key);
+  expect(violatedRules(closedAt)).toEqual(rules);
+});
+
 describe('"taken"', () => {
   const lock = { prefixes: ['lock/m/'] };
 

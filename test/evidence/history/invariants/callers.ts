@@ -130,11 +130,13 @@ function* incompleteRounds({ changes, calls, notes }: History): Generator<string
 }
 
 function* falseLosses(history: History): Generator<string> {
-  const { notes, closedAt = Infinity } = history;
+  const { notes, ttlMs, closedAt = Infinity } = history;
   for (const { on, at, facts } of notes('loss reported')) {
     const report = `${textOf(facts, 'method')} of ${on} reports the loss of ${textOf(facts, 'key')} at ${at}`;
     const deletedAt = ticketOf(history, facts)?.deletedAt ?? 0;
-    if (deletedAt >= closedAt) yield `${report}, but the ticket stays`;
+    // A lost session revokes its lease only after the safety margin, and the run may end before that.
+    const isRevocationPending = facts['hasSessionEnded'] === true && closedAt < at + ttlMs;
+    if (deletedAt >= closedAt && !isRevocationPending) yield `${report}, but the ticket stays`;
     // The end of a callback or client deletes the ticket even if the report was false.
     else if (deletedAt > at && facts['isSignaled'] === false && facts['method'] !== 'release')
       yield `${report}, but the ticket exists and the signal has not aborted`;

@@ -46,7 +46,8 @@ export async function callOn<T>(
   } catch (error) {
     if (isConclaveError(error, 'HOLD_LOST', 'FENCED_OUT')) {
       reportedAsLost.add(hold);
-      app.note('loss reported', { ...holdFacts(hold), method, isSignaled: hold.signal.aborted });
+      const facts = { method, isSignaled: hold.signal.aborted, hasSessionEnded: hold.session.signal.aborted };
+      app.note('loss reported', { ...holdFacts(hold), ...facts });
     }
     throw error;
   }
