@@ -34,9 +34,9 @@ const parts = new Map([
   ['deploy', { setup: [etcd, newerEtcd, chaosTools, promtool] }],
   ['drill', { setup: [etcd, newerEtcd, promtool] }],
   ['bench', { setup: [etcd, newerEtcd, 'node scripts/ensure-postgres.js'] }],
-  ['chaos-rig', { setup: [etcd, chaosTools] }],
+  ['chaos-rig', { setup: [etcd, newerEtcd, chaosTools] }],
   ['full-size', { setup: [etcd] }],
-  ['simulation', { setup: [newerEtcd, chaosTools], command: 'npm run simulate --', report: 'simulate' }],
+  ['simulation', { setup: [chaosTools], command: 'npm run simulate --', report: 'simulate' }],
   ['mutants', { setup: [], command: 'node --disable-warning=ConclaveWarning scripts/evidence.js mutants' }],
 ]);
 

@@ -4,7 +4,7 @@ import { checkRun } from './check-run.js';
 import { stopHolders } from './scenarios/stopped-holders.js';
 import type { Scenario } from './scenarios/scenario.js';
 import { until } from './scenarios/until.js';
-import { phantomOf } from './server-locks.js';
+import { phantomLeader } from './phantom-leader.js';
 import { Testbed } from './testbed.js';
 import { earlyGrant } from './early-grant.js';
 
@@ -32,18 +32,13 @@ const controls: readonly Control[] = [
     rules: ['I1', 'I4'],
     run: earlyGrant,
   },
-  { name: 'the server’s own Lock, a lease that ends while it waits', rules: ['I4'], run: phantom('v3lock') },
   {
     name: 'the server’s own Campaign, a lease that ends while it waits',
     rules: ['I4'],
-    run: phantom('v3election'),
+    run: phantomLeader,
   },
   { name: 'the lock of npm etcd3, its holder stopped past its TTL', rules: ['I3'], run: stopEtcd3 },
 ];
-
-function phantom(kind: Parameters<typeof phantomOf>[0]): Control['run'] {
-  return async () => (await phantomOf(kind)).violations;
-}
 
 async function stopEtcd3(seed: number): Promise<readonly Violation[]> {
   const workload = 'etcd3-lock';
@@ -81,7 +76,7 @@ async function stopEtcd3(seed: number): Promise<readonly Violation[]> {
 export const positiveControls: Scenario = {
   number: 32,
   title:
-    'The checkers detect known bugs: no fencing, an early grant, the server-side locks of etcd, the lock of npm etcd3',
+    'The checkers detect known bugs: no fencing, an early grant, the server-side election of etcd, the lock of npm etcd3',
   suite: 'standard',
   needs: [],
   repetitions: { full: 1, tenth: 1 },

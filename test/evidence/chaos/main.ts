@@ -3,6 +3,7 @@ import { checkTtl } from '../../../src/client/conclave.js';
 import { argumentsOf, numberOf, oneOf, orUsage } from '../../project/arguments.js';
 import { holdCoverage, isVacuous } from './check-run.js';
 import { workloadNamed } from './loads.js';
+import { lacks } from './rig/tools.js';
 import { checkNemeses, run, type RunOptions } from './run.js';
 
 const { values, positionals } = argumentsOf({
@@ -31,6 +32,8 @@ const missing = await workloadNamed(options.workload).then(
 );
 orUsage(() => {
   if (missing !== undefined) throw missing;
+  const reason = lacks('etcd');
+  if (reason !== undefined) throw new RangeError(`this run ${reason}; or set CHAOS_ETCD=installed`);
   checkNemeses(options.nemeses);
 });
 

@@ -8,6 +8,7 @@ import { checkRun } from './check-run.js';
 import { nemeses as allNemeses } from './nemesis/nemeses.js';
 import { skipReasonOf, MissedError, type Nemesis } from './nemesis/nemesis.js';
 import { pick } from './nemesis/targets.js';
+import { chaosVersion } from './rig/version.js';
 import { Testbed, type TestbedOptions } from './testbed.js';
 import type { Evidence } from '../workload/workload.js';
 
@@ -165,5 +166,5 @@ function named(testbed: Testbed, names: readonly string[]): Nemesis[] {
 }
 
 function commandOf(options: RunOptions): string {
-  return `npm run chaos -- '${JSON.stringify(options)}'`;
+  return `CHAOS_ETCD=${chaosVersion} npm run chaos -- '${JSON.stringify(options)}'`;
 }

@@ -1,6 +1,10 @@
-import { expect, it, vi } from 'vitest';
+import { beforeEach, expect, it, vi } from 'vitest';
 import { putByGateway } from './rig/gateway.js';
+import { skipIf } from './rig/skip.js';
+import { lacks } from './rig/tools.js';
 import { Testbed } from './testbed.js';
+
+beforeEach(skipIf(lacks('etcd')));
 
 it('a run that throws keeps its archive, so that it can be rechecked', async () => {
   const log = vi.spyOn(console, 'log').mockImplementation(() => {});

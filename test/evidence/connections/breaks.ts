@@ -6,7 +6,9 @@ import { systemRuntime } from '../../../src/base/runtime.js';
 import { raceSignal } from '../../../src/base/wait.js';
 import { type Conclave, connect, type Hold, type Runtime, type WatchNotice } from '../../../src/index.js';
 import { Cluster } from '../../support/rig/cluster.js';
+import { lacks } from '../../support/rig/etcd-version.js';
 import { Proxy } from '../../support/rig/proxy.js';
+import { chaosVersion } from '../chaos/rig/version.js';
 import { collectGarbage } from '../chaos/client/memory.js';
 import { range } from '../chaos/nemesis/targets.js';
 import { until } from '../chaos/scenarios/until.js';
@@ -23,10 +25,10 @@ const warmUp = 5;
 export const breaks: EnduranceTest = {
   title:
     'Connections with requests, a watch and a lease are reset repeatedly: all of them recover, and nothing leaks',
-  skipReason: () => undefined,
+  skipReason: () => lacks(chaosVersion),
   async run(report, isLong) {
     const times = isLong ? 500 : 2;
-    await using cluster = await Cluster.start({ rootPassword: password });
+    await using cluster = await Cluster.start({ version: chaosVersion, rootPassword: password });
     const timers = new Set<object>();
     const { signal } = new AbortController();
     setMaxListeners(0, signal);

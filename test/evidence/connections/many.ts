@@ -2,8 +2,10 @@ import { setTimeout as delay } from 'node:timers/promises';
 
 import { type Conclave, connect, prefix, put } from '../../../src/index.js';
 import { Cluster } from '../../support/rig/cluster.js';
+import { lacks } from '../../support/rig/etcd-version.js';
 import { Proxy } from '../../support/rig/proxy.js';
 import { range } from '../chaos/nemesis/targets.js';
+import { chaosVersion } from '../chaos/rig/version.js';
 import { until } from '../chaos/scenarios/until.js';
 import type { EnduranceTest } from './endurance.js';
 
@@ -14,12 +16,12 @@ const maxPuts = 128;
 export const many: EnduranceTest = {
   title:
     'Thousands of leases and watches on one connection that is reset once: no lease is lost, and each watch receives each change exactly once',
-  skipReason: () => undefined,
+  skipReason: () => lacks(chaosVersion),
   async run(report, isLong) {
     const { leases, ttlSeconds, watches, rounds, roundMs } = isLong
       ? { leases: 1_000, ttlSeconds: 3, watches: 20_000, rounds: 30, roundMs: 20_000 }
       : { leases: 100, ttlSeconds: 10, watches: 2_000, rounds: 10, roundMs: 500 };
-    await using cluster = await Cluster.start();
+    await using cluster = await Cluster.start({ version: chaosVersion });
     await using proxy = await Proxy.start(cluster.endpoints[0]!);
     await using client = await connect(proxy.endpoint);
     await using writer = await connect({ endpoints: cluster.endpoints });

@@ -141,21 +141,26 @@ async function runAll(only: readonly string[] | undefined): Promise<void> {
     // Recorded per part, because a run that takes hours may be interrupted.
     if (commit !== undefined) recordRun(root, { part, checks: results, commit, command });
   };
-  // The parts on real clusters mostly wait, so the others run beside them at low priority.
-  const [concurrent, sequential] = divide(chosenParts, ([name]) =>
-    ['scenarios', 'connections'].includes(name),
+  const [onClusters, sequential] = divide(chosenParts, ([name]) =>
+    ['scenarios', 'connections', 'versions'].includes(name),
   );
-  if (concurrent.length > 0) requireEtcd();
+  if (onClusters.length > 0) requireEtcd();
+  // The parts on real clusters mostly wait, so the others run beside them at low priority. `versions` runs last,
+  // because two sets of scenarios would starve each other on two cores.
+  const [last, concurrent] = divide(onClusters, ([name]) => name === 'versions');
   const running = Promise.all(concurrent.map(runAndRecord));
   if (concurrent.length > 0) setPriority(constants.priority.PRIORITY_LOW);
   for (const part of sequential) await runAndRecord(part);
   await running;
+  for (const part of last) await runAndRecord(part);
   report(checks);
 }
 
 function requireEtcd(): void {
-  const { status } = spawnSync(process.execPath, [`${root}scripts/ensure-etcd.js`], { stdio: 'inherit' });
-  if (status !== 0) process.exit(1);
+  for (const script of ['ensure-etcd.js', 'build-etcd.js']) {
+    const { status } = spawnSync(process.execPath, [`${root}scripts/${script}`], { stdio: 'inherit' });
+    if (status !== 0) process.exit(1);
+  }
 }
 
 async function runPart(name: string, run: Part): Promise<readonly Check[]> {

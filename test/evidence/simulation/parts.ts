@@ -4,7 +4,7 @@ import { runEnduranceTests } from '../connections/run.js';
 import type { Workload } from '../workload/workload.js';
 import { checkLeaks } from './check-leaks.js';
 import type { Check } from './check.js';
-import { runScenarios } from './clusters.js';
+import { runOnOtherVersions, runScenarios } from './clusters.js';
 import { runCorpus } from './corpus.js';
 import { checkDeterminism } from './determinism.js';
 import { runPermanentFaults } from './permanent-faults.js';
@@ -105,7 +105,8 @@ export function partsOf({
     lasting: () => each(withShortRounds, (workload) => runPermanentFaults(workload, isLong ? 1 : 5)),
     month: () => runMonth(isLong ? 30 : 5),
     leaks: () => checkLeaks(withRounds),
-    scenarios: () => runScenarios(isLong, scenarios),
+    scenarios: () => runScenarios({ isLong, only: scenarios }),
+    versions: runOnOtherVersions,
     connections: () => runEnduranceTests(isLong, connection),
     seeds: () =>
       runSeeds({

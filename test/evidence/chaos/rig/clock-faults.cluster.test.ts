@@ -5,12 +5,13 @@ import { callGateway } from './gateway.js';
 import { MemberClocks } from './member-clock.js';
 import { skipIf } from './skip.js';
 import { lacks } from './tools.js';
+import { chaosVersion } from './version.js';
 
-beforeEach(skipIf(lacks('gcc')));
+beforeEach(skipIf(lacks('etcd') ?? lacks('gcc')));
 
 it("a ten-minute lease expires when the member's clock jumps ahead by ten minutes", async () => {
   using clocks = new MemberClocks(1);
-  await using cluster = await Cluster.start({ enter: clocks.enter });
+  await using cluster = await Cluster.start({ version: chaosVersion, enter: clocks.enter });
   const [endpoint = ''] = cluster.endpoints;
   const { ID } = await callGateway(endpoint, 'lease/grant', { TTL: 600 });
   const exists = async (): Promise<boolean> =>

@@ -20,7 +20,9 @@ const ttlSeconds = 8;
 describe('a cluster with fsync enabled', () => {
   let rig: Rig;
   beforeAll(async () => {
-    if (skipReason === undefined) rig = await Rig.start({ tier: 'loopback', clients: 0, fsync: true });
+    if (skipReason !== undefined) return;
+    // Only an old etcd revokes renewed leases after a stall.
+    rig = await Rig.start({ tier: 'loopback', clients: 0, fsync: true, version: 'installed' });
   });
   beforeEach(skipIf(skipReason));
   afterAll(async () => {

@@ -48,6 +48,7 @@ export interface MemberStatus {
   /** The leader's id, or '0' if the member knows of no leader. */
   readonly leader: string;
   readonly term: number;
+  readonly version: string;
 }
 
 /** Returns one member's local view of the cluster. */
@@ -57,10 +58,12 @@ export async function statusByGateway(endpoint: string, timeoutMs = 500): Promis
     header,
     leader = '0',
     raftTerm = '0',
+    version,
   } = response as {
     header: { member_id: string };
     leader?: string;
     raftTerm?: string;
+    version: string;
   };
-  return { id: header.member_id, leader, term: Number(raftTerm) };
+  return { id: header.member_id, leader, term: Number(raftTerm), version };
 }

@@ -21,7 +21,7 @@ import { asset } from './assets.js';
 import { skipIf } from './skip.js';
 import { lacks, type Tool } from './tools.js';
 
-const tools: readonly Tool[] = ['netns', 'freezer', 'cpu quota', 'strace'];
+const tools: readonly Tool[] = ['etcd', 'netns', 'freezer', 'cpu quota', 'strace'];
 const skipReason = tools.map(lacks).find((reason) => reason !== undefined);
 
 describe('a run that uses every feature of the rig', () => {

@@ -10,17 +10,26 @@ import type { Undo } from './links.js';
 import { between, client, from, member } from './node.js';
 import { Probe } from './probe.js';
 import { Rig } from './rig.js';
+import { skipIf } from './skip.js';
 import { lacks, type Tool } from './tools.js';
+
+const skipReason = Rig.lacks('loopback');
 
 describe('a cluster and clients on loopback', () => {
   let rig: Rig;
   let probes: Probe[];
   beforeAll(async () => {
+    if (skipReason !== undefined) return;
     rig = await Rig.start({ tier: 'loopback', clients: 2 });
     probes = await Promise.all([0, 1].map((slot) => Probe.start(rig, slot)));
   });
-  afterEach(() => rig.heal());
-  afterAll(() => rig[Symbol.asyncDispose]());
+  beforeEach(skipIf(skipReason));
+  afterEach(async () => {
+    if (skipReason === undefined) await rig.heal();
+  });
+  afterAll(async () => {
+    if (skipReason === undefined) await rig[Symbol.asyncDispose]();
+  });
 
   const inject = (name: string): Promise<Undo> =>
     nemesisNamed(name).inject({ rig, holder: () => 0, respawn }, new Random(7));

@@ -7,6 +7,7 @@ import { type LaunchOptions, Subprocess } from './subprocess.js';
 import type { Links, Undo } from './links.js';
 import { SlowDisk } from './slow-disk.js';
 import { lacks, type Tool } from './tools.js';
+import { chaosVersion } from './version.js';
 
 /**
  * - `loopback`: needs no root. A proxy sits between each client and each member, and members connect to each
@@ -31,7 +32,7 @@ export interface RigOptions {
   readonly fsync?: boolean;
   /** The command prefix for each member, on the loopback tier. See `MemberClocks`. */
   readonly enter?: readonly (readonly string[])[];
-  /** @default the installed one */
+  /** @default `chaosVersion` */
   readonly version?: NonNullable<ClusterOptions['version']>;
   /** If set, authentication is enabled. @default disabled */
   readonly rootPassword?: string;
@@ -76,7 +77,7 @@ export class Rig implements AsyncDisposable {
       members = 3,
       clients = 3,
       seed = 1,
-      version = 'installed',
+      version = chaosVersion,
       fsync = false,
       flags = [],
       enter = [],
@@ -106,7 +107,7 @@ export class Rig implements AsyncDisposable {
 
   /** Returns a reason to skip if this machine does not support the tier. */
   static lacks(tier: Tier): string | undefined {
-    return tier === 'netns' ? lacks('netns') : undefined;
+    return lacks('etcd') ?? (tier === 'netns' ? lacks('netns') : undefined);
   }
 
   /** The member endpoints for this process. Network faults do not affect them. */
@@ -130,6 +131,7 @@ export class Rig implements AsyncDisposable {
         return this.#hasFsync ? undefined : 'needs members with fsync';
       case 'three members':
         return this.members === 3 ? undefined : 'needs three members';
+      case 'etcd':
       case 'strace':
       case 'gcc':
       case 'freezer':

@@ -1,10 +1,12 @@
 import { spawnSync } from 'node:child_process';
 
+import { lacks as lacksVersion } from '../../../support/rig/etcd-version.js';
 import { cgroupLacks } from './cgroup.js';
 import { MemberClocks } from './member-clock.js';
+import { chaosVersion } from './version.js';
 
 /** A capability that the machine must provide. */
-export type Tool = 'netns' | 'strace' | 'freezer' | 'cpu quota' | 'gcc';
+export type Tool = 'etcd' | 'netns' | 'strace' | 'freezer' | 'cpu quota' | 'gcc';
 
 const found = new Map<Tool, string | undefined>();
 
@@ -16,6 +18,8 @@ export function lacks(tool: Tool): string | undefined {
 
 function probe(tool: Tool): string | undefined {
   switch (tool) {
+    case 'etcd':
+      return lacksVersion(chaosVersion);
     case 'netns':
       return notRoot() ?? missing('ip', 'nft', 'nsenter', 'python3') ?? networkSkipReason();
     case 'strace':

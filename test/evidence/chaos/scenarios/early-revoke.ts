@@ -1,7 +1,9 @@
 import { setTimeout as delay } from 'node:timers/promises';
+import { fixedIn, isAtLeast } from '../../../../src/base/etcd-versions.js';
 import { get, type Hold } from '../../../../src/index.js';
 import { untilWriteIsStuck } from '../nemesis/disk.js';
 import { othersThan } from '../nemesis/targets.js';
+import { statusByGateway } from '../rig/gateway.js';
 import { Rig } from '../rig/rig.js';
 import { Recorder } from '../recorder.js';
 import { Watched } from './clients.js';
@@ -14,22 +16,29 @@ const clients = 5;
 
 /**
  * The leader's disk stalls for 12 seconds with a write in flight. A new leader is elected and renews the
- * leases. When the disk recovers, the old leader revokes every lease before it learns that it was replaced.
- * Clients cannot predict this.
+ * leases. In an etcd without the fix, the old leader then revokes every lease before it learns that it was
+ * replaced, which clients cannot predict. With the fix, every holder must keep its lock.
  */
 // guarantees.md: etcd-leader-change
 export const earlyRevoke: Scenario = {
   number: 11,
-  title: 'A stalled leader revokes leases that were renewed: holders are notified and fenced',
+  title:
+    "The leader's disk stalls beyond the TTL: holders keep their locks, or are notified and fenced if etcd revokes their leases",
   suite: 'standard',
   needs: ['strace'],
   repetitions: { full: 3, tenth: 1 },
   async run(report, repetitions) {
     const times: number[] = [];
-    for (let time = 0; time < repetitions; time++) times.push(...(await stallOnce(report)));
+    let isFixed = false;
+    for (let time = 0; time < repetitions; time++) {
+      await using rig = await Rig.start({ tier: 'loopback', clients: 1, fsync: true });
+      const { version } = await statusByGateway(rig.endpoints[0] ?? '', guardMs);
+      isFixed = isAtLeast(version, fixedIn.liveLeasesRevoked);
+      times.push(...(await stallOnce(report, { rig, isFixed })));
+    }
+    report.expect(isFixed || times.length > 0, 'inconclusive: no lease was revoked early');
     report.figure('leases revoked early', `${times.length} of ${repetitions * clients}`);
     report.spread('delay until the loss was reported', times);
-    report.expect(times.length > 0, 'inconclusive: no lease was revoked early');
   },
 };
 
@@ -37,8 +46,10 @@ export const earlyRevoke: Scenario = {
  * @returns for each revoked lease, the delay between the recorder seeing the loss and the holder being
  *   notified
  */
-async function stallOnce(report: ScenarioReport): Promise<number[]> {
-  await using rig = await Rig.start({ tier: 'loopback', clients: 1, fsync: true });
+async function stallOnce(
+  report: ScenarioReport,
+  { rig, isFixed }: { readonly rig: Rig; readonly isFixed: boolean },
+): Promise<number[]> {
   await using recorder = new Recorder(rig.endpoints);
   const leader = await until('there is a leader', () => rig.leader());
   const followers = othersThan(rig.members, leader).map((member) => rig.endpoints[member] ?? '');
@@ -52,8 +63,14 @@ async function stallOnce(report: ScenarioReport): Promise<number[]> {
     // The old leader revokes leases only until it learns of the new leader.
     const remaining = (): number =>
       recorder.liveKeys.filter(({ key }) => holds.some((hold) => hold.key === key)).length;
-    await until('a lease is revoked', () => remaining() < clients).catch(() => {});
-    await until('the others are revoked', () => remaining() === 0, 2_000).catch(() => {});
+    if (isFixed) {
+      await delay(ttlMs);
+      const kept = holds.filter((hold) => hold.isHeld()).length;
+      report.expect(kept === clients && remaining() === clients, `${kept} of ${clients} locks were kept`);
+    } else {
+      await until('a lease is revoked', () => remaining() < clients).catch(() => {});
+      await until('the others are revoked', () => remaining() === 0, 2_000).catch(() => {});
+    }
     return (await Promise.all(histories.map((context) => context()))).filter((ms) => ms !== undefined);
   } finally {
     await Promise.all(watched.map((each) => each[Symbol.asyncDispose]()));

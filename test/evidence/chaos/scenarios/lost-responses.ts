@@ -2,6 +2,7 @@ import { connect, type Conclave, prefix } from '../../../../src/index.js';
 import { Cluster } from '../../../support/rig/cluster.js';
 import { Proxy } from '../../../support/rig/proxy.js';
 import { type Method, TransportError } from '../../../../src/store/transport.js';
+import { chaosVersion } from '../rig/version.js';
 import { namespace } from '../testbed.js';
 import { Watched } from './clients.js';
 import type { Scenario, ScenarioReport } from './scenario.js';
@@ -145,7 +146,7 @@ export const lostResponses: Scenario = {
   needs: [],
   repetitions: { full: 20, tenth: 2 },
   async run(report, repetitions) {
-    await using cluster = await Cluster.start();
+    await using cluster = await Cluster.start({ version: chaosVersion });
     const [endpoint = ''] = cluster.endpoints;
     await using proxy = await Proxy.start(endpoint);
     await using direct = await connect({ endpoints: [endpoint], namespace, sessionTtlMs });

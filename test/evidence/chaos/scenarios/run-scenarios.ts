@@ -1,7 +1,9 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { inspect } from 'node:util';
+import { nameOf } from '../../../support/rig/etcd-version.js';
 import type { Violation } from '../../history/record.js';
 import { lacks } from '../rig/tools.js';
+import { chaosVersion } from '../rig/version.js';
 import { scenarios } from './list.js';
 import { type Scenario, ScenarioReport } from './scenario.js';
 
@@ -38,7 +40,7 @@ export interface ScenarioResult {
 export async function runScenarios(options: ScenariosOptions): Promise<ScenarioResult[]> {
   const { suite, size, only, seed = Date.now() % 1_000_000 } = options;
   const chosen = scenarios.filter((each) => each.suite === suite && (only?.includes(each.number) ?? true));
-  console.log(`${chosen.length} scenarios of suite ${suite}, seed ${seed}`);
+  console.log(`${chosen.length} scenarios of suite ${suite} on ${nameOf(chaosVersion)}, seed ${seed}`);
   const results: ScenarioResult[] = [];
   for (const scenario of chosen) {
     const result = await runScenario(scenario, size, seed);
@@ -62,7 +64,7 @@ async function runScenario(
   const name = `${number}. ${title}`;
   const report = new ScenarioReport(`scenario ${number}${suite === 'long' ? ' (long)' : ''}`, seed);
   const { figures, violations } = report;
-  const skipReason = needs.map(lacks).find((reason) => reason !== undefined);
+  const skipReason = lacks('etcd') ?? needs.map(lacks).find((reason) => reason !== undefined);
   if (skipReason !== undefined)
     return { name, passed: true, repetitions: 0, figures, violations, seconds: 0, skipped: skipReason };
   const startedAt = performance.now();
