@@ -1,4 +1,4 @@
-import { request } from 'node:http';
+import { request, type RequestOptions } from 'node:http';
 
 /**
  * Calls etcd's JSON gateway. Faults use it to avoid both the library under test and the cost of a process per
@@ -10,16 +10,18 @@ export function callGateway(
   body: object,
   timeoutMs = 15_000,
 ): Promise<Record<string, unknown>> {
+  return post(new URL(`/v3/${path}`, endpoint), body, { signal: AbortSignal.timeout(timeoutMs) });
+}
+
+function post(url: URL, body: object, options: RequestOptions): Promise<Record<string, unknown>> {
   return new Promise((resolve, reject) => {
-    const url = new URL(`/v3/${path}`, endpoint);
-    const settings = { method: 'POST', agent: false, signal: AbortSignal.timeout(timeoutMs) };
-    const call = request(url, settings, (response) => {
+    const call = request(url, { method: 'POST', agent: false, ...options }, (response) => {
       let text = '';
       response.setEncoding('utf8').on('data', (piece: string) => (text += piece));
       response.on('error', reject);
       response.on('end', () => {
         if (response.statusCode === 200) resolve(JSON.parse(text) as Record<string, unknown>);
-        else reject(new Error(`${path}: ${text}`));
+        else reject(new Error(`${url.pathname}: ${text}`));
       });
     });
     call.on('error', reject);
@@ -51,9 +53,29 @@ export interface MemberStatus {
   readonly version: string;
 }
 
-/** Returns one member's local view of the cluster. */
-export async function statusByGateway(endpoint: string, timeoutMs = 500): Promise<MemberStatus> {
-  const response = await callGateway(endpoint, 'maintenance/status', {}, timeoutMs);
+/**
+ * Returns one member's local view of the cluster.
+ *
+ * @param rootPassword required if authentication is enabled. Each call logs in, because a restart of the member
+ *   invalidates its tokens
+ */
+export async function statusByGateway(
+  endpoint: string,
+  timeoutMs = 500,
+  rootPassword?: string,
+): Promise<MemberStatus> {
+  const login =
+    rootPassword === undefined
+      ? undefined
+      : await callGateway(endpoint, 'auth/authenticate', { name: 'root', password: rootPassword }, timeoutMs);
+  const response = await post(
+    new URL('/v3/maintenance/status', endpoint),
+    {},
+    {
+      signal: AbortSignal.timeout(timeoutMs),
+      headers: login ? { authorization: String(login['token']) } : {},
+    },
+  );
   const {
     header,
     leader = '0',

@@ -54,6 +54,7 @@ export class Rig implements AsyncDisposable {
   readonly cluster: Cluster;
   readonly links: Links;
   readonly #hasFsync: boolean;
+  readonly #rootPassword: string | undefined;
   readonly #topology: Topology;
   readonly #ids: readonly string[];
   readonly #subprocess = new Map<number, Subprocess>();
@@ -66,6 +67,7 @@ export class Rig implements AsyncDisposable {
     this.members = topology.cluster.endpoints.length;
     this.clients = options.clients ?? 3;
     this.#hasFsync = options.fsync ?? false;
+    this.#rootPassword = options.rootPassword;
     this.#topology = topology;
     this.#ids = ids;
   }
@@ -92,7 +94,7 @@ export class Rig implements AsyncDisposable {
     });
     try {
       const statuses = await Promise.all(
-        topology.cluster.endpoints.map((endpoint) => statusByGateway(endpoint, guardMs)),
+        topology.cluster.endpoints.map((endpoint) => statusByGateway(endpoint, guardMs, rootPassword)),
       );
       return new Rig(
         options,
@@ -236,10 +238,12 @@ export class Rig implements AsyncDisposable {
    * that time, as can happen on a busy machine, it waits longer for the first response.
    */
   async #statuses(): Promise<MemberStatus[]> {
-    const responses = await Promise.allSettled(this.endpoints.map((each) => statusByGateway(each)));
+    const responses = await Promise.allSettled(
+      this.endpoints.map((each) => statusByGateway(each, 500, this.#rootPassword)),
+    );
     const statuses = responses.flatMap((each) => (each.status === 'fulfilled' ? [each.value] : []));
     if (statuses.length > 0) return statuses;
-    return Promise.any(this.endpoints.map((each) => statusByGateway(each, 10_000))).then(
+    return Promise.any(this.endpoints.map((each) => statusByGateway(each, 10_000, this.#rootPassword))).then(
       (status) => [status],
       () => [],
     );
