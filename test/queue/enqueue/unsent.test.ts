@@ -126,3 +126,19 @@ it.each([40_000, 10_000])(
     expect(await world.run(enqueuing)).toMatchObject({ created: true });
   },
 );
+
+it('times out each call of a steady stream after dialTimeoutMs', async () => {
+  client = await world.client({ dialTimeoutMs: 5_000, sessionTtlMs: 60_000 });
+  await enqueue('before');
+  world.partition(client, { refuses: true });
+
+  const failures = [];
+  for (let i = 0; i < 80; i++) {
+    failures.push(failureOf(enqueue(`${i}`)));
+    await world.advance(250);
+  }
+
+  const times = (await world.run(Promise.all(failures))).map(({ tookMs }) => tookMs);
+  expect(Math.min(...times)).toBeGreaterThanOrEqual(5_000);
+  expect(Math.max(...times)).toBeLessThanOrEqual(5_000 + 1_000); // the longest backoff of a request
+});
