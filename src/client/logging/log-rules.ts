@@ -15,6 +15,9 @@ export type LogRules = {
   readonly [Name in keyof DiagnosticEvents]?: (event: DiagnosticEvents[Name]) => LogEntry | undefined;
 };
 
+/** Matches the claim on a job, and the holds that a queue acquires for itself. */
+const holdOfQueue = /\/queue\/[^/]+\/(active|keepers|limit-keepers|permits)\//;
+
 /**
  * Decides which events of one client are logged, and how. Each rule lists its fields, so that a field that is
  * added to a payload is not logged by accident. The `error` of an event is added as a summary.
@@ -35,8 +38,11 @@ export function logRules(): LogRules {
       return { level: 'info', message: 'session opened after a loss', fields, perMinute: 10 };
     },
     'conclave:lost': ({ key, fencingToken, heldMs }) => {
+      // A lost session ends dozens of these, which must not use up the lines for the application's locks.
+      const area = holdOfQueue.exec(key)?.[1];
+      if (area !== undefined && area !== 'active') return undefined;
       const fields = { key, fencingToken: String(fencingToken), heldMs: Math.round(heldMs) };
-      return { level: 'error', message: 'hold lost', fields, perMinute: 20 };
+      return { level: 'error', message: area ? 'job claim lost' : 'hold lost', fields, perMinute: 20 };
     },
     'conclave:failover': ({ from, to }) => {
       const message = 'failed over to another endpoint';

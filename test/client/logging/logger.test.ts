@@ -4,10 +4,10 @@ import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { Writable } from 'node:stream';
 import { EventEmitter, once } from 'node:events';
 import { inspect } from 'node:util';
-import { describe, expect, it, vi } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { logRules } from '../../../src/client/logging/log-rules.js';
 import {
-  type Conclave,
+  Conclave,
   connect,
   type Delivery,
   FailJob,
@@ -294,6 +294,34 @@ describe('a queue that exceeds the limit of lines', () => {
 
     expect(log.of('job-dead')).toMatchObject([summary]);
   });
+});
+
+it('logs a lost lock, however many jobs and holds of queues are lost with it', async () => {
+  await using world = await World.open();
+  const { transport, runtime } = world.peer();
+  const log = new RecordingLogger();
+  // Unlike `world.client()`, this client keeps its maintenance tickets on its session.
+  await using client = Conclave.over(transport, { runtime, logger: log, sessionTtlMs: 3_000 });
+  const published: string[] = [];
+  const onLost = (event: unknown) => void published.push((event as { key: string }).key);
+  subscribe('conclave:lost', onLost);
+  onTestFinished(() => void unsubscribe('conclave:lost', onLost));
+  const untilStopped = ({ signal }: { signal: AbortSignal }) => once(signal, 'abort');
+  for (let i = 0; i < 25; i++) {
+    await world.run(client.queue(`q${i}`).enqueue(0));
+    void client.queue(`q${i}`, { maxRunning: 1 }).work(untilStopped);
+  }
+  await world.advance(1_000);
+  const hold = await world.run(client.mutex('billing').acquire());
+
+  await world.store.lease.revoke(hold.session.leaseId);
+  await world.advance(100);
+
+  const keysOf = (message: string) =>
+    log.of('lost').flatMap((line) => (line.message === message ? [line['key']] : []));
+  expect(keysOf('hold lost')).toEqual([hold.key]);
+  expect(keysOf('job claim lost')).toEqual(Array(20).fill(expect.stringContaining('/active/')));
+  expect(published).toHaveLength(3 * 25 + 1); // each queue has a claim, a permit and its maintenance
 });
 
 it('gets the events and warnings of its client and its children only', async () => {
