@@ -1,12 +1,12 @@
-import { chunks } from '../../base/collections.js';
+import { chunks, mapLazily } from '../../base/collections.js';
 import { isConclaveError } from '../../base/errors.js';
 import { stringifyDeep } from '../../base/json.js';
 import { get, type GetOp, txn } from '../../store/model/operations.js';
-import type { KeyValue } from '../../store/model/results.js';
+import type { KeyValue, OpResult, TxnResult } from '../../store/model/results.js';
 import { ReadPacer } from '../../store/read/read-pacer.js';
 import { readInBatches } from '../../store/read/read-together.js';
 import { maxBatchOps } from '../../store/request/txn-limit.js';
-import { type Move, type Sized, splitForTransactions } from '../model/batch.js';
+import { jobsPerTransaction, mergeBatches, type Move, packed, type Sized } from '../model/batch.js';
 import { DeadRetention } from '../model/dead-retention.js';
 import { floorsIn, lanesOf, type LanePosition, pinFloors, readFloors } from '../model/floors.js';
 import { ifReadable } from '../model/if-readable.js';
@@ -30,6 +30,11 @@ export interface PlannedMove extends Sized {
 
 /** The number of bodies per read. Each can be 1.5 MB. */
 export const bodiesPerRead = 10;
+/**
+ * Each transaction takes two round trips, so its size limits the jobs per second of the whole queue if this process
+ * is busy or far from etcd. Only `jobsPerTransaction` fit if jobs have groups, whose floors need comparisons.
+ */
+const movesPerTransaction = 500;
 
 /**
  * Commits moves in order, in batches. Each move succeeds or fails independently. A move that cannot be built,
@@ -57,7 +62,10 @@ export async function moveJobs(
       }
     }
   };
-  for (const batch of splitForTransactions(moves)) await commitOrSplit(batch);
+  const capacityFor = ([move]: readonly PlannedMove[]): number =>
+    move?.routing?.group === undefined ? movesPerTransaction : jobsPerTransaction;
+  const singles = mapLazily(moves, (move) => [move]);
+  for (const batch of mergeBatches(singles, undefined, capacityFor)) await commitOrSplit(batch);
   return conflicts;
 }
 
@@ -76,8 +84,9 @@ async function commit(
   );
   const floors = lanes.length > 0 ? await readFloors(store, lanes, { signal }) : floorsIn([], [], 0n);
   const moves = batch.map(({ build }, i) => txn(build(floors.at(i), expiries[i])));
+  const ops = packed(moves, jobsPerTransaction);
   const { succeeded, responses } = await store
-    .commitAlone({ if: floors.if, then: [...floors.then, ...moves] }, { signal })
+    .commitAlone({ if: floors.if, then: [...floors.then, ...ops] }, { signal })
     .catch((error: unknown) => {
       if (isConclaveError(error, 'NOT_FOUND')) for (const retention of retentions) retention?.forget();
       // If the moves were applied, the restarted task will not find these jobs.
@@ -87,7 +96,14 @@ async function commit(
     });
   if (!succeeded) pinFloors(client, floors.if);
   await Promise.all(batch.map(async ({ id }, i) => retentions[i]?.afterWrite(id)));
-  return responses.flatMap((response) => (response.kind === 'txn' ? [response.succeeded] : []));
+  const results = txnsIn(responses);
+  return (ops === moves ? results : results.flatMap((pack) => txnsIn(pack.responses))).map(
+    (each) => each.succeeded,
+  );
+}
+
+function txnsIn(responses: readonly OpResult[]): readonly TxnResult[] {
+  return responses.filter((response) => response.kind === 'txn');
 }
 
 /** Adds their bodies to up to `bodiesPerRead` jobs, and skips the jobs that are unreadable. */

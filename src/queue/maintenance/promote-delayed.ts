@@ -5,7 +5,6 @@ import type { KeyValue } from '../../store/model/results.js';
 import { readTogether } from '../../store/read/read-together.js';
 import { scan } from '../../store/read/scan.js';
 import { isUnavailableOrUnknown, retry } from '../../store/request/retry.js';
-import { jobsPerTransaction } from '../model/batch.js';
 import { ifReadable } from '../model/if-readable.js';
 import { waitingAt, type WaitingLocation } from '../model/location.js';
 import { transition } from '../model/transition.js';
@@ -219,7 +218,7 @@ class DelayedPromotion {
     const { context } = this.#loop;
     const needsBodies = jobs.some(({ record }) => record.delay?.priority === undefined);
     let conflicts = 0;
-    for (const chunk of chunks(jobs, needsBodies ? bodiesPerRead : jobsPerTransaction)) {
+    for (const chunk of chunks(jobs, needsBodies ? bodiesPerRead : pageSize)) {
       const moves = (needsBodies ? await withBodies(context, chunk) : chunk).map((from) => ({
         id: from.id,
         bytes: bytesOf(from.record),

@@ -96,7 +96,7 @@ it('a poll finds an overdue job even if its promotion is lost', async () => {
 it('a poll returns the first overdue job without waiting for the promotion of all', async () => {
   await using world = await World.open({ trace: false });
   const producer = (await world.client()).queue('q');
-  await producer.enqueueAll(Array.from({ length: 500 }, (_, value) => ({ value, delayMs: 500 })));
+  await producer.enqueueAll(Array.from({ length: 5_000 }, (_, value) => ({ value, delayMs: 500 })));
   await world.advance(1_000);
 
   await world.run((await scriptIn(world, 100)).queue('q').receive({ timeoutMs: 0 }));

@@ -1,4 +1,5 @@
-import { describe, expect, it } from 'vitest';
+import { subscribe, unsubscribe } from 'node:diagnostics_channel';
+import { describe, expect, it, onTestFinished } from 'vitest';
 import type { Queue } from '../../../src/index.js';
 import { World } from '../../../src/testing/index.js';
 import { completeAll } from '../pair.js';
@@ -216,3 +217,43 @@ describe('a stall of the process that runs maintenance', () => {
     expect(world.now() - startedAt).toBeCloseTo(10_000, -3);
   });
 });
+
+it('a maintenance process with slow round trips keeps up with 500 delayed jobs per second', async () => {
+  await using world = await World.open({ trace: false });
+  const maintainer = await world.client();
+  await maintainer.queue('q').schedule('s', { everyMs: 86_400_000 }, 'x'); // runs the queue's maintenance
+  await world.advance(1_000);
+  world.latency(maintainer, { replyMs: 200 });
+  const queue = (await world.client()).queue('q');
+
+  for (let step = 0; step < 50; step++) {
+    await queue.enqueueAll(Array.from({ length: 100 }, () => ({ value: 0, delayMs: 1_000 })));
+    await world.advance(200);
+  }
+  await world.advance(2_000);
+
+  expect(await queue.inspect()).toMatchObject({ delayed: 0, ready: 5_000 });
+});
+
+it.each([128, 32])(
+  '1,200 jobs that are due together keep their order, with --max-txn-ops=%d',
+  async (maxTxnOps) => {
+    await using world = await World.open({ trace: false });
+    world.engine.maxTxnOps = maxTxnOps;
+    const queue = (await world.client()).queue<number>('q');
+    const values = Array.from({ length: 1_200 }, (_, i) => i);
+    const runAt = 1_700_000_000_000 + world.now() + 5_000;
+    const priorityOf = (value: number) => 9 - Math.floor(value / 120);
+    await queue.enqueueAll(values.map((value) => ({ value, runAt, priority: priorityOf(value) })));
+    const errors: unknown[] = [];
+    const onRetry = (event: unknown) => void errors.push(event);
+    subscribe('conclave:retry', onRetry);
+    onTestFinished(() => void unsubscribe('conclave:retry', onRetry));
+
+    const started: number[] = [];
+    await world.run(queue.work(({ value }) => void started.push(value), { untilEmpty: true }));
+
+    expect(started).toEqual(values);
+    expect(errors).toEqual([]);
+  },
+);
