@@ -65,6 +65,14 @@ const primitives = {
   },
 };
 
+/** The options of a retry whose stack trace is as long as the part that Conclave stores. */
+const failure = {
+  delayMs: 50,
+  error: Object.assign(new Error('the database is unavailable'), {
+    stack: '\n    at async Client.query (/app/node_modules/database/dist/client.js:120:15)'.repeat(16),
+  }),
+};
+
 /** A fleet runs until the caller stops its virtual clock or its process. */
 export class Fleet {
   #environment;
@@ -157,7 +165,7 @@ export class Fleet {
   }
 
   #work(queue, worker) {
-    const { batch } = this.#shape;
+    const { batch, failures } = this.#shape;
     const { rate } = this.#plan;
     const concurrency = concurrencyOf(this.#shape, worker) / (batch || 1);
     const options = { concurrency, onError: this.#onError, ...(rate && { rate }) };
@@ -171,7 +179,10 @@ export class Fleet {
       );
     return batch
       ? queue.workBatches(handle, { ...options, maxBatchSize: batch })
-      : queue.work((delivery) => handle([delivery]), options);
+      : queue.work(
+          (delivery) => (delivery.attempt > failures ? handle([delivery]) : delivery.retry(failure)),
+          options,
+        );
   }
 
   async #warmUpPrimitive() {
@@ -301,9 +312,10 @@ export class Fleet {
 
   #queueOf(client, index) {
     const { limit } = this.#plan;
-    const { groupConcurrency, groupRate } = this.#shape;
+    const { groupConcurrency, groupRate, failures } = this.#shape;
     return client.queue(`q${index}`.padEnd(this.#shape.nameBytes, '-'), {
       ...(limit && { maxRunning: limit }),
+      ...(failures && { attempts: failures + 1 }),
       ...(groupConcurrency > 1 && { groupConcurrency }),
       ...(groupRate && { groupRate: { max: groupRate, perMs: 1_000 } }),
     });

@@ -22,6 +22,7 @@ export const defaults = {
   valueBytes: 0, // Pads the JSON of each job to this size,
   nameBytes: 0, // and the name of each queue.
   resultBytes: 0, // Each handler returns a string of this length. With 0, no result is retained.
+  failures: 0, // The first attempts of each job fail, with a full stack trace. Not for batches.
   groups: 0, // Per slot.
   tenants: 0, // Replaces `groups` with this many groups in total.
   throttled: 0, // Further groups, each with a stored rate and a backlog,
@@ -70,6 +71,7 @@ const integers = [
   'valueBytes',
   'nameBytes',
   'resultBytes',
+  'failures',
 ];
 const positive = [...counts, 'handlerMs', 'minMs', 'throttledLoad'];
 

@@ -94,6 +94,7 @@ export const historyShapes = {
   'long-name': { ...few, nameBytes: 32 },
   '1kB': { ...few, valueBytes: 1_000 },
   '10kB': { ...few, valueBytes: 10_000 },
+  retries: { ...few, failures: 5, jobs: 300 },
   lock: { kind: 'mutex', workers: 10, locks: 10, handlerMs: 10, jobs: 1_000 },
   contended: { kind: 'mutex', handlerMs: 2, jobs: 2_000 },
   semaphore: { kind: 'semaphore', maxRunning: 0.1, handlerMs: 20 },

@@ -22,6 +22,7 @@ export interface FleetParameters {
   readonly valueBytes?: number;
   readonly nameBytes?: number;
   readonly resultBytes?: number;
+  readonly failures?: number;
   readonly groups?: number;
   readonly tenants?: number;
   readonly throttled?: number;
