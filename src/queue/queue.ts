@@ -593,8 +593,8 @@ export class Queue<T = unknown, Result = unknown> {
 
   /**
    * Counts the waiting jobs by state, the dead letters and the idle workers, and lists the running jobs with
-   * their workers. etcd does the counting, so it visits every waiting job but transfers none.
-   * With `group`, the delayed, held and dead jobs of all groups are read.
+   * their workers. etcd does the counting, so it transfers no job, but it visits the keys of every job since its
+   * last compaction. With `group`, the delayed, held and dead jobs of all groups are read.
    *
    * @throws TypeError or RangeError for an invalid group, before any I/O
    * @throws UnavailableError if etcd is unreachable for `dialTimeoutMs`
