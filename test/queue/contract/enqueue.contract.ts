@@ -103,16 +103,6 @@ export function enqueueContract(harness: Harness): void {
     expect(await one.inspect()).toMatchObject({ delayed: 0, ready: 0 });
   });
 
-  it('keeps the order of more due jobs than one transaction can move', async () => {
-    const { one, other } = pairOn(harness);
-    const values = Array.from({ length: 600 }, (_, i) => i);
-    await one.enqueueAll(values.map((value) => ({ value, delayMs: 1 })));
-    expect(await other.inspect()).toMatchObject({ delayed: 600 });
-    const started: unknown[] = [];
-    await other.work(({ value }) => void started.push(value), { prefetch: 50, untilEmpty: true });
-    expect(started).toEqual(values);
-  });
-
   it('dead-letters a job that has expired by the time it would be claimed', async () => {
     const { one, other } = pairOn(harness);
     await one.enqueue('stale', { id: 'stale', expiresAt: Date.now() - 1 });

@@ -4,6 +4,18 @@ import { expectNothing, mark, pairOn, completeNext, collectEventsUntil, untilSta
 
 /** Tests job dependencies. */
 export function flowContract(harness: Harness): void {
+  it('keeps the order of more dependents than one transaction can unblock', async () => {
+    const { one, other } = pairOn(harness);
+    const ids = Array.from({ length: 600 }, (_, i) => `dependent ${i}`);
+    const dependents = ids.map((id) => ({ id, value: null, after: ['first'] }));
+    await one.enqueueFlow([{ id: 'first', value: null }, ...dependents]);
+
+    const started: string[] = [];
+    await other.work(({ id }) => void started.push(id), { prefetch: 50, untilEmpty: true });
+
+    expect(started).toEqual(['first', ...ids]);
+  });
+
   it('starts once all its dependencies have completed, in any process', async () => {
     const { one, other } = pairOn(harness);
     const put = await one.enqueueFlow([
