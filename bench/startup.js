@@ -3,12 +3,12 @@ import { execFileSync } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import { unpackRelease } from '../scripts/unpack-release.js';
+import { previous } from './comparison/previous-release.js';
 import { formatMedian, median } from './comparison/statistics.js';
 import { writeResults } from './comparison/results-file.js';
 import { machine, table } from './comparison/report.js';
 
 const root = fileURLToPath(new URL('..', import.meta.url));
-const release = { commit: '26dedad', title: 'Conclave 0.2' };
 const evaluate = (code) => ['--input-type=module', '--eval', code];
 const programs = {
   "`import 'conclave'`": evaluate("import 'conclave'"),
@@ -20,7 +20,7 @@ export function main(args) {
   const { values } = parseArgs({ args, options: { tiny: flag, full: flag, write: flag } });
   if (values.write && (!values.full || values.tiny)) throw new Error('--write needs --full');
   const rounds = values.tiny ? 1 : values.full ? 11 : 5;
-  const released = unpackRelease(root, release.commit);
+  const released = unpackRelease(root, previous.commit);
   const rows = Object.entries(programs).map(([title, program]) => {
     const measureRound = () => [timeMs(root, evaluate('')), timeMs(root, program), timeMs(released, program)];
     measureRound(); // fills the page cache
@@ -32,7 +32,7 @@ export function main(args) {
   });
   const parts = {
     'startup machine': machine([]),
-    'startup times': table([['Program', 'Conclave', release.title, 'Ratio'], ...rows]),
+    'startup times': table([['Program', 'Conclave', previous.title, 'Ratio'], ...rows]),
   };
   console.log(Object.values(parts).join('\n\n'));
   if (values.write) writeResults(parts);

@@ -1,6 +1,7 @@
 // The lock implementations to compare, and the server that each one uses.
 import { fileURLToPath } from 'node:url';
 import { buildGoPeer, install, unpack, versionOf } from './cache.js';
+import { previous } from './previous-release.js';
 
 /** Workers inherit Node's options, such as `--cpu-prof`. */
 const worker = [
@@ -17,12 +18,12 @@ export const peers = {
     isCurrent: true,
     command: () => [...worker, 'conclave'],
   },
-  '26dedad': {
-    title: 'Conclave 0.2',
+  [previous.commit]: {
+    title: previous.title,
     server: 'etcd',
     command() {
-      unpack('26dedad');
-      return [...worker, '26dedad'];
+      unpack(previous.commit);
+      return [...worker, 'previous-release'];
     },
   },
   go: {

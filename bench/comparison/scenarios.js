@@ -1,4 +1,5 @@
 // The lock scenarios and Conclave's goals for them. Each `task` is run by bench/peers/worker.js.
+import { noRegression, previous } from './previous-release.js';
 
 /** Workload sizes: `tiny` for testing the benchmark, `short` for a quick run, and `full` for results.md. */
 export const sizes = {
@@ -44,8 +45,15 @@ const batchSize = 64;
  *   default
  */
 export function scenarios({ durationMs, tasks, processes }) {
-  const all = { conclave: {}, '26dedad': {}, go: {}, etcd3: {}, redis: {}, writes: { use: 'putAndRemove' } };
-  const blocking = { conclave: {}, '26dedad': {}, go: {}, redis: {} };
+  const all = {
+    conclave: {},
+    [previous.commit]: {},
+    go: {},
+    etcd3: {},
+    redis: {},
+    writes: { use: 'putAndRemove' },
+  };
+  const blocking = { conclave: {}, [previous.commit]: {}, go: {}, redis: {} };
   const free = (inFlight, goals) => ({
     name: `free-${inFlight}`,
     title: inFlight === 1 ? 'Uncontended locks, sequential' : `Uncontended locks, concurrency ${inFlight}`,
@@ -60,26 +68,16 @@ export function scenarios({ durationMs, tasks, processes }) {
     name: `run-${task.tasks}`,
     title: `${title}, with \`run\``,
     task: { ...task, use: 'run' },
-    peers: { conclave: {}, '26dedad': {} },
+    peers: { conclave: {}, [previous.commit]: {} },
     goals,
   });
   const permits = 10;
   const workMs = 20;
   const idealRate = (permits * 1_000) / workMs;
   return [
-    free(1, [
-      { over: 'go', atLeast: 0.5 },
-      { over: 'etcd3', atLeast: 2 },
-      { over: '26dedad', atLeast: 1.15 },
-    ]),
-    free(64, [
-      { over: 'go', atLeast: 1 },
-      { over: '26dedad', atLeast: 1 },
-    ]),
-    free(256, [
-      { over: 'go', atLeast: 1.4 },
-      { over: '26dedad', atLeast: 1.5 },
-    ]),
+    free(1, [{ over: 'go', atLeast: 0.5 }, { over: 'etcd3', atLeast: 2 }, noRegression]),
+    free(64, [{ over: 'go', atLeast: 1 }, noRegression]),
+    free(256, [{ over: 'go', atLeast: 1.4 }, noRegression]),
     {
       name: 'one-process',
       title: 'One lock, 8 sessions in one process',
@@ -93,11 +91,7 @@ export function scenarios({ durationMs, tasks, processes }) {
       task: { use: 'lock', name: 'wanted by processes', sessions: 1, tasks: 1, durationMs },
       processes,
       peers: blocking,
-      goals: [
-        { over: 'go', atLeast: 1 },
-        { over: '26dedad', atLeast: 1.3 },
-        { figure: 'requests', atMost: 3 },
-      ],
+      goals: [{ over: 'go', atLeast: 1 }, noRegression, { figure: 'requests', atMost: 3 }],
     },
     {
       name: 'sessions',
@@ -105,10 +99,7 @@ export function scenarios({ durationMs, tasks, processes }) {
       task: { use: 'lock', name: 'wanted by sessions', sessions: 4, tasks: 1, durationMs },
       processes,
       peers: blocking,
-      goals: [
-        { over: 'go', atLeast: 1 },
-        { over: '26dedad', atLeast: 1.3 },
-      ],
+      goals: [{ over: 'go', atLeast: 1 }, noRegression],
     },
     {
       name: 'tasks',
@@ -140,10 +131,10 @@ export function scenarios({ durationMs, tasks, processes }) {
       name: 'election',
       title: 'Uncontested election, campaign and resign',
       task: { use: 'election', sessions: 1, tasks: 1, durationMs },
-      peers: { conclave: {}, '26dedad': {}, go: {} },
+      peers: { conclave: {}, [previous.commit]: {}, go: {} },
     },
     // These come last, because `run` enables AsyncLocalStorage, which slows every later promise on Node 20.
     withRun(free(1)),
-    withRun(free(256, [{ over: '26dedad', atLeast: 1.5 }])),
+    withRun(free(256, [noRegression])),
   ];
 }

@@ -6,6 +6,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import { buildGoPeer, MissingDependencyError, unpack, versionOf } from '../comparison/cache.js';
+import { previous } from '../comparison/previous-release.js';
 import { isNoisy, median } from '../comparison/statistics.js';
 import { writeResults } from '../comparison/results-file.js';
 import { machine, table } from '../comparison/report.js';
@@ -15,11 +16,11 @@ import { Cluster } from './cluster.js';
 const worker = fileURLToPath(new URL('worker.js', import.meta.url));
 const peers = {
   conclave: { title: 'Conclave', command: () => [process.execPath, worker, 'conclave'] },
-  '26dedad': {
-    title: 'Conclave 0.2',
+  [previous.commit]: {
+    title: previous.title,
     command() {
-      unpack('26dedad');
-      return [process.execPath, worker, '26dedad'];
+      unpack(previous.commit);
+      return [process.execPath, worker, previous.commit];
     },
   },
   go: { title: "etcd's Go client", command: () => [buildGoPeer('failover')] },

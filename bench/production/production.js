@@ -1,6 +1,7 @@
 // `npm run bench -- production`: locks on a cluster with three members on disk, TLS and a limited role.
 import { LockDriver } from '../comparison/lock-driver.js';
 import { peers } from '../comparison/peers.js';
+import { previous } from '../comparison/previous-release.js';
 import { Cluster } from './cluster.js';
 import { stressTests } from './held-locks.js';
 
@@ -12,7 +13,10 @@ const sizes = {
 
 /** @param {typeof sizes.full} size @returns {import('../comparison/scenarios.js').Scenario[]} */
 function scenarios({ durationMs, processes }) {
-  const common = { peers: { conclave: {}, '26dedad': {}, go: {} }, tables: ['rates', 'latencies', 'costs'] };
+  const common = {
+    peers: { conclave: {}, [previous.commit]: {}, go: {} },
+    tables: ['rates', 'latencies', 'costs'],
+  };
   const task = { use: 'lock', sessions: 1, tasks: 1, durationMs, isTimed: true };
   return [
     { ...common, name: 'free-1', title: 'Uncontended locks, sequential', task },
@@ -36,7 +40,7 @@ function scenarios({ durationMs, processes }) {
 /** @type {import('../comparison/main.js').Suite} */
 export const production = {
   markerPrefix: 'production ',
-  peers: { conclave: peers.conclave, '26dedad': peers['26dedad'], go: peers.go },
+  peers: { conclave: peers.conclave, [previous.commit]: peers[previous.commit], go: peers.go },
   servers: { etcd: () => Cluster.start() },
   Driver: LockDriver,
   sizes,

@@ -1,6 +1,7 @@
 // The job queues to compare, and the server that each one uses.
 import { fileURLToPath } from 'node:url';
 import { install, unpack, versionOf } from '../comparison/cache.js';
+import { previous } from '../comparison/previous-release.js';
 
 const worker = fileURLToPath(new URL('worker.js', import.meta.url));
 
@@ -18,7 +19,11 @@ export const peers = {
   conclave: { title: 'Conclave', server: 'etcd', isCurrent: true, command: () => commandOf('conclave') },
   'conclave-prefetch': { title: 'Conclave, prefetch', variantOf: 'conclave' },
   'conclave-batches': { title: 'Conclave, batch handler', variantOf: 'conclave' },
-  '26dedad': { title: 'Conclave 0.2', server: 'etcd', command: library('26dedad', unpack) },
+  [previous.commit]: {
+    title: previous.title,
+    server: 'etcd',
+    command: library('previous-release', () => unpack(previous.commit)),
+  },
   bullmq: {
     title: 'BullMQ',
     version: versionOf('bullmq'),

@@ -1,4 +1,5 @@
 // The queue scenarios and Conclave's goals for them. Each `task` is run by bench/queue/worker.js.
+import { noRegression, previous } from '../comparison/previous-release.js';
 
 /** Workload sizes: `tiny` for testing the benchmark, `short` for a quick run, and `full` for results.md. */
 export const sizes = {
@@ -26,7 +27,7 @@ export const sizes = {
 /** The concurrency or batch size in the scenarios that handle many jobs at a time. */
 const many = 50;
 
-const versions = { conclave: {}, '26dedad': {} };
+const versions = { conclave: {}, [previous.commit]: {} };
 const withResults = { ...versions, bullmq: {}, 'pg-boss': {} };
 const unbatched = { ...withResults, 'graphile-worker': {} };
 const batched = {
@@ -78,7 +79,7 @@ function byConcurrency({ processes }) {
     processes: workers,
     peers: { ...unbatched, ...batched },
     goals: [
-      { over: '26dedad', atLeast: workers === 1 ? 1.2 : 1 },
+      noRegression,
       { over: 'pg-boss', atLeast: 2 },
       { over: 'bullmq', atLeast: 1 },
       { figure: 'requests', atMost: 0.1 },
@@ -91,7 +92,7 @@ function byConcurrency({ processes }) {
     processes: workers,
     peers: { ...unbatched, 'conclave-prefetch': { prefetch: 8 } },
     goals: [
-      { over: '26dedad', atLeast: workers === 1 ? 1.2 : 1.25 },
+      noRegression,
       { of: 'conclave-prefetch', over: 'pg-boss', atLeast: 1 },
       { figure: 'requests', atMost: 3 },
     ],

@@ -19,8 +19,9 @@ it('the benchmark runs every queue scenario with all available peers', { timeout
   expect(output).toMatch(/^\| Memory of .+ \| [\d.]+ MB and [\d.]+ MB of heap/m);
 
   const [heading = ''] = /^\| Operations per second .*$/m.exec(output) ?? [];
-  const variants = ['Conclave, prefetch', 'Conclave, batch handler', 'Conclave 0.2'];
+  const variants = ['Conclave, prefetch', 'Conclave, batch handler'];
   for (const peer of [...variants, 'BullMQ', 'pg-boss', 'graphile-worker'])
     expect(heading).toContain(`| ${peer} |`);
-  expect(output, 'a fault of the released version').not.toMatch(/^\| Conclave 0\.2 \|/m);
+  expect(heading, 'the previous release').toMatch(/\| Conclave \d[\d.]* \|/);
+  expect(output, 'a fault of the previous release').not.toMatch(/^\| Conclave \d[\d.]* \|/m);
 });

@@ -1,0 +1,7 @@
+const [version, commit] = ['0.3', '6248ebd'];
+
+/** The release with which the benchmarks compare the current code. Its commit is its name in `--peers`. */
+export const previous = { commit, title: `Conclave ${version}` };
+
+/** The goal of a scenario in which the previous release takes part. @type {import('./goals.js').Target} */
+export const noRegression = { over: commit, atLeast: 1 };
