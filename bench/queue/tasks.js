@@ -7,11 +7,15 @@ import { setTimeout as delay } from 'node:timers/promises';
  * @property {number} concurrency per process
  * @property {number} perCall the number of jobs per enqueue call
  * @property {number} [bytes] the size of each value and result; by default, a short value and no result
+ * @property {number} [handlerMs] how long a handler of `work` waits; by default, it is empty
  * @property {number} [rate] jobs per second, for `produce`
  * @property {number} [prefetch] the number of jobs to claim ahead, if the peer has that option
  * @property {boolean} [isBatched] whether to claim and acknowledge jobs in batches, if the peer has that
  *   option
  * @property {boolean} [isNotified] whether workers are notified of new jobs, if the peer polls by default
+ * @property {number} [ackDelayMs] how long to collect a batch of acknowledgments, if the peer has that option
+ * @property {number} [poolSize] the connections per process, if the peer has a pool
+ * @property {boolean} [waitsForReplica] whether to wait for replication, if the peer's server does not
  */
 
 /** What the tasks of this process have done. */
@@ -74,20 +78,28 @@ export const tasks = {
       tally.count += perCall;
     }),
 
-  /** Processes jobs, and enqueues a replacement for each one to keep the backlog constant. */
-  work(queue, task) {
-    const { perCall, bytes } = task;
+  /**
+   * Processes jobs, and enqueues a replacement for each one to keep the backlog constant. A handler with a
+   * duration waits only for the previous enqueue call, so that enqueueing does not extend that duration.
+   */
+  async work(queue, task) {
+    const { perCall, bytes, handlerMs } = task;
     const result = bytes && '.'.repeat(bytes);
     let toReplace = 0;
-    return queue.work(async (job) => {
+    let replacing;
+    const stop = await queue.work(async (job) => {
       tally.done.push(bytes ? nameOf(job) : job);
       tally.count++;
+      if (handlerMs) await delay(handlerMs);
       if (++toReplace === perCall) {
         toReplace = 0;
-        await enqueue(queue, perCall, bytes);
+        const previous = replacing;
+        replacing = enqueue(queue, perCall, bytes);
+        await (handlerMs ? previous : replacing);
       }
       return result;
     }, task);
+    return () => stop().then(() => replacing);
   },
 
   /** Enqueues single jobs at a fixed rate, without waiting for earlier calls. Each job carries the time. */

@@ -4,7 +4,7 @@
 export async function openWith(connect, address, name) {
   // With a long TTL, a briefly stalled process keeps its jobs, as it does with the other libraries.
   const timeouts = { dialTimeoutMs: 20_000, sessionTtlMs: 60_000 };
-  const conclave = await connect({ endpoints: [address], ...timeouts });
+  const conclave = await connect({ endpoints: address.split(','), ...timeouts });
   const queue = conclave.queue(name);
   const mutex = conclave.mutex(name);
   return {

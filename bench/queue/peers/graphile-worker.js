@@ -6,19 +6,23 @@ import { load } from '../../comparison/cache.js';
 const { Logger, makeWorkerUtils, run } = load('graphile-worker');
 const { Pool } = load('graphile-worker', 'pg');
 const logger = new Logger(() => () => {});
-const batching = { localQueue: { size: 500 }, completeJobBatchDelay: 0, failJobBatchDelay: 0 };
 
-export async function open(address, schema) {
+export async function open(address, schema, { poolSize }) {
   const connectionString = `${address.replace('//', '//postgres@')}/postgres`;
   // The library would close its own pool before the last jobs are acknowledged.
-  const pgPool = new Pool({ connectionString });
+  const pgPool = new Pool({ connectionString, max: poolSize });
   pgPool.on('error', console.error).on('connect', (client) => client.on('error', console.error));
   const utils = await makeWorkerUtils({ pgPool, logger, schema });
   await utils.migrate();
   return {
     enqueue: (job) => utils.addJob('job', { job }),
     enqueueAll: (jobs) => utils.addJobs(jobs.map((job) => ({ identifier: 'job', payload: { job } }))),
-    async work(handle, { concurrency, isBatched }) {
+    async work(handle, { concurrency, isBatched, ackDelayMs = 0 }) {
+      const batching = {
+        localQueue: { size: 500 },
+        completeJobBatchDelay: ackDelayMs,
+        failJobBatchDelay: ackDelayMs,
+      };
       const worker = { schema, concurrentJobs: concurrency, ...(isBatched && batching) };
       const events = new EventEmitter();
       const created = once(events, 'pool:create');

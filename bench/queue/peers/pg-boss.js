@@ -12,7 +12,7 @@ async function start(address, options) {
   return boss;
 }
 
-export async function open(address, schema, { isNotified = false }) {
+export async function open(address, schema, { isNotified = false, poolSize }) {
   const boss = await start(address, { schema });
   await boss.createQueue('jobs', { notify: isNotified });
   return {
@@ -25,7 +25,7 @@ export async function open(address, schema, { isNotified = false }) {
     async work(handle, { concurrency, isBatched }) {
       await boss.supervise('jobs');
       // A new instance reads the current statistics.
-      const worker = await start(address, { schema, useListenNotify: isNotified });
+      const worker = await start(address, { schema, max: poolSize, useListenNotify: isNotified });
       const options = isBatched
         ? { batchSize: concurrency, burstWhenBatchFull: true }
         : { localConcurrency: concurrency, burstWhenReadyExceeds: 1 };
