@@ -6,6 +6,7 @@ const names = [
   'production',
   'coordination',
   'queue',
+  'replicated',
   'fleet',
   'history',
   'size',
@@ -25,6 +26,8 @@ if (name === '' || name.startsWith('--')) {
   await compare(args.slice(1), (await import('./coordination/coordination.js')).coordination);
 } else if (name === 'queue') {
   await compare(args.slice(1), (await import('./queue/queues.js')).queues);
+} else if (name === 'replicated') {
+  await compare(args.slice(1), (await import('./replicated/replicated.js')).replicated);
 } else if (name === 'fleet') {
   await (await import('./fleet/main.js')).main(args.slice(1));
 } else if (name === 'history') {

@@ -13,6 +13,7 @@ const exitTimeoutMs = 10_000;
  * @property {number} [commits] etcd commits per operation
  * @property {number} [requests] etcd requests per operation
  * @property {number[]} [latencies] one sample per operation, in milliseconds
+ * @property {number[]} [roundTrips] samples of the network's round trip, in milliseconds
  */
 
 /**

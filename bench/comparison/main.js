@@ -23,6 +23,7 @@ import { compare, compareOrRepeat } from './rounds.js';
  * @property {(size: object) => import('./scenarios.js').Scenario[]} scenarios
  * @property {(size: object) => import('./stress-tests.js').StressTest[]} stressTests
  * @property {string} [baseline] the peer to which the report relates Conclave's times
+ * @property {boolean} [hasLongRounds] whether a full run does not repeat a noisy scenario with longer rounds
  * @property {string} [plot] the file name of the throughput chart
  */
 
@@ -42,7 +43,7 @@ export async function main(args, suite) {
 async function run(suite, testbed, { size, full, only, write }) {
   const { peers } = suite;
   const isChosen = ({ name }) => only === undefined || only.includes(name);
-  const measure = full ? compareOrRepeat : compare;
+  const measure = full && !suite.hasLongRounds ? compareOrRepeat : compare;
   const compared = [];
   for (const scenario of suite.scenarios(size).filter(isChosen)) {
     compared.push(await measure(scenario, testbed.drivers, size.rounds));

@@ -10,6 +10,7 @@ const matrices = {
   times: ['Time', ({ elapsedMs }) => formatWithSpread(elapsedMs, ' ms')],
   costs: ['Cost per operation', costs],
   latencies: ['Latency, p50 / p99', latency],
+  'round trips': ['Round trip, p50 / p99', ({ roundTrips }) => formatPercentiles(roundTrips)],
 };
 
 const tablesOf = ({ tables = ['rates', 'costs'] }) => tables;
@@ -23,12 +24,13 @@ const tablesOf = ({ tables = ['rates', 'costs'] }) => tables;
  * @returns {Record<string, string>} the parts, by marker name
  */
 export function report({ suite: { markerPrefix, peers, baseline }, testbed, compared, stressTests }) {
+  // The part of a title after a comma is a configuration of the library.
   const libraries = Object.keys(testbed.drivers)
     .map((name) => peers[name])
-    .flatMap(({ title, version }) => (version ? `${title} ${version}` : []));
+    .flatMap(({ title, version }) => (version ? `${title.split(',')[0]} ${version}` : []));
   const parts = {
     machine: [
-      machine([...testbed.versions, ...libraries]),
+      machine([...testbed.versions, ...new Set(libraries)]),
       repeats(compared),
       faults(peers, testbed, compared),
     ]
@@ -106,10 +108,14 @@ function faults(peers, { missing, drivers }, compared) {
   return table([['Library', 'Fault'], ...rows.map(([name, text]) => [peers[name].title, toCell(text)])]);
 }
 
-function latency({ latencies: { p50, p99 }, rate }, { task }) {
-  if (p50 === undefined) return 'no samples';
+function latency({ latencies, rate }, { task }) {
+  if (latencies.p50 === undefined) return 'no samples';
   const load = task.use === 'lock' ? '' : ` at ${formatMedian(rate)} jobs/s`;
-  return `${formatMedian(p50)} / ${formatMedian(p99)} ms${load}`;
+  return formatPercentiles(latencies) + load;
+}
+
+function formatPercentiles({ p50, p99 }) {
+  return `${formatMedian(p50)} / ${formatMedian(p99)} ms`;
 }
 
 /** Formats the client and server CPU time, followed by the number of etcd writes or requests. */

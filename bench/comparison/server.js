@@ -167,7 +167,7 @@ function ticks(pid) {
   }
 }
 
-async function waitUntil(timeoutMs, isTrue) {
+export async function waitUntil(timeoutMs, isTrue) {
   for (const startedAt = performance.now(); performance.now() - startedAt < timeoutMs; await delay(50))
     if (await isTrue()) return;
   throw new Error(`a server was not ready within ${timeoutMs} ms`);

@@ -8,7 +8,11 @@ import { Server } from './server.js';
 /** The folder in which Debian installs the PostgreSQL binaries. It is not on the PATH. */
 const debianPostgres = '/usr/lib/postgresql';
 
-/** @type {Record<string, (options?: { isOnDisk: boolean }) => Promise<Server>>} */
+/**
+ * `settings` are further flags for Redis or PostgreSQL, which override the ones given here.
+ *
+ * @type {Record<string, (options?: Partial<import('./server.js').Program> & { settings?: string[] }) => Promise<Server>>}
+ */
 export const servers = {
   etcd: (options) =>
     Server.start(find('etcd'), {
@@ -24,39 +28,45 @@ export const servers = {
         `--initial-cluster=default=http://127.0.0.1:${peerPort}`,
       ],
     }),
-  Redis: (options) =>
+  Redis: ({ settings = [], ...options } = {}) =>
     Server.start(find('redis-server'), {
       ...options,
       scheme: 'redis',
       flags: (folder, port) => [
         ...['--bind', '127.0.0.1', '--port', String(port), '--dir', folder],
         ...['--appendonly', 'yes', '--appendfsync', 'always', '--save', ''],
+        ...settings,
       ],
     }),
   // Uses the default settings, except for max_connections. SIGKILL would leak shared memory, so it is stopped
   // with SIGQUIT.
-  PostgreSQL(options) {
+  PostgreSQL({ settings = [], ...options } = {}) {
     const programs = findPostgres();
-    const account = postgresAccount();
     return Server.start(join(programs, 'postgres'), {
-      ...options,
       scheme: 'postgres',
-      account,
+      account: postgresAccount(),
       stopSignal: 'QUIT',
       prepare(folder) {
-        const settings = ['--username=postgres', '--auth=trust', '--encoding=UTF8', '--no-sync'];
-        const spawnOptions = { ...account, cwd: folder, stdio: ['ignore', 'ignore', 'inherit'] };
-        execFileSync(join(programs, 'initdb'), [`--pgdata=${folder}/data`, ...settings], spawnOptions);
+        const flags = ['--username=postgres', '--auth=trust', '--encoding=UTF8', '--no-sync'];
+        runPostgresTool('initdb', [`--pgdata=${folder}/data`, ...flags]);
       },
       flags: (folder, port) => [
         ...['-D', `${folder}/data`, '-h', '127.0.0.1', '-p', String(port), '-k', folder],
         ...['-c', 'max_connections=200'],
+        ...settings,
       ],
       isReady: (port) =>
         spawnSync(join(programs, 'pg_isready'), ['-h', '127.0.0.1', '-p', String(port)]).status === 0,
+      ...options,
     });
   },
 };
+
+/** Runs one of PostgreSQL's programs under the server's account. @returns {string} its output */
+export function runPostgresTool(name, args) {
+  const options = { ...postgresAccount(), cwd: '/', encoding: 'utf8', stdio: ['ignore', 'pipe', 'inherit'] };
+  return execFileSync(join(findPostgres(), name), args, options);
+}
 
 /** @returns {string} the folder that contains the PostgreSQL binaries */
 function findPostgres() {

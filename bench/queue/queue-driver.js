@@ -78,10 +78,14 @@ export class QueueDriver extends Driver {
     await this.requestAll(processes, { start: task });
     const requestsBefore = await server.requests();
     const serverBefore = server.cpuMs();
-    const results = await this.requestAll(processes, { measure: task.durationMs });
+    const [results, roundTrips = []] = await Promise.all([
+      this.requestAll(processes, { measure: task.durationMs }),
+      server.roundTrips?.(task.durationMs),
+    ]);
     const serverCpuMs = server.cpuMs() - serverBefore;
     const requests = (await server.requests()) - requestsBefore;
     await this.#stop(ledger, processes);
+    await server.verify?.();
 
     const sum = (value) => results.reduce((all, result) => all + value(result), 0);
     const count = sum((result) => result.count);
@@ -91,6 +95,7 @@ export class QueueDriver extends Driver {
       serverCpuMs: serverCpuMs / count,
       requests: requests / count,
       latencies: await this.request(0, { latenciesSince: results[0].from }),
+      roundTrips,
     };
   }
 

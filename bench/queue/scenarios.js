@@ -69,7 +69,7 @@ export function scenarios(size) {
   }));
 }
 
-const titleOf = (workers, concurrency) =>
+export const titleOf = (workers, concurrency) =>
   `${workers} ${workers === 1 ? 'worker' : 'workers'}, concurrency ${concurrency}`;
 
 function byConcurrency({ processes }) {

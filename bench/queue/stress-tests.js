@@ -42,16 +42,19 @@ export function stressTests(size) {
         };
       },
     },
-    {
-      name: 'fsync',
-      measure: async () => ({
-        title: 'Appending 4 kB to a file on the disk, with `fdatasync`',
-        figures: `${formatNumber(syncMs())} ms`,
-        goals: [],
-      }),
-    },
+    fsync,
   ];
 }
+
+/** @type {import('../comparison/stress-tests.js').StressTest} */
+export const fsync = {
+  name: 'fsync',
+  measure: async () => ({
+    title: 'Appending 4 kB to a file on the disk, with `fdatasync`',
+    figures: `${formatNumber(syncMs())} ms`,
+    goals: [],
+  }),
+};
 
 function syncMs() {
   const folder = mkdtempSync(join(diskFolder, 'conclave-bench-'));
