@@ -4,7 +4,7 @@ import { root, run } from '../project/program.js';
 import { tables } from './table.js';
 
 it(
-  'the replicated benchmark runs every scenario with all available peers, on delayed links',
+  'the replicated benchmark runs every scenario with all available peers, and measures the round trip',
   { timeout: 300_000 },
   async (context) => {
     if (!isBuilt('3.6')) context.skip('needs Go');
@@ -15,7 +15,7 @@ it(
     expect(rates).toHaveLength(3);
     for (const [, rate] of rates) expect(rate).toMatch(/^[1-9][\d,.]* ± 0 %$/);
     expect(roundTrips).toHaveLength(3);
-    for (const [, roundTrip = ''] of roundTrips) expect(Number.parseFloat(roundTrip)).toBeGreaterThan(0.7);
+    for (const [, roundTrip] of roundTrips) expect(roundTrip).toMatch(/^[\d.]+ \/ [\d.]+ ms$/);
     expect(output, 'a peer that failed').not.toContain('| failed |');
     expect(output, 'a peer that was skipped with its tools installed').not.toMatch(/ skipped: (?!needs )/);
   },

@@ -2,6 +2,9 @@
 //
 // A TCP proxy on loopback that delays both directions by a duration such as 500us. The timers of Node and Go
 // have a resolution of a millisecond, so it uses a timerfd, which needs Linux.
+//
+// It has a normal priority. A real-time one would keep the delay steady on busy cores, but the proxy would
+// then wake up for every message, and take that CPU time from the libraries that send the most.
 package main
 
 import (
@@ -10,7 +13,6 @@ import (
 	"net"
 	"os"
 	"runtime"
-	"strconv"
 	"strings"
 	"time"
 
@@ -24,7 +26,6 @@ type chunk struct {
 
 func main() {
 	runtime.GOMAXPROCS(1) // Idle threads would spin on the cores that the servers need.
-	raisePriority()
 	delay := must(time.ParseDuration(os.Args[1]))
 	for _, link := range os.Args[2:] {
 		port, target, _ := strings.Cut(link, ":")
@@ -43,13 +44,6 @@ func main() {
 		}()
 	}
 	select {}
-}
-
-// A real network does not wait for a core. Without the privilege for a real-time policy, this proxy does.
-func raisePriority() {
-	for _, thread := range must(os.ReadDir("/proc/self/task")) {
-		unix.SchedSetAttr(must(strconv.Atoi(thread.Name())), &unix.SchedAttr{Policy: unix.SCHED_FIFO, Priority: 1}, 0)
-	}
 }
 
 // Reading continues while earlier chunks wait, so the delay does not limit the throughput.
