@@ -33,7 +33,7 @@ const parts = new Map([
   ['windows', { setup: [etcd, 'node scripts/ensure-wine.js'] }],
   ['deploy', { setup: [etcd, newerEtcd, chaosTools, promtool] }],
   ['drill', { setup: [etcd, newerEtcd, promtool] }],
-  ['bench', { setup: [etcd, newerEtcd, 'node scripts/ensure-postgres.js'] }],
+  ['bench', { setup: [etcd, newerEtcd, 'node scripts/ensure-postgres.js', 'node scripts/ensure-redis.js'] }],
   ['chaos-rig', { setup: [etcd, newerEtcd, chaosTools] }],
   ['full-size', { setup: [etcd] }],
   ['simulation', { setup: [chaosTools], command: 'npm run simulate --', report: 'simulate' }],
