@@ -292,8 +292,8 @@ export class Producer {
       const txn = new EnqueueTransaction(this.#context, batches[0].strategy, batches);
       const what = `${layout.title}: enqueue`;
       const rejected = await withStoreTimeout(client, what, (wait) => this.#commitWithRetries(txn, wait));
-      // If every batch was withdrawn, the attempts ended without a response from etcd.
-      if (txn.batches.length > 0 || batches.some((batch) => !batch.isWithdrawn))
+      // Attempts that end because their batches were withdrawn are no progress of etcd.
+      if (txn.batches.length > 0 || !batches.some((batch) => batch.isWithdrawn))
         enqueueBacklog(client).advance();
       // One batch may be the cause, for example with a job that exceeds etcd's `--max-request-bytes`.
       for (const batch of rejected) await this.#create([batch]);
