@@ -21,6 +21,8 @@ import { type MaintenanceContext, reportRetry } from './reconcile.js';
 export interface PlannedMove extends Sized {
   /** Set if the job may enter a lane. Otherwise the position is meaningless. */
   readonly routing?: Routing;
+  /** The move has at most ten short keys, so that more than `jobsPerTransaction` fit. @default false */
+  readonly isSmall?: boolean;
   /** Set if the job becomes a dead letter that expires. `build` then gets the expiry. */
   readonly keepDeadMs?: number | undefined;
   readonly build: (position: LanePosition, expiry?: DeadExpiry) => Move;
@@ -32,9 +34,16 @@ export interface PlannedMove extends Sized {
 export const bodiesPerRead = 10;
 /**
  * Each transaction takes two round trips, so its size limits the jobs per second of the whole queue if this process
- * is busy or far from etcd. Only `jobsPerTransaction` fit if jobs have groups, whose floors need comparisons.
+ * is busy or far from etcd.
  */
-const movesPerTransaction = 500;
+const smallMovesPerTransaction = 500;
+/** Ten keys of this length fit in the fixed part of `bytesOf`. */
+const maxSmallKeyLength = 200;
+
+/** Checks whether a simple move of this job is small. A group would add the comparison of its floor. */
+export function isSmall({ key, routing }: WaitingLocation): boolean {
+  return routing.group === undefined && key.length <= maxSmallKeyLength;
+}
 
 /**
  * Commits moves in order, in batches. Each move succeeds or fails independently. A move that cannot be built,
@@ -63,7 +72,7 @@ export async function moveJobs(
     }
   };
   const capacityFor = ([move]: readonly PlannedMove[]): number =>
-    move?.routing?.group === undefined ? movesPerTransaction : jobsPerTransaction;
+    move?.isSmall ? smallMovesPerTransaction : jobsPerTransaction;
   const singles = mapLazily(moves, (move) => [move]);
   for (const batch of mergeBatches(singles, undefined, capacityFor)) await commitOrSplit(batch);
   return conflicts;

@@ -12,6 +12,7 @@ import {
   bodiesPerRead,
   bytesOf,
   discard,
+  isSmall,
   moveJobs,
   type PlannedMove,
   readEach,
@@ -222,6 +223,7 @@ class DelayedPromotion {
       const moves = (needsBodies ? await withBodies(context, chunk) : chunk).map((from) => ({
         id: from.id,
         bytes: bytesOf(from.record),
+        isSmall: isSmall(from),
         ...(needsBodies && !from.body ? { build: () => discard(context.layout, from) } : plan(from)),
       }));
       conflicts += (await moveJobs(context, moves)).size;

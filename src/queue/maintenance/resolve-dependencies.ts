@@ -21,6 +21,7 @@ import {
   bodiesPerRead,
   bytesOf,
   discard,
+  isSmall,
   moveJobs,
   type PlannedMove,
   whereFound,
@@ -236,7 +237,14 @@ function release(
     return combineMoves([areFinished, transition(layout, { cause: 'unblock', from: location, to })]);
   };
   const bytes = guarded.length > maxGuardedInBatch ? Infinity : bytesOf(nextRun && record, guarded, guarded);
-  return { id, bytes, routing: nextRun?.body ?? location.routing, build };
+  const isSimple = !nextRun && guarded.length <= 2;
+  return {
+    id,
+    bytes,
+    isSmall: isSimple && isSmall(location),
+    routing: nextRun?.body ?? location.routing,
+    build,
+  };
 }
 
 /** @returns the ids of the jobs whose move failed a comparison */

@@ -540,3 +540,34 @@ describe('many held jobs', () => {
     expect(kvs.filter(({ key }) => toText(key).startsWith(`${base}held/`))).toHaveLength(29);
   });
 });
+
+it.each([
+  { maxTxnOps: 32, dependencies: 2, idLength: 8 },
+  { maxTxnOps: 32, dependencies: 8, idLength: 8 },
+  { maxTxnOps: 128, dependencies: 16, idLength: 60 },
+  { maxTxnOps: 128, dependencies: 2, idLength: 170 },
+  { maxTxnOps: 128, dependencies: 1, idLength: 512 },
+])('etcd accepts every request that unblocks 600 jobs: %j', async ({ maxTxnOps, dependencies, idLength }) => {
+  await using world = await World.open({ trace: false });
+  world.engine.maxTxnOps = maxTxnOps;
+  const { queue } = await start(world);
+  const after = ids(dependencies).map((id) => `first ${id}`.replaceAll(' ', '-').padEnd(idLength, 'x'));
+  const dependents = Array.from({ length: 600 }, (_, i) => ({
+    id: `${i}-`.padEnd(idLength, 'x'),
+    after,
+    priority: i % 10,
+  }));
+  await world.run(
+    queue.enqueueFlow([...after.map((id) => ({ id })), ...dependents].map((job) => ({ ...job, value: 0 }))),
+  );
+  const retries: unknown[] = [];
+  const onRetry = (event: unknown): void => void retries.push(event);
+  subscribe('conclave:retry', onRetry);
+  onTestFinished(() => void unsubscribe('conclave:retry', onRetry));
+
+  for (const _ of after) await (await world.run(queue.receive())).ack();
+  await world.advance(2_000);
+
+  expect(await count(world, 'ready/')).toBe(600);
+  expect(retries).toEqual([]);
+});
