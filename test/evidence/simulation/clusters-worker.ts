@@ -1,18 +1,22 @@
 /** A child process of `npm run simulate` that runs the scenarios on real clusters and reports the results. */
+import { nameOf } from '../../support/rig/etcd-version.js';
+import { chaosVersion } from '../chaos/rig/version.js';
 import { scenarios } from '../chaos/scenarios/list.js';
 import { runScenarios, type ScenarioResult } from '../chaos/scenarios/run-scenarios.js';
 import type { Check } from './check.js';
+import type { Extent } from './clusters.js';
 
 /** The number of the soak scenario, which runs concurrently with all others. */
 const soak = 29;
 
 // The parent is gone. Exiting also stops everything that this process started.
 process.once('disconnect', () => process.exit(1));
-const [, , isLong, ...only] = process.argv;
+const [extent, ...only] = process.argv.slice(2) as [Extent, ...string[]];
 const results =
-  isLong === 'true'
+  extent === 'full'
     ? await runLong(only.map(Number))
     : await runScenarios({ suite: 'standard', size: 'tenth', seed: 1 });
+if (extent === 'all') results.push(...(await runScenarios({ suite: 'long', size: 'tenth', seed: 1 })));
 // Exit explicitly, so that nothing that hangs keeps the process alive.
 process.send?.(results.map(checkOf), () => process.exit());
 
@@ -41,7 +45,7 @@ async function runLong(chosen: readonly number[]): Promise<ScenarioResult[]> {
 }
 
 function checkOf({
-  name,
+  name: title,
   passed,
   repetitions,
   figures,
@@ -49,6 +53,7 @@ function checkOf({
   seconds,
   skipped,
 }: ScenarioResult): Check {
+  const name = `${title} (${nameOf(chaosVersion)})`;
   if (skipped !== undefined) return { name, state: 'skipped', reason: skipped };
   const details = [
     `${repetitions} repetitions, ${Math.round(seconds)} s`,

@@ -1,6 +1,6 @@
 import { fork } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
-import { type EtcdVersion, nameOf } from '../../support/rig/etcd-version.js';
+import type { EtcdVersion } from '../../support/rig/etcd-version.js';
 import { chaosVersion } from '../chaos/rig/version.js';
 import { type Check, output, printCheck } from './check.js';
 
@@ -9,21 +9,22 @@ const limitMinutes = { long: 150, short: 40 };
 
 const worker = fileURLToPath(new URL('clusters-worker.js', import.meta.url));
 
+/** `standard` is that suite and `all` is both suites, with a tenth of the repetitions. `full` is both in full. */
+export type Extent = 'standard' | 'all' | 'full';
+
 interface ScenariosOptions {
-  /** Whether to run all scenarios in full. Otherwise only the standard suite runs, with a tenth of its repetitions. */
-  readonly isLong: boolean;
+  readonly extent: Extent;
   /** The numbers of the scenarios to run. @default all */
   readonly only?: readonly number[] | undefined;
   /** @default `chaosVersion` */
   readonly version?: EtcdVersion;
 }
 
-/** Runs the short scenarios on the oldest and the newest supported etcd. */
-export async function runOnOtherVersions(): Promise<readonly Check[]> {
+/** Runs the scenarios on the installed etcd, which is 3.4 on Debian, and on the newest. */
+export async function runOnOtherVersions(extent: Extent): Promise<readonly Check[]> {
   const checks: Check[] = [];
   for (const version of ['installed', '3.7'] as const)
-    for (const check of await runScenarios({ isLong: false, version }))
-      checks.push({ ...check, name: `${check.name} (${nameOf(version)})` });
+    checks.push(...(await runScenarios({ extent, version })));
   return checks;
 }
 
@@ -32,12 +33,12 @@ export async function runOnOtherVersions(): Promise<readonly Check[]> {
  * connections.
  */
 export function runScenarios({
-  isLong,
+  extent,
   only = [],
   version = chaosVersion,
 }: ScenariosOptions): Promise<readonly Check[]> {
   return new Promise((resolve, reject) => {
-    const child = fork(worker, [String(isLong), ...only.map(String)], {
+    const child = fork(worker, [extent, ...only.map(String)], {
       silent: !output.isVerbose,
       env: { ...process.env, CHAOS_ETCD: version },
     });
@@ -45,7 +46,7 @@ export function runScenarios({
     const log: Buffer[] = [];
     for (const stream of [child.stdout, child.stderr]) stream?.on('data', (chunk: Buffer) => log.push(chunk));
     let checks: readonly Check[] | undefined;
-    const minutes = isLong ? limitMinutes.long : limitMinutes.short;
+    const minutes = extent === 'full' ? limitMinutes.long : limitMinutes.short;
     const limit = setTimeout(() => child.kill('SIGKILL'), 60_000 * minutes);
     child.on('message', (message: readonly Check[]) => (checks = message));
     child.on('error', reject);

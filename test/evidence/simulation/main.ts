@@ -127,10 +127,14 @@ async function runAll(only: readonly string[] | undefined): Promise<void> {
   });
   for (const name of only ?? []) orUsage(() => oneOf('only', name, Object.keys(all)));
   const chosenParts = Object.entries(all).filter(([name]) => only?.includes(name) ?? true);
-  // A partial run must not be recorded as a complete one.
-  const isComplete = [values.workload, seconds, scenarios, values.connection].every(
-    (each) => each === undefined,
-  );
+  // A partial run, or one on another etcd, must not be recorded as the standard one.
+  const isComplete = [
+    values.workload,
+    seconds,
+    scenarios,
+    values.connection,
+    process.env['CHAOS_ETCD'],
+  ].every((each) => each === undefined);
   const commit = isComplete && (long || values.write) ? orUsage(() => cleanCommit(root)) : undefined;
   const checks: Check[] = [];
   const runAndRecord = async ([part, run]: readonly [string, Part]): Promise<void> => {
@@ -145,14 +149,14 @@ async function runAll(only: readonly string[] | undefined): Promise<void> {
     ['scenarios', 'connections', 'versions'].includes(name),
   );
   if (onClusters.length > 0) requireEtcd();
-  // The parts on real clusters mostly wait, so the others run beside them at low priority. `versions` runs last,
+  // The parts on real clusters mostly wait, so the others run beside them at low priority. `versions` runs alone,
   // because two sets of scenarios would starve each other on two cores.
-  const [last, concurrent] = divide(onClusters, ([name]) => name === 'versions');
+  const [alone, concurrent] = divide(onClusters, ([name]) => name === 'versions');
+  for (const part of alone) await runAndRecord(part);
   const running = Promise.all(concurrent.map(runAndRecord));
   if (concurrent.length > 0) setPriority(constants.priority.PRIORITY_LOW);
   for (const part of sequential) await runAndRecord(part);
   await running;
-  for (const part of last) await runAndRecord(part);
   report(checks);
 }
 

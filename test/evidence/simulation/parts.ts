@@ -105,8 +105,8 @@ export function partsOf({
     lasting: () => each(withShortRounds, (workload) => runPermanentFaults(workload, isLong ? 1 : 5)),
     month: () => runMonth(isLong ? 30 : 5),
     leaks: () => checkLeaks(withRounds),
-    scenarios: () => runScenarios({ isLong, only: scenarios }),
-    versions: runOnOtherVersions,
+    scenarios: () => runScenarios({ extent: isLong ? 'full' : 'standard', only: scenarios }),
+    versions: () => runOnOtherVersions(isLong ? 'all' : 'standard'),
     connections: () => runEnduranceTests(isLong, connection),
     seeds: () =>
       runSeeds({
