@@ -17,6 +17,7 @@ it(
     expect(roundTrips).toHaveLength(3);
     for (const [, roundTrip] of roundTrips) expect(roundTrip).toMatch(/^[\d.]+ \/ [\d.]+ ms$/);
     expect(output, 'a peer that failed').not.toContain('| failed |');
+    if (process.env['CI']) expect(output, 'a peer that was skipped').not.toContain(' skipped: ');
     expect(output, 'a peer that was skipped with its tools installed').not.toMatch(/ skipped: (?!needs )/);
   },
 );
