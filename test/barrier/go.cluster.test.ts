@@ -10,7 +10,7 @@ import { guardMs } from '../support/rig/timeouts.js';
 
 const wait = { timeout: guardMs, interval: 25 };
 /** The Conclave session watches its own key. */
-const sessionWatches = 1;
+const sessionStreams = 1;
 let go: GoBuild;
 let cluster: Cluster;
 let conclave: Conclave;
@@ -43,19 +43,22 @@ async function program(): Promise<GoProgram> {
   return theirs;
 }
 
-/** Returns the number of watches on the server. */
+/**
+ * Returns the number of clients that watch, each of which has one stream. A count of watches would include the
+ * probe that Conclave creates when etcd responds slowly.
+ */
 async function watchers(): Promise<number> {
   const metrics = await (await fetch(`${cluster.endpoints[0]!}/metrics`)).text();
-  return Number(/^etcd_debugging_mvcc_watcher_total (\d+)/m.exec(metrics)?.[1]);
+  return Number(/^etcd_debugging_mvcc_watch_stream_total (\d+)/m.exec(metrics)?.[1]);
 }
 
 /** Clients cancel a watch after they have passed, so a count taken before then would be too high. */
 async function allWatchesCancelled(): Promise<void> {
-  await vi.waitFor(async () => expect(await watchers()).toBe(sessionWatches), wait);
+  await vi.waitFor(async () => expect(await watchers()).toBe(sessionStreams), wait);
 }
 
 /**
- * Makes the Go program wait at the barrier, and resolves once its watch exists. `passed` is its final output.
+ * Makes the Go program wait at the barrier, and resolves once it watches. `passed` is its final output.
  */
 async function waiting(theirs: GoProgram): Promise<{ passed: Promise<string> }> {
   const before = await watchers();
@@ -85,12 +88,13 @@ describe('a gate shared with a Go barrier', { timeout: 3 * guardMs }, () => {
 
   it('lets Conclave waiters pass when Go opens it, regardless of which side closed it', async () => {
     await using theirs = await program();
+    await using waiter = await connect({ endpoints: cluster.endpoints });
     for (const close of [() => theirs.request('hold'), () => gate.close()]) {
       await close();
       await expect(gate.wait({ timeoutMs: 0 })).rejects.toMatchObject({ code: 'WAIT_TIMEOUT' });
       await allWatchesCancelled();
-      const ours = gate.wait();
-      await vi.waitFor(async () => expect(await watchers()).toBe(sessionWatches + 1), wait);
+      const ours = waiter.gate({ path }).wait();
+      await vi.waitFor(async () => expect(await watchers()).toBe(sessionStreams + 1), wait);
       expect(await theirs.request('release')).toBe('released');
       await ours;
     }
