@@ -191,7 +191,7 @@ class Run {
     this.#heal();
     for (const fault of permanent) injectFault(fault, this.#context);
     this.#scheduled = [];
-    this.#note('healed', {});
+    this.#note('healed', { exceptSlots: permanent.flatMap((fault) => ('by' in fault ? [fault.by] : [])) });
     this.#keepElecting();
     const end = world.now() + quietMs;
     do await this.#expectProgress();

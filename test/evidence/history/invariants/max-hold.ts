@@ -66,8 +66,10 @@ export function checkMaxHold({ entries, changes, ttlMs }: Evidence, delayed: Del
  */
 function mayDelay({ client: source, what, facts }: Note, client: string): boolean {
   if (source !== nemesis) return source === client && what === 'computes';
-  if (what === 'healed' || (what === 'slow' && numberOf(facts, 'upToMs') <= latencyMs)) return false;
-  return facts['by'] === undefined || client.startsWith(`c${textOf(facts, 'by')}.`);
+  const isIn = (slot: number | string): boolean => client.startsWith(`c${slot}.`);
+  if (what === 'healed') return ((facts['exceptSlots'] ?? []) as readonly number[]).some(isIn);
+  if (what === 'slow' && numberOf(facts, 'upToMs') <= latencyMs) return false;
+  return facts['by'] === undefined || isIn(textOf(facts, 'by'));
 }
 
 /** Returns when work first started under a later ticket of the same wait queue, or Infinity. */
