@@ -53,6 +53,8 @@ export async function keepLimits(
   const { client, layout, signal } = context;
   const limits = QueueLimits.of(context);
   const clock = new RevisionClock(client.runtime);
+  // After a stall, the first read would also return the starts under the next keeper, which are not inherited.
+  clock.record(client.store.context.highWater.latest.revision);
   let view: KeeperView | undefined;
   // No start expires before the workers' rates are known.
   const ratesKnown = new Promise<void>((resolve) => {
