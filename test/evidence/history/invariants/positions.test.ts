@@ -23,7 +23,7 @@ class MutexHistory extends HistoryBuilder {
    */
   request(input = {}): (outcome: Return['outcome'], ticket?: string) => void {
     this.now += 100;
-    const id = this.invoke('c', 'acquire', 'm', input);
+    const id = this.invoke('c0.0', 'acquire', 'm', input);
     return (outcome, ticket) => {
       this.now += 100;
       this.return(
@@ -36,7 +36,7 @@ class MutexHistory extends HistoryBuilder {
 
   createTicket(ticket: string): void {
     this.now += 100;
-    this.#tokens.set(ticket, this.put(ticketPrefix + ticket, { holder: { name: 'c' } }, 'a'));
+    this.#tokens.set(ticket, this.put(ticketPrefix + ticket, { holder: { name: 'c0.0' } }, 'a'));
   }
 
   leave(ticket: string): void {
@@ -116,11 +116,26 @@ it.each([
   ['WAIT_TIMEOUT', ['a']],
 ])('checks the deletion of a shared position after one task has failed with %s', (error, expected) => {
   const history = new MutexHistory();
-  const id = history.invoke('c', 'acquire', 'm', {});
+  const id = history.invoke('c0.0', 'acquire', 'm', {});
   history.request();
   history.createTicket('a');
   history.now += 100;
   history.entries.push({ kind: 'return', at: history.now, id, outcome: 'no', output: {}, error });
+  history.leave('a');
+  expect(history.check(checkSharedPositions)).toEqual(expected);
+});
+
+it.each([
+  [0, []],
+  [1, ['a']],
+])('checks a ticket from a delayed release of c0 after the password of c%i has changed', (by, expected) => {
+  const history = new MutexHistory();
+  history.request();
+  history.note('nemesis', 'rotatePassword', 'run', { by });
+  const id = history.invoke('c0.0', 'release', 'm', {});
+  history.now += 100;
+  history.createTicket('a');
+  history.return(id, 'ok', {});
   history.leave('a');
   expect(history.check(checkSharedPositions)).toEqual(expected);
 });

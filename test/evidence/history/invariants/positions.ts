@@ -1,8 +1,8 @@
 import { grouped } from '../../workload/grouped.js';
-import { parseFacts, textOf } from '../facts.js';
+import { numberOf, parseFacts, textOf } from '../facts.js';
 import { grantsOf, type WaitQueueEvidence, ticketsOf } from '../wait-queue.js';
 import type { Lifetime } from '../lifetimes.js';
-import type { Entry, Facts, Violation } from '../record.js';
+import type { Entry, Facts, Operation, Violation } from '../record.js';
 
 /** Entries recorded at one moment of virtual time are less than this far apart. Timers are farther apart. */
 const momentMs = 0.1;
@@ -116,6 +116,7 @@ function abandoned(evidence: PositionEvidence): AbandonedTicket[] {
  * it gives up does not record that its call has ended.
  */
 function isExcused(evidence: PositionEvidence, { createdAt, deletedAt }: Lifetime, client: string): boolean {
+  if (mayBeFromRejectedRelease(evidence, createdAt, client)) return true;
   const isRejection = (id: string): boolean =>
     evidence.operations.some((each) => each.id === id && each.client === client && each.error === 'AUTH');
   return evidence.entries.some((entry) =>
@@ -123,6 +124,29 @@ function isExcused(evidence: PositionEvidence, { createdAt, deletedAt }: Lifetim
       ? createdAt < entry.at && entry.at < deletedAt && isRejection(entry.id)
       : entry.kind === 'note' && entry.what === 'sudden crash' && Math.abs(entry.at - deletedAt) < momentMs,
   );
+}
+
+/**
+ * While a release waits for a new password, the other tasks of its process create their own ticket. The ticket that
+ * the release finally creates for them is then not needed.
+ */
+function mayBeFromRejectedRelease(
+  { entries, operations }: PositionEvidence,
+  createdAt: number,
+  client: string,
+): boolean {
+  const isRotation = (entry: Entry): boolean =>
+    entry.kind === 'note' &&
+    entry.what === 'rotatePassword' &&
+    entry.at < createdAt &&
+    client.startsWith(`c${numberOf(entry.facts, 'by')}.`);
+  const isDelayedRelease = (each: Operation): boolean =>
+    each.client === client &&
+    each.call === 'release' &&
+    each.outcome === 'ok' &&
+    each.invokedAt + momentMs < createdAt &&
+    createdAt < each.returnedAt + momentMs;
+  return entries.some(isRotation) && operations.some(isDelayedRelease);
 }
 
 /** Returns the client name that is stored in a ticket. */

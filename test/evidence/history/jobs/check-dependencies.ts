@@ -36,8 +36,10 @@ function isCompletion({ before, after }: Transition): boolean {
   return before.state === 'running' && ['completed', 'absent'].includes(after.state);
 }
 
-/** Returns whether a job finished without completing, or the record of its completion expired. */
+/** Returns whether a job finished without completing, or the record of its completion may be missing. */
 function isFailure(transition: Transition): boolean {
   const { before, after } = transition;
-  return isExpiry(transition) || (isUnfinished(before) && !isUnfinished(after) && !isCompletion(transition));
+  // Over quota, a job that is older than its flow completes without an outcome.
+  if (isCompletion(transition)) return after.state === 'absent' && !before.content?.hasDependents;
+  return isExpiry(transition) || (isUnfinished(before) && !isUnfinished(after));
 }

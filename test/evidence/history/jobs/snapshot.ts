@@ -21,6 +21,7 @@ interface StoredBody extends PayloadOptions {
   readonly enqueuedAt: number;
   readonly place: string;
   readonly steps: Readonly<Record<string, unknown>>;
+  readonly hasDependents: boolean;
 }
 
 interface StoredRecord {
@@ -48,9 +49,11 @@ export interface StoredJson extends Partial<StoredBody>, Partial<StoredRecord> {
 export interface Content {
   readonly payload: Payload;
   readonly fingerprint: string;
-  readonly options: Partial<Omit<StoredBody, 'value' | 'place' | 'steps'>>;
+  readonly options: Partial<Omit<StoredBody, 'value' | 'place' | 'steps' | 'hasDependents'>>;
   /** The names, in the order in which the steps were stored. */
   readonly steps: readonly string[];
+  /** Whether a flow created the job as a prerequisite. */
+  readonly hasDependents: boolean;
 }
 
 /** A job at one revision. */
@@ -105,12 +108,13 @@ export function snapshotOf(keys: readonly StoredKey[]): Snapshot {
 
 function contentOf(body: StoredJson | undefined): Content | undefined {
   if (body?.value === undefined) return undefined;
-  const { value, steps = {} } = body;
+  const { value, steps = {}, hasDependents = false } = body;
   const names = ['priority', 'attempts', 'group', 'expiresAt', 'timeoutMs', 'backoff', 'enqueuedAt'] as const;
   return {
     payload: value,
     fingerprint: fingerprint(value),
     options: Object.fromEntries(names.filter((name) => name in body).map((name) => [name, body[name]])),
     steps: Object.keys(steps),
+    hasDependents,
   };
 }
