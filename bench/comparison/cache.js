@@ -52,6 +52,8 @@ export function install(peer) {
   try {
     run(scratch, find('npm'), 'install', '--prefix', scratch, '--ignore-scripts', ...packages[peer]);
     renameSync(scratch, folderOf(peer)); // Atomic, so that no other run sees a partial installation.
+  } catch (error) {
+    if (!existsSync(folderOf(peer))) throw error; // Otherwise another run has installed it concurrently.
   } finally {
     rmSync(scratch, { recursive: true, force: true });
   }
