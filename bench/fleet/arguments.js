@@ -67,6 +67,8 @@ export function parseArguments(args) {
       throw new RangeError(`${label}: BullMQ has no ${groups ? 'groups' : kind}; use --peers conclave`);
     if (peers.includes('bullmq') && shape.batch)
       throw new RangeError(`${label}: BullMQ has no batches; use --peers conclave`);
+    if (peers.includes('bullmq') && shape.failures)
+      throw new RangeError(`${label}: failures is not implemented for BullMQ; use --peers conclave`);
   }
   return { shapes, peers, rounds: Number(rounds), isReal, isProduction: values.production };
 }

@@ -21,10 +21,11 @@ function openQueue(connection, name, { maxRunning } = {}) {
     async work(handler, { concurrency, rate, onError }) {
       if (maxRunning) await queue.setGlobalConcurrency(maxRunning);
       const limiter = rate && { max: rate.max, duration: rate.perMs };
-      new Worker(name, ({ data }) => handler(data), { connection, concurrency, limiter }).on(
-        'error',
-        onError,
-      );
+      new Worker(name, ({ data, attemptsMade }) => handler({ ...data, attempt: attemptsMade + 1 }), {
+        connection,
+        concurrency,
+        limiter,
+      }).on('error', onError);
     },
   };
 }
