@@ -185,13 +185,17 @@ function rejectAfterLoss(fault: Rejection, peer: Peer, context: FaultContext): v
   later(Infinity, () => trap.cancel());
 }
 
-function reject(fault: Rejection, peer: Peer, { world, later }: FaultContext): void {
+function reject(fault: Rejection, peer: Peer, { world, later, record }: FaultContext): void {
   if (fault.do === 'deny') {
     world.deny(peer, fault.prefix);
     later(fault.forMs, () => world.allow(peer, fault.prefix));
   } else {
     world.rotatePassword(peer);
-    later(fault.forMs, () => world.updatePassword(peer));
+    record('password', { client: peer.name, isCurrent: false });
+    later(fault.forMs, () => {
+      world.updatePassword(peer);
+      record('password', { client: peer.name, isCurrent: true });
+    });
   }
 }
 

@@ -16,6 +16,7 @@ import { Actor, queueName } from './mixed/actor.js';
 import { rate } from './mixed/consume.js';
 import { rowPrefix } from './mixed/outbox.js';
 import { drain, runRound } from './mixed/rounds.js';
+import { mayHaveLostHistory } from './injected-faults.js';
 import { currentLibrary, type Library } from './library.js';
 import { type WorkloadContext, type Evidence, nemesis, type Workload } from './workload.js';
 
@@ -90,7 +91,7 @@ export function checkJobs(history: JobHistory): Violation[] {
     ...checkSteps(history),
     ...checkAcks(history),
     ...checkStarts(history, undisturbedUntil),
-    ...checkDependencies(history),
+    ...checkDependencies(history, mayHaveLostHistory(history.notesBy(nemesis))),
     ...checkEffects(history),
     ...checkListings(history),
     ...checkWaits(history, undisturbedUntil),

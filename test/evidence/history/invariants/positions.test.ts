@@ -23,7 +23,7 @@ class MutexHistory extends HistoryBuilder {
    */
   request(input = {}): (outcome: Return['outcome'], ticket?: string) => void {
     this.now += 100;
-    const id = this.invoke('c0.0', 'acquire', 'm', input);
+    const id = this.invoke('c', 'acquire', 'm', input);
     return (outcome, ticket) => {
       this.now += 100;
       this.return(
@@ -36,7 +36,7 @@ class MutexHistory extends HistoryBuilder {
 
   createTicket(ticket: string): void {
     this.now += 100;
-    this.#tokens.set(ticket, this.put(ticketPrefix + ticket, { holder: { name: 'c0.0' } }, 'a'));
+    this.#tokens.set(ticket, this.put(ticketPrefix + ticket, { holder: { name: 'c' } }, 'a'));
   }
 
   leave(ticket: string): void {
@@ -116,7 +116,7 @@ it.each([
   ['WAIT_TIMEOUT', ['a']],
 ])('checks the deletion of a shared position after one task has failed with %s', (error, expected) => {
   const history = new MutexHistory();
-  const id = history.invoke('c0.0', 'acquire', 'm', {});
+  const id = history.invoke('c', 'acquire', 'm', {});
   history.request();
   history.createTicket('a');
   history.now += 100;
@@ -126,14 +126,15 @@ it.each([
 });
 
 it.each([
-  [0, []],
-  [1, ['a']],
-])('checks a ticket from a delayed release of c0 after the password of c%i has changed', (by, expected) => {
+  ['an old password', 'c', [false], []],
+  ['an updated password', 'c', [false, true], ['a']],
+  ['an old password in another process', 'd', [false], ['a']],
+])('checks the ticket that a release creates with %s', (_name, client, states, expected) => {
   const history = new MutexHistory();
   history.request();
-  history.note('nemesis', 'rotatePassword', 'run', { by });
-  const id = history.invoke('c0.0', 'release', 'm', {});
+  for (const isCurrent of states) history.note('nemesis', 'password', 'run', { client, isCurrent });
   history.now += 100;
+  const id = history.invoke('c', 'release', 'm', {});
   history.createTicket('a');
   history.return(id, 'ok', {});
   history.leave('a');

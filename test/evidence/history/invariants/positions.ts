@@ -1,8 +1,8 @@
 import { grouped } from '../../workload/grouped.js';
-import { numberOf, parseFacts, textOf } from '../facts.js';
+import { parseFacts, textOf } from '../facts.js';
 import { grantsOf, type WaitQueueEvidence, ticketsOf } from '../wait-queue.js';
 import type { Lifetime } from '../lifetimes.js';
-import type { Entry, Facts, Operation, Violation } from '../record.js';
+import { type Entry, type Facts, notesOf, type Violation } from '../record.js';
 
 /** Entries recorded at one moment of virtual time are less than this far apart. Timers are farther apart. */
 const momentMs = 0.1;
@@ -32,6 +32,7 @@ export function checkSharedPositions(evidence: PositionEvidence): Violation[] {
     ({ client }) => client,
   );
   return abandoned(evidence).flatMap(({ ticket, session, client }) => {
+    if (mayBeFromRejectedRelease(evidence, ticket, client)) return [];
     // A task that called before the session existed joined the wait queue at some later time.
     const isInSession = ({ from }: Span): boolean => from > session.createdAt;
     const wait = joined((waits.get(client) ?? []).filter(isInSession)).find(
@@ -116,7 +117,6 @@ function abandoned(evidence: PositionEvidence): AbandonedTicket[] {
  * it gives up does not record that its call has ended.
  */
 function isExcused(evidence: PositionEvidence, { createdAt, deletedAt }: Lifetime, client: string): boolean {
-  if (mayBeFromRejectedRelease(evidence, createdAt, client)) return true;
   const isRejection = (id: string): boolean =>
     evidence.operations.some((each) => each.id === id && each.client === client && each.error === 'AUTH');
   return evidence.entries.some((entry) =>
@@ -127,26 +127,27 @@ function isExcused(evidence: PositionEvidence, { createdAt, deletedAt }: Lifetim
 }
 
 /**
- * While a release waits for a new password, the other tasks of its process create their own ticket. The ticket that
- * the release finally creates for them is then not needed.
+ * While a release waits for a new password, the other tasks of its process join the wait queue by themselves. The
+ * ticket that the release finally creates for them is then not needed.
  */
 function mayBeFromRejectedRelease(
   { entries, operations }: PositionEvidence,
-  createdAt: number,
+  { createdAt }: Lifetime,
   client: string,
 ): boolean {
-  const isRotation = (entry: Entry): boolean =>
-    entry.kind === 'note' &&
-    entry.what === 'rotatePassword' &&
-    entry.at < createdAt &&
-    client.startsWith(`c${numberOf(entry.facts, 'by')}.`);
-  const isDelayedRelease = (each: Operation): boolean =>
-    each.client === client &&
-    each.call === 'release' &&
-    each.outcome === 'ok' &&
-    each.invokedAt + momentMs < createdAt &&
-    createdAt < each.returnedAt + momentMs;
-  return entries.some(isRotation) && operations.some(isDelayedRelease);
+  const passwords = notesOf(entries).filter(
+    ({ what, facts, at }) => what === 'password' && facts['client'] === client && at < createdAt,
+  );
+  const hadOldPasswordSince = (from: number): boolean =>
+    passwords.some(({ facts }, i) => !facts['isCurrent'] && from < (passwords[i + 1]?.at ?? createdAt));
+  return operations.some(
+    (each) =>
+      each.client === client &&
+      each.call === 'release' &&
+      each.outcome === 'ok' &&
+      createdAt < each.returnedAt + momentMs &&
+      hadOldPasswordSince(each.invokedAt),
+  );
 }
 
 /** Returns the client name that is stored in a ticket. */

@@ -4,8 +4,13 @@ import { describe, type JobHistory } from './job-history.js';
 import { isUnfinished } from './snapshot.js';
 import type { Transition } from './timeline.js';
 
-/** Checks that a dependent is released only after its prerequisites, and dead-lettered only if one failed. */
-export function checkDependencies(history: JobHistory): Violation[] {
+/**
+ * Checks that a dependent is released only after its prerequisites, and dead-lettered only if one failed or its
+ * outcome cannot be determined.
+ *
+ * @param isCompacted whether etcd may have compacted its history
+ */
+export function checkDependencies(history: JobHistory, isCompacted: boolean): Violation[] {
   return history.timeline.transitions.flatMap((transition) => {
     const { before, after, revision } = transition;
     if (before.state !== 'held' || after.state === 'held') return [];
@@ -18,7 +23,10 @@ export function checkDependencies(history: JobHistory): Violation[] {
       { rule: 'dependency', what: `${describe(transition)} ${what}` },
     ];
     if (after.state === 'dead') {
-      const hasReason = prerequisites.some(({ mustComplete, past }) => mustComplete && past.some(isFailure));
+      const hasReason = prerequisites.some(
+        ({ mustComplete, past }) =>
+          mustComplete && (past.some(isFailure) || (isCompacted && leavesNoOutcome(past.at(-1)))),
+      );
       return hasReason ? [] : violation('was dead-lettered although no prerequisite failed');
     }
     if (!isUnfinished(after)) return [];
@@ -36,10 +44,14 @@ function isCompletion({ before, after }: Transition): boolean {
   return before.state === 'running' && ['completed', 'absent'].includes(after.state);
 }
 
-/** Returns whether a job finished without completing, or the record of its completion may be missing. */
+/** Returns whether a job finished without completing, or the record of its completion expired. */
 function isFailure(transition: Transition): boolean {
   const { before, after } = transition;
-  // Over quota, a job that is older than its flow completes without an outcome.
-  if (isCompletion(transition)) return after.state === 'absent' && !before.content?.hasDependents;
-  return isExpiry(transition) || (isUnfinished(before) && !isUnfinished(after));
+  return isExpiry(transition) || (isUnfinished(before) && !isUnfinished(after) && !isCompletion(transition));
+}
+
+/** Over quota, a job that is older than its flow completes without an outcome. */
+function leavesNoOutcome(transition: Transition | undefined): boolean {
+  if (!transition || !isCompletion(transition)) return false;
+  return transition.after.state === 'absent' && !transition.before.content?.hasDependents;
 }
