@@ -23,6 +23,33 @@ it('the ack of a dependency waits for space, so its flow survives a compaction',
   expect((await world.run(queue.receive())).id).toBe('ship');
 });
 
+// guarantees.md: queue-quota
+it.each([
+  [false, 'ready'],
+  [true, 'dead'],
+])('a dependency from before its flow completes over quota; compacted: %s', async (isCompacted, state) => {
+  await using world = await World.open();
+  const queue = (await world.client()).queue('q');
+  await queue.enqueue(0, { id: 'charge' });
+  await queue.enqueueFlow([
+    { id: 'charge', value: 0 },
+    { id: 'ship', value: 0, after: ['charge'] },
+  ]);
+  const charge = await queue.receive();
+  await world.advance(1_000);
+  world.engine.noSpace = true;
+
+  await world.run(charge.ack());
+
+  await world.advance(5_000);
+  if (isCompacted) world.compact();
+  world.engine.noSpace = false;
+  await world.advance(20_000);
+  expect(await queue.get('ship')).toMatchObject({ state });
+  expect(await queue.deadLetters.retry('ship')).toBe(isCompacted);
+  expect((await world.run(queue.receive())).id).toBe('ship');
+});
+
 it.each([
   ['before', ['ship', 'charge']],
   ['after', ['charge', 'ship']],
