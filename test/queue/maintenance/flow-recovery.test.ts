@@ -1,4 +1,4 @@
-import { expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { World } from '../../../src/testing/index.js';
 import { isRelease } from '../requests.js';
 
@@ -24,30 +24,51 @@ it('the ack of a dependency waits for space, so its flow survives a compaction',
 });
 
 // guarantees.md: queue-quota
-it.each([
-  [false, 'ready'],
-  [true, 'dead'],
-])('a dependency from before its flow completes over quota; compacted: %s', async (isCompacted, state) => {
-  await using world = await World.open();
-  const queue = (await world.client()).queue('q');
-  await queue.enqueue(0, { id: 'charge' });
-  await queue.enqueueFlow([
-    { id: 'charge', value: 0 },
-    { id: 'ship', value: 0, after: ['charge'] },
-  ]);
-  const charge = await queue.receive();
-  await world.advance(1_000);
-  world.engine.noSpace = true;
+describe('a dependency from before its flow completes over quota', () => {
+  async function completeOverQuota(world: World, { isCompacted = true, keepDeadMs = Infinity } = {}) {
+    const queue = (await world.client()).queue('q', { keepDeadMs });
+    await queue.enqueue(0, { id: 'charge' });
+    await queue.enqueueFlow([
+      { id: 'charge', value: 0 },
+      { id: 'ship', value: 0, after: ['charge'] },
+    ]);
+    const charge = await queue.receive();
+    await world.advance(1_000);
+    world.engine.noSpace = true;
+    await world.run(charge.ack());
+    await world.advance(5_000);
+    if (isCompacted) world.compact();
+    world.engine.noSpace = false;
+    await world.advance(20_000);
+    return queue;
+  }
 
-  await world.run(charge.ack());
+  it('its dependent runs if etcd is not compacted', async () => {
+    await using world = await World.open();
+    const queue = await completeOverQuota(world, { isCompacted: false });
 
-  await world.advance(5_000);
-  if (isCompacted) world.compact();
-  world.engine.noSpace = false;
-  await world.advance(20_000);
-  expect(await queue.get('ship')).toMatchObject({ state });
-  expect(await queue.deadLetters.retry('ship')).toBe(isCompacted);
-  expect((await world.run(queue.receive())).id).toBe('ship');
+    expect((await world.run(queue.receive())).id).toBe('ship');
+  });
+
+  it('after a compaction, its dependent is dead-lettered and can be retried', async () => {
+    await using world = await World.open();
+    const queue = await completeOverQuota(world);
+
+    expect(await queue.deadLetters.retry('ship')).toBe(true);
+    expect((await world.run(queue.receive())).id).toBe('ship');
+  });
+
+  it('with keepDeadMs, a retry is dead-lettered again, and reuseId runs the dependent', async () => {
+    await using world = await World.open();
+    const queue = await completeOverQuota(world, { keepDeadMs: 3_600_000 });
+
+    expect(await queue.deadLetters.retry('ship')).toBe(true);
+    await world.advance(20_000);
+    expect(await queue.get('ship')).toMatchObject({ state: 'dead' });
+
+    expect(await queue.enqueue(0, { id: 'ship', reuseId: true })).toMatchObject({ created: true });
+    expect((await world.run(queue.receive())).id).toBe('ship');
+  });
 });
 
 it.each([

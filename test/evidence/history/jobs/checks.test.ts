@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import type { Change, Entry, Facts } from '../record.js';
+import { checkDependencies } from './check-dependencies.js';
 import { checkDrained } from './check-operators.js';
 import { checkEnqueues, checkOutbox } from './check-producers.js';
 import { checkTable, rowsReached } from './check-table.js';
@@ -66,6 +67,24 @@ describe('the checkers of job histories', () => {
   it('report a job that remains at the end', () => {
     expect(checkDrained(historyOf([enqueue])).map(({ rule }) => rule)).toContain('lost');
   });
+
+  it.each([
+    { hasDependents: false, isCompacted: true, rules: [] },
+    { hasDependents: false, isCompacted: false, rules: ['dependency'] },
+    { hasDependents: true, isCompacted: true, rules: ['dependency'] },
+  ])(
+    'check the dead dependent of a job that left no outcome: %j',
+    ({ hasDependents, isCompacted, rules }) => {
+      const history = historyOf([
+        { ...enqueue, 'job/j': { ...body, hasDependents } },
+        { 'job/k': { ...body, place: 'q/held/k' }, 'held/k': { ...record, after: [{ id: 'j' }] } },
+        claim,
+        finish,
+        { 'job/k': null, 'held/k': null, 'dead/k': { body, record } },
+      ]);
+      expect(checkDependencies(history, isCompacted).map(({ rule }) => rule)).toEqual(rules);
+    },
+  );
 
   it.each<[string, string, Transaction[], Entry[]]>([
     ['a job in two states', 'layout', [enqueue, { 'delayed/5/j': record }], []],
