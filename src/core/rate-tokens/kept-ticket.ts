@@ -1,4 +1,5 @@
 import type { Signal } from '../../base/cancellation.js';
+import { raceSignal } from '../../base/wait.js';
 import { leaveWaitQueue } from '../wait-queue/remove-ticket.js';
 import type { Ticket } from '../wait-queue/ticket.js';
 import { encodeTicket } from '../wait-queue/ticket-value.js';
@@ -47,7 +48,7 @@ export class KeptTicket {
   readonly #leases: BlockLeases;
   readonly #lease: BlockLease;
 
-  /** Moves an admitted ticket off its session's lease. On failure, removes the ticket and throws. */
+  /** Moves an admitted ticket off its session's lease. On failure or `close`, removes the ticket and throws. */
   static async keep(
     client: ClientContext,
     ticket: Ticket,
@@ -59,7 +60,10 @@ export class KeptTicket {
     });
     const kept = new KeptTicket(client, ticket, { weight, rate, leases, lease });
     try {
-      await kept.#moveToLease(signal);
+      // Revoking the session does not delete a ticket that has moved, so its removal must start with `close`,
+      // which then waits for it. A move that arrives after the removal has no effect.
+      client.closing.throwIfAborted();
+      await raceSignal(kept.#moveToLease(signal), client.closing);
       ticket.session.messages.end(ticket.key); // it no longer takes room on the session's lease
       return kept;
     } catch (error) {

@@ -54,6 +54,73 @@ describe('the unused tokens of a block', () => {
     expect(await reserved(world)).toBe(4);
   });
 
+  describe.each(['take', 'tryTake'] as const)('that %s is still reserving', (method) => {
+    /** Returns a client whose call has run for `ms`. The call needs three round trips of 20 ms. */
+    async function reserveFor(world: World, ms: number) {
+      const client = await world.client();
+      await client.mutex('opens the session').run(() => {});
+      world.latency(client, { requestMs: 10, replyMs: 10 });
+      const taking = limiter(client)[method]();
+      taking.catch(() => {});
+      await world.advance(ms);
+      return { client, taking };
+    }
+
+    it.each([5, 15, 25, 35, 45, 55])('return when the process closes after %i ms', async (ms) => {
+      await using world = await World.open();
+      const { client, taking } = await reserveFor(world, ms);
+
+      await world.run(client.close());
+
+      await expect(taking).rejects.toMatchObject({ code: 'CLOSED' });
+      expect(await reserved(world)).toBe(0);
+    });
+
+    it.each([false, true])('return on close if the last response is lost; silently: %s', async (isSilent) => {
+      await using world = await World.open();
+      const { client } = await reserveFor(world, 35);
+      const fault = world.dropReply(client, { method: 'txn', isSilent });
+      await world.advance(10);
+
+      await world.run(client.close({ drainTimeoutMs: 1_000 }));
+
+      expect(fault.hasFired).toBe(true);
+      expect(await reserved(world)).toBe(0);
+    });
+
+    it('return when the process closes and its session is revoked late', async () => {
+      await using world = await World.open();
+      const { client } = await reserveFor(world, 35);
+      const fault = world.delayRequest(client, { method: 'leaseRevoke', ms: 8, isSilent: true });
+
+      await world.run(client.close());
+
+      expect(fault.hasFired).toBe(true);
+      expect(await reserved(world)).toBe(0);
+    });
+
+    it('return when the process closes and their removal is slow', async () => {
+      await using world = await World.open();
+      const { client } = await reserveFor(world, 55);
+      const fault = world.delayRequest(client, { method: 'txn', ms: 100, isSilent: true });
+
+      await world.run(client.close());
+
+      expect(fault.hasFired).toBe(true);
+      expect(await reserved(world)).toBe(0);
+    });
+
+    it('let `close` finish in an outage, after the drain timeout and one request timeout', async () => {
+      await using world = await World.open();
+      const { client } = await reserveFor(world, 45);
+      world.partition(client);
+
+      await world.run(client.close({ drainTimeoutMs: 1_000 }));
+
+      expect(world.now()).toBe(45 + 1_000 + 5_000);
+    });
+  });
+
   it.each(['take', 'tryTake'] as const)('count toward a larger %s of the same process', async (method) => {
     await using world = await World.open();
     const client = await world.client();
