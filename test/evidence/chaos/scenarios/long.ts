@@ -161,9 +161,10 @@ export const leaderless: Scenario = {
     const firstTerm = await testbed.rig.term();
     const terms: { readonly at: number; readonly term: number }[] = [];
     const stop = new AbortController();
-    const counting = sample(stop.signal, 200, async () => {
+    const recordTerm = async (): Promise<void> => {
       terms.push({ at: monotonicMs(), term: await testbed.rig.term() });
-    });
+    };
+    const counting = sample(stop.signal, 200, recordTerm);
     const random = new Random(seed).split(2);
     const dying = sample(stop.signal, 12_000, async () => {
       const slot = await anyClient.select(testbed, random);
@@ -177,6 +178,9 @@ export const leaderless: Scenario = {
     const schedule = await injectFaults(testbed, options);
     stop.abort();
     await Promise.all([counting, dying]);
+    // The election after the last kill may be later than the last sample.
+    await testbed.rig.cluster.healthy();
+    await recordTerm();
     report.add([...(await testbed.settle()).violations, ...(await testbed.end())]);
     const evidence = await testbed.evidence();
     report.add(checkRun(testbed.workload, evidence));
