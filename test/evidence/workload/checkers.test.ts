@@ -3,6 +3,7 @@ import { HistoryBuilder } from '../history/synthetic/history-builder.js';
 import { barrier } from './barrier.js';
 import { election } from './election.js';
 import { mutex } from './mutex.js';
+import { once } from './once.js';
 import { shards } from './shards.js';
 import { nemesis, type Workload } from './workload.js';
 
@@ -78,6 +79,33 @@ describe('the election checker', () => {
     const builder = staleRead();
     builder.note(nemesis, 'lagMember', 'run', { readsStale: true });
     expect(broken(election, builder)).toEqual([]);
+  });
+});
+
+describe('the once checker', () => {
+  const lag = { readsStale: true, ms: 300, forMs: 1_000 };
+
+  it.each([
+    ['accepts', 'a stale read may predate the run', 0, lag],
+    ['accepts', 'a real member may serve stale reads', 0, { readsStale: true }],
+    ['reports', 'the lagging member serves no stale reads', 0, { ...lag, readsStale: false }],
+    ['reports', 'the lag is too short to predate the run', 0, { ...lag, ms: 150 }],
+    ['reports', 'the lag ended before the call', 0, { ...lag, forMs: 250 }],
+    ['reports', 'the lag started after the call', 350, lag],
+  ])('%s an expired result if %s', (verdict, _, faultAt, fault) => {
+    const builder = new HistoryBuilder(1);
+    builder.now = faultAt;
+    builder.note(nemesis, 'lagMember', 'run', fault);
+    builder.now = 100;
+    const token = builder.put(`${namespace}/lock/once%2Fcached/a`, {}, 'a');
+    builder.now = 200;
+    builder.return(builder.invoke('a', 'end', 'cached', { token }), 'ok');
+    builder.put(`${namespace}/once/cached`, { at: 200, keepMs: 0, revision: token, result: token });
+    builder.now = 300;
+    builder.return(builder.invoke('b', 'once', 'cached', { wallAt: 300 }), 'ok', { token });
+    builder.entries.sort((a, b) => a.at - b.at);
+
+    expect(broken(once, builder)).toEqual(verdict === 'reports' ? ['once-expiry'] : []);
   });
 });
 

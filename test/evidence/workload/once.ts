@@ -1,7 +1,7 @@
 import { Conclave, type Hold } from '../../../src/index.js';
 import { numberOf, parseFacts } from '../history/facts.js';
 import { checkUnexpectedErrors } from '../history/invariants/reasons.js';
-import { notesOf, operationsOf, type Violation } from '../history/record.js';
+import { type Entry, notesOf, type Operation, operationsOf, type Violation } from '../history/record.js';
 import { type State, statesDuring, statesOf } from '../history/states.js';
 import { mayHaveReadStale } from './injected-faults.js';
 import { randomTimeoutMs } from './random-timeout.js';
@@ -112,13 +112,28 @@ function expiredResults({ entries, changes, namespace }: Evidence): Violation[] 
   const results = changes
     .filter(({ key, type }) => type === 'put' && key === `${namespace}/once/cached`)
     .map(({ value }) => parseFacts(value));
-  return operations.flatMap(({ client, input, output, invokedAt }) => {
+  return operations.flatMap((operation) => {
+    const { client, input, output, invokedAt } = operation;
     const stored = results.find(({ result }) => result === output['token']);
     const end = operations.find((each) => each.call === 'end' && each.input['token'] === output['token']);
     if (!stored || !end || !('wallAt' in input) || invokedAt <= end.invokedAt) return [];
+    // A call whose first read predates the stored revision counts as a waiter, even if that read was stale.
+    const reached = changes.find(({ revision }) => revision === stored['revision']);
+    if (reached && mayHaveMissed(entries, operation, reached.at)) return [];
     const lateMs = numberOf(input, 'wallAt') - numberOf(stored, 'at') - numberOf(stored, 'keepMs');
     const what = `${client}: the call at ${invokedAt} got a result that had expired ${lateMs} ms earlier`;
     return lateMs > 0 ? [{ rule: 'once-expiry', what }] : [];
+  });
+}
+
+/** Returns whether a stale read during the call may have missed a change that was made at `changedAt`. */
+function mayHaveMissed(entries: readonly Entry[], call: Operation, changedAt: number): boolean {
+  return notesOf(entries).some(({ at, facts }) => {
+    if (facts['readsStale'] !== true) return false;
+    // On a real cluster, neither the lag nor its duration is known.
+    const { ms = Infinity, forMs = Infinity } = facts;
+    const readAt = Math.max(call.invokedAt, at);
+    return readAt <= Math.min(call.returnedAt, at + Number(forMs)) && readAt - Number(ms) < changedAt;
   });
 }
 
