@@ -4,9 +4,10 @@ import { sleep } from '../../../src/base/runtime.js';
 import type { Delivery, Queue } from '../../../src/index.js';
 import type { World } from '../../../src/testing/index.js';
 import { Random } from '../../../src/testing/random.js';
-import { checkShares, type Start } from '../history/progress/check-shares.js';
+import { checkShares, type Start, withFirstClaims } from '../history/progress/check-shares.js';
 import type { Violation } from '../history/record.js';
 import type { Library } from '../workload/library.js';
+import { Dump } from './dump.js';
 import { hashOf, type Plan } from './plan.js';
 import { ProcessRuntime } from './process-runtime.js';
 import type { Outcome } from './run.js';
@@ -45,6 +46,12 @@ async function runFleet(world: World, plan: Plan, library: Library): Promise<Out
   // A worker spends a few round trips between two jobs, which must not be most of its time.
   const maxRoundTripMs = Math.min(pick([40, 60, 100]), handlerMs / 8);
   const starts: Start[] = [];
+  const batchWorkers = new Set<string>();
+  const { changes } = new Dump(
+    world,
+    () => world.now(),
+    () => {},
+  );
   const errors: Violation[] = [];
   const onError = (error: unknown): void => void errors.push({ rule: 'error', what: inspect(error) });
 
@@ -61,11 +68,12 @@ async function runFleet(world: World, plan: Plan, library: Library): Promise<Out
     const { queue, runtime } = open(worker, maxRoundTripMs * random.between(0.25, 1));
     const handle = (jobs: readonly Delivery<number>[]): Promise<void> => {
       const ms = handlerMs * random.between(0.2, 1.8);
-      for (const { value: job, fencingToken: token } of jobs)
-        starts.push({ worker, job, token, at: world.now(), ms });
+      for (const { value: job, id, fencingToken: token } of jobs)
+        starts.push({ worker, job, id, token, at: world.now(), ms });
       return sleep(runtime, ms);
     };
-    return random.next() < 0.25
+    if (random.next() < 0.25) batchWorkers.add(worker);
+    return batchWorkers.has(worker)
       ? queue.workBatches(handle, { concurrency: 2, maxBatchSize: concurrency / 2, onError })
       : queue.work((job) => handle([job]), { concurrency, onError });
   }
@@ -82,7 +90,7 @@ async function runFleet(world: World, plan: Plan, library: Library): Promise<Out
   await world.advance(plan.lengthMs - joinMs);
   const period = { from: startedAt + joinMs + adaptMs, to: world.now() };
   return {
-    violations: [...errors, ...checkShares(workers, starts, period)],
+    violations: [...errors, ...checkShares(workers, withFirstClaims(starts, changes, batchWorkers), period)],
     traceHash: world.traceHash(),
     timeline: world.timeline(),
     entries: [],

@@ -1,9 +1,10 @@
-import type { Violation } from '../record.js';
+import type { Change, Violation } from '../record.js';
 
 /** A handler's start on a job. Jobs are numbered from 0 in the order of the queue. */
 export interface Start {
   readonly worker: string;
   readonly job: number;
+  readonly id: string;
   readonly token: bigint;
   readonly at: number;
   /** How long the handler ran. */
@@ -34,4 +35,26 @@ export function checkShares(
       return job > previous ? [] : [{ rule: 'I5', what: `job ${job} was claimed after job ${previous}` }];
     });
   return [...shares, ...order];
+}
+
+/**
+ * Gives a job the token of its first claim if a batch worker made that claim. Such a worker returns the jobs that fit
+ * in none of its batches, and the order of the queue covers only first claims.
+ */
+export function withFirstClaims(
+  starts: readonly Start[],
+  changes: readonly Pick<Change, 'type' | 'key' | 'value' | 'revision'>[],
+  batchWorkers: ReadonlySet<string>,
+): Start[] {
+  const firstClaims = new Map<string, Pick<Start, 'worker' | 'token'>>();
+  for (const { type, key, value, revision } of changes) {
+    const id = /\/active\/([^/]+)\/[^/]+$/.exec(key)?.[1];
+    if (type !== 'put' || id === undefined || firstClaims.has(id)) continue;
+    const { holder } = JSON.parse(value) as { readonly holder: { readonly name: string } };
+    firstClaims.set(id, { worker: holder.name, token: BigInt(revision) });
+  }
+  return starts.map((start) => {
+    const first = firstClaims.get(start.id);
+    return first && batchWorkers.has(first.worker) ? { ...start, token: first.token } : start;
+  });
 }
