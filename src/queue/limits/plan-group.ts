@@ -152,5 +152,6 @@ function isAdmitted({ id, record }: WaitingJob, { name, state, limits }: GroupSn
   const { admission, slot = 0 } = record;
   if (admission?.group !== name || !(admission.slots <= limits.concurrency)) return false;
   if ((admission.overrides?.revision ?? '0') !== String(state.overridesRevision)) return false;
-  return !limits.rate || (isSameRate(admission.rate, limits.rate) && state.tokens.get(slot) === id);
+  if (admission.rate && state.tokens.get(slot) !== id) return false;
+  return !limits.rate || isSameRate(admission.rate, limits.rate);
 }

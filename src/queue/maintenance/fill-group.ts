@@ -209,8 +209,11 @@ export class GroupFill {
     const added = limits.rate ? jobs.map(({ slot, job }) => [slot, job.id] as const) : [];
     if (added.length === 0 && !hasRateKeys(state)) return noMove;
     const reserved = new Map([...reservationsOf(group), ...added]);
+    // No claim would spend the earlier reservation of a job that is now admitted without a rate.
+    const released = limits.rate ? [] : jobs.filter(({ slot, job }) => state.tokens.get(slot) === job.id);
+    for (const { slot } of released) reserved.delete(slot);
     const isUnused = starts.length === 0 && (state.starts.length > 0 || reserved.size === 0);
-    if (added.length === 0 && !isUnused && !returnsTokens(group)) return noMove;
+    if (added.length + released.length === 0 && !isUnused && !returnsTokens(group)) return noMove;
     const groupRate = keeper ? keeper.groupRate : state.workerRate;
     return updateRateKeys(layout, { group: name, revision, state, starts, reserved, groupRate });
   }

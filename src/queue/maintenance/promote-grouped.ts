@@ -105,12 +105,15 @@ export class GroupPromotion {
   /** Checks a group and its ready jobs once, including the jobs at these keys. */
   recheck(group: string, keys: readonly string[], signal: AbortSignal): Promise<void> {
     const { client, layout } = this.#context;
-    return this.#fill({
-      group,
-      recheck: keys,
-      search: new Search(client.store, layout.group(group)),
-      signal,
+    const search = new Search(client.store, layout.group(group));
+    const filling = this.#fill({ group, recheck: keys, search, signal });
+    // An interrupted check may have returned jobs to their group, where no worker would find them.
+    const finishing = filling.catch(() => {
+      this.promote(group);
+      return this.untilFilled();
     });
+    void client.track(finishing);
+    return filling;
   }
 
   /** Calls `promote` for the groups that may start another job, without a request for each of the others. */

@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import type { Rate } from '../../../src/index.js';
+import { remove } from '../../../src/store/model/operations.js';
 import { perHour, perSecond, Tenants, upTo } from './tenants.js';
 
 const yearly = { everyMs: 365 * 86_400_000 };
@@ -220,4 +221,81 @@ it.each([
   );
   await t.worker({ groupRate: perHour(2) });
   expect(t.starts).toHaveLength(1);
+});
+
+// guarantees.md: queue-progress
+it.each(['stops waiting', 'closes'])(
+  'a job gets a slot again if the worker that took it from a surplus slot %s',
+  async (fate) => {
+    for (const afterMs of upTo(30)) {
+      await using t = await Tenants.open();
+      const { world } = t;
+      await t.queue.schedule('s', yearly);
+      const producer = t.operator.queue('q', { groupConcurrency: 2 });
+      await world.run(producer.enqueueAll(['x', 'y'].map((id) => ({ id, value: id, group: 'a' }))));
+      await world.advance(50);
+      await world.run(producer.cancel('x'));
+      const client = await world.client();
+      world.latency(client, { requestMs: 1, replyMs: 1 });
+      const stop = new AbortController();
+      const receiving = client
+        .queue('q')
+        .receive({ signal: stop.signal })
+        .catch(() => {});
+
+      await world.advance(afterMs);
+      if (fate === 'closes') await world.run(client.close());
+      else stop.abort();
+      await world.advance(90);
+
+      const grouped = (await t.storedKeys()).filter((key) => key.startsWith('group/'));
+      expect(grouped, `after ${afterMs} ms`).toEqual([]);
+      const job = await receiving;
+      if (job?.isHeld()) await world.run(job.ack());
+    }
+  },
+);
+
+// guarantees.md: queue-progress
+describe('a job that starts without a rate keeps no token', () => {
+  async function expectWholeRate(t: Tenants): Promise<void> {
+    await t.worker({ groupConcurrency: 2 }, { jobMs: 60_000 });
+    await t.world.advance(2_000);
+    await t.world.run(t.queue.setLimits({ group: 'a', rate: perSecond(1), concurrency: 2 }));
+    await t.enqueue(1, 'a');
+    await t.world.advance(90);
+    expect(t.starts).toHaveLength(2);
+  }
+
+  async function reserveAsProducer(t: Tenants): Promise<void> {
+    const producer = t.operator.queue('q', { groupRate: perSecond(2) });
+    await t.world.run(producer.enqueueAll(['x', 'y'].map((id) => ({ id, value: id, group: 'a' }))));
+    await t.world.run(producer.cancel('x'));
+    await t.world.advance(50);
+    expect(await t.storedKeys()).toContain('limits/a/token-0');
+  }
+
+  it.each(['with', 'without'])('that its producer reserved, %s stored limits', async (limits) => {
+    await using t = await Tenants.open();
+    if (limits === 'with') await t.world.run(t.queue.setLimits({ group: 'a', concurrency: 1 }));
+    await reserveAsProducer(t);
+    await expectWholeRate(t);
+  });
+
+  it('and starts even if its reservation was deleted', async () => {
+    await using t = await Tenants.open();
+    await reserveAsProducer(t);
+    await t.operator.store.txn({ then: [remove('conclave/queue/q/limits/a/token-0')] });
+    await expectWholeRate(t);
+  });
+
+  it('of an override that was removed', async () => {
+    await using t = await Tenants.open();
+    await t.enqueue(1, 'a');
+    for (const rate of [perSecond(2), null]) {
+      await t.world.run(t.queue.setLimits({ group: 'a', rate }));
+      await t.world.advance(50);
+    }
+    await expectWholeRate(t);
+  });
 });
