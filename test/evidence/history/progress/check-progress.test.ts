@@ -110,6 +110,27 @@ describe('checkProgress', () => {
     expect(rulesBroken('ready/0/1-0/j', working, fault, startAt(late))).toEqual(['progress']);
   });
 
+  it('gives the next run of a job that was canceled in a filling batch its own wait', () => {
+    const claim = putOf('active/j', { holder: { name: 'c' } });
+    const nextRun = putOf('held/j', { next: { value: {} } }, 2);
+    const cancel = putOf('cancel/j', {}, 3);
+    const rulesAfterDeleting = (deleted: readonly Change[], startedAt: number): string[] =>
+      checkMinute(
+        [
+          claim,
+          nextRun,
+          cancel,
+          ...deleted.map((put): Change => ({ ...put, type: 'delete', at: 300, revision: 4 })),
+          { ...claim, at: 320, revision: 5 },
+        ],
+        [{ ...working, keepsJobsMs: 400 }, startAt(startedAt)],
+      );
+
+    expect(rulesAfterDeleting([claim, cancel], 620)).toEqual([]);
+    expect(rulesAfterDeleting([claim, cancel], 820)).toEqual(['progress']);
+    expect(rulesAfterDeleting([claim], 620)).toEqual(['progress']);
+  });
+
   it('reports an empty poll only if the job had been due for longer than the bound', () => {
     const poll = emptyPollAt(500);
     expect(rulesBroken('delayed/0000000000000005/j', ...poll)).toEqual(['poll']);

@@ -149,6 +149,9 @@ class ProgressChecker {
     if (change.key === 'workers/limits' && change.type === 'put') this.#restartBufferedWaits();
     const claimed = change.version === 1 && /^active\/([^/]+)$/.exec(change.key)?.[1];
     if (claimed) this.#claimed.push(decodeURIComponent(claimed));
+    // A canceled job can finish without starting. Its next run has the same id, but has not waited yet.
+    const canceled = change.type === 'delete' && /^cancel\/([^/]+)$/.exec(change.key)?.[1];
+    if (canceled) this.#waits.delete(decodeURIComponent(canceled));
     this.#permits.delete(change.key);
     if (!/^(keepers|permits)\//.test(change.key) || change.type !== 'put') return;
     const { holder } = JSON.parse(change.value) as { readonly holder: { readonly name: string } };
