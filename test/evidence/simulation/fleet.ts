@@ -182,20 +182,24 @@ export class FleetRun {
     const { hasResyncs, hasPoisonJobs, maxJobMs } = this.#options;
     const runtime = new (hasResyncs ? ProcessRuntime : RuntimeWithoutResyncs)(peer.runtime, random.split(0));
     const writer = new HistoryWriter(name, { now: this.#now, write: (entry) => this.#entries.push(entry) });
+    const conclave = Conclave.over(peer.transport, {
+      runtime,
+      sessionTtlMs: this.#plan.ttlMs,
+      holder: name,
+      process: { host: name, pid: 1 },
+      mayBeRejected: this.#plan.faults.some((fault) => fault.do === 'deny'),
+      ...(peer.thread && { keepAlive: 'thread', startThread: peer.thread.start.bind(peer.thread) }),
+    });
+    // No public signal marks the moment at which `shutdown` stops draining and starts to close.
+    const { closing } = Conclave.contextOf(conclave);
+    closing.addEventListener('abort', () => this.#record(peer, { what: 'close' }));
     return {
       name,
       random,
       maxJobMs,
       queues: this.#queues,
       signal: this.#quiet.signal,
-      conclave: Conclave.over(peer.transport, {
-        runtime,
-        sessionTtlMs: this.#plan.ttlMs,
-        holder: name,
-        process: { host: name, pid: 1 },
-        mayBeRejected: this.#plan.faults.some((fault) => fault.do === 'deny'),
-        ...(peer.thread && { keepAlive: 'thread', startThread: peer.thread.start.bind(peer.thread) }),
-      }),
+      conclave,
       pause: (ms) => sleep(runtime, ms),
       sleep: (ms, signal) => sleep(runtime, ms, { signal }),
       call: (...args) => writer.call(...args),

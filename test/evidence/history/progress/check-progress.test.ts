@@ -137,6 +137,24 @@ describe('checkProgress', () => {
     expect(rulesBroken('delayed/00000000000001f0/j', ...poll)).toEqual([]);
   });
 
+  it('allows for the rate ticket of a closing process that has not exited yet', () => {
+    const rulesWithTicketOf = (name: string, freeUntil: number): string[] =>
+      checkMinute(
+        [
+          putOf('ready/0/1-0/j', {}),
+          putOf('keepers/1-1', { holder: { name: 'closing' } }, 2),
+          putOf('keepers/2-1', { holder: { name: 'running' } }, 3),
+          putOf('rate/1-2', { holder: { name } }, 4),
+        ],
+        [{ at: 1, client: 'closing', what: 'close' }, working, startAt(freeUntil)],
+        { rate: { max: 1, perMs: 300 } },
+      );
+
+    expect(rulesWithTicketOf('closing', 1_000)).toEqual([]);
+    expect(rulesWithTicketOf('closing', 1_100)).toEqual(['progress']);
+    expect(rulesWithTicketOf('running', 200)).toEqual(['progress']);
+  });
+
   it('excuses an empty poll only while its process observes the rate ticket of an exited process', () => {
     const crash: ProgressEvent = { at: 1, client: 'exited', what: 'crash', forMs: 0 };
     const rulesWithTicketOf = (name: string, weight: number, ...pollsAt: readonly number[]): string[] =>

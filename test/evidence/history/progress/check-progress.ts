@@ -25,8 +25,11 @@ export type WorkerEvent = { readonly queue: string; readonly worker: string } & 
   | { readonly what: 'stopping' | 'found nothing' }
 );
 
-/** What happens to a process. */
-export type ProcessEvent = { readonly what: 'exit' } | { readonly what: Disturbance; readonly forMs: number };
+/** What happens to a process. After `close`, it waits for its running handlers before it exits. */
+export type ProcessEvent =
+  | { readonly what: 'close' }
+  | { readonly what: 'exit' }
+  | { readonly what: Disturbance; readonly forMs: number };
 
 export type ProgressEvent = { readonly at: number; readonly client: string } & (WorkerEvent | ProcessEvent);
 
@@ -168,8 +171,9 @@ class ProgressChecker {
   applyEvent(event: ProgressEvent): void {
     if ('worker' in event) return this.#applyToWorker(event);
     const { at, client, what } = event;
+    if (what === 'close') return this.#leftTickets.markLeft(client);
     if (what === 'exit' || what === 'crash') {
-      this.#leftTickets.markExited(client);
+      this.#leftTickets.markLeft(client);
       for (const [name, worker] of this.#workers) if (worker.client === client) this.#workers.delete(name);
     }
     if (what !== 'exit' || this.#members.has(client)) this.#tokenOwner = 'exited';
@@ -276,12 +280,13 @@ class ProgressChecker {
    */
   #excusedMs(id: string, job: StoredJob): number {
     const denials = [...this.#absences.values()].filter(({ what }) => what === 'denial');
+    const tokenOwner = this.#leftTickets.hasAnyOf(this.#members) ? 'exited' : this.#tokenOwner;
     return (
       this.#absences.size * idleStallMs +
       denials.length * recoveryMs('denial', this.#history) +
       (this.#suspects.has(id, job) ? suspectMs : 0) +
       Math.max(0, ...this.#workersOf(job).map(({ keepsJobsMs }) => keepsJobsMs)) +
-      lateTokensMs(this.#limits.of(undefined).rate, this.#tokenOwner)
+      lateTokensMs(this.#limits.of(undefined).rate, tokenOwner)
     );
   }
 

@@ -9,10 +9,10 @@ interface RateTicket {
   readonly observedAt: Map<string, number>;
 }
 
-/** The rate tickets of exited processes. Another process must observe one before it may use its tokens. */
+/** The rate tickets of closing or exited processes. Another process must observe one before using its tokens. */
 export class LeftTickets {
   readonly #tickets = new Map<string, RateTicket>();
-  readonly #exited = new Set<string>();
+  readonly #leavers = new Set<string>();
 
   /** @param change has a key without the queue's prefix */
   apply({ type, key, value }: Change): void {
@@ -23,8 +23,14 @@ export class LeftTickets {
     this.#tickets.set(key, { owner: holder.name, weight, observedAt });
   }
 
-  markExited(client: string): void {
-    this.#exited.add(client);
+  /** Records that a process no longer removes the tickets of its used tokens. */
+  markLeft(client: string): void {
+    this.#leavers.add(client);
+  }
+
+  /** Checks whether one of `clients` has left a ticket that still exists. */
+  hasAnyOf(clients: ReadonlySet<string>): boolean {
+    return [...this.#tickets.values()].some(({ owner }) => this.#leavers.has(owner) && clients.has(owner));
   }
 
   /**
@@ -35,7 +41,7 @@ export class LeftTickets {
   observe(client: string, { rate, starts }: ScopeView, wallNow: number): boolean {
     let withheld = 0;
     for (const { owner, weight, observedAt } of this.#tickets.values()) {
-      if (!this.#exited.has(owner)) continue;
+      if (!this.#leavers.has(owner)) continue;
       const since = observedAt.get(client) ?? wallNow;
       observedAt.set(client, since);
       if (wallNow < since + lateTokensMs(rate, 'exited')) withheld += weight;
