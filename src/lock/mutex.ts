@@ -108,7 +108,7 @@ export class Mutex extends Lock<Hold> {
   }
 
   /**
-   * Ends the reservation of `owner`, whichever process made it.
+   * Ends the reservation of `owner`, whichever process made it. Like a release, it works until `close` has finished.
    *
    * @returns true if this call ended it, or false if the owner had none, for example because it expired
    * @throws UnavailableError, in which case nothing was changed

@@ -22,6 +22,7 @@ import { commitExactlyOnce, removeAllExactlyOnce } from '../core/commit/exactly-
 import { writeInOrder } from '../core/commit/write-in-order.js';
 import type { ClientContext } from '../core/context/client-context.js';
 import { perClient } from '../core/context/per-client.js';
+import type { QueuedCall } from '../core/context/with-store-timeout.js';
 import { withLeaseCapacity } from '../core/session/lease-pool.js';
 import { encodeReservation, reservationOwner } from '../core/wait-queue/ticket-value.js';
 import type { WaitQueue } from '../core/wait-queue/wait-queue.js';
@@ -81,7 +82,8 @@ export class Reservations {
     if (fencingToken !== undefined) checkInt64(fencingToken, `${what}: fencingToken`);
     if (this.#waitQueue.delay)
       throw new TypeError(`${what} does not support lockDelayMs. Omit it, and add the delay to ttlMs.`);
-    return this.#update(what, options, async (holder, signal) => {
+    const call = { what, signal: checkSignal(options, what) };
+    return this.#update(call, async (holder, signal) => {
       if (holder && this.#ownerOf(holder) !== owner) return undefined;
       if (fencingToken !== undefined && holder?.createRevision !== fencingToken) return undefined;
       // Both writes share a request slot, because a short lease would expire while its ticket waits behind a burst.
@@ -93,9 +95,16 @@ export class Reservations {
     const what = `${this.#waitQueue.title}: unreserve`;
     checkOptions(options, ['signal'], what);
     encodeName(owner, `${what}: owner`);
-    return this.#update(what, options, async (holder, signal) => {
+    // Like a release, this is cleanup, so a callback that `close` has aborted must be able to call it.
+    const call = { what, signal: checkSignal(options, what), outlastsClose: true };
+    return this.#update(call, async (holder, signal) => {
       if (!holder || this.#ownerOf(holder) !== owner) return false;
-      const removal = { if: [isUnchanged(holder)], then: [remove(holder.key)], hasSessionReceipt: true };
+      const removal = {
+        if: [isUnchanged(holder)],
+        then: [remove(holder.key)],
+        hasSessionReceipt: true,
+        outlastsClose: true,
+      };
       if (!(await removeAllExactlyOnce(this.#client, removal, signal))) throw tryAgain;
       this.#revokeUnused(holder.lease);
       return true;
@@ -111,12 +120,11 @@ export class Reservations {
 
   /** Calls `change` with the holder, after the earlier calls for this mutex, until it meets no conflict. */
   #update<T extends Reservation | boolean | undefined>(
-    what: string,
-    options: AbortOptions,
+    options: Omit<QueuedCall, 'key'>,
     change: (holder: KeyValue | undefined, signal: AbortSignal) => Promise<T>,
   ): Promise<T> {
     const client = this.#client;
-    const call = { key: this.#waitQueue.prefix, what, signal: checkSignal(options, what) };
+    const call = { ...options, key: this.#waitQueue.prefix };
     return pendingCalls(client).use(call.key, noCalls, (pending) => {
       const position = pending.count;
       pending.count++;

@@ -1,5 +1,6 @@
+import { once } from 'node:events';
 import { describe, expect, it } from 'vitest';
-import { type ReserveOptions, toText } from '../../src/index.js';
+import { type Conclave, type ReserveOptions, toText } from '../../src/index.js';
 import type { TxnOp } from '../../src/store/model/operations.js';
 import { World } from '../../src/testing/index.js';
 import { mentioning } from '../support/mentioning.js';
@@ -403,5 +404,68 @@ describe('faults in the requests of a reservation', () => {
     expect(await reserving).toMatchObject({ name: cause === 'close' ? 'ClosedError' : 'AbortError' });
     await world.advance(100);
     expect(await unusedLeases(world)).toEqual([]);
+  });
+});
+
+// client.md: stop-sequence
+describe('while its client is closing, unreserve', () => {
+  /** Runs `cleanUp` in a callback that `close` has aborted. */
+  async function duringClose<T>(world: World, client: Conclave, cleanUp: () => Promise<T>): Promise<T> {
+    let cleaning!: Promise<T>;
+    void outcome(client.mutex('outer').run(({ signal }) => (cleaning = once(signal, 'abort').then(cleanUp))));
+    await world.advance(100);
+    await world.run(client.close());
+    return cleaning;
+  }
+
+  it.each(['dropRequest', 'dropReply'] as const)('determines its outcome after %s', async (fault) => {
+    await using world = await World.open();
+    const { client, here } = await open(world);
+    await here.tryReserve(first);
+
+    const cleanUp = () => (world[fault](client, write), here.unreserve(first.owner));
+
+    expect(await duringClose(world, client, cleanUp)).toBe(true);
+    expect(await ticketsOf(world, 'm')).toEqual([]);
+    expect(await unusedLeases(world)).toEqual([]);
+  });
+
+  it('opens no session to replace a lost one, and spares other owners', async () => {
+    await using world = await World.open();
+    const { client, here } = await open(world);
+    await here.tryReserve(first);
+    let sentBefore = 0;
+    const cleanUp = async () => {
+      await world.expireSession(client);
+      sentBefore = world.calls(client).length;
+      return [
+        await here.unreserve(second.owner),
+        await here.unreserve(first.owner),
+        await outcome(here.tryReserve(first)),
+      ];
+    };
+
+    expect(await duringClose(world, client, cleanUp)).toMatchObject([false, true, { code: 'CLOSED' }]);
+
+    expect(await ticketsOf(world, 'm')).toEqual([]);
+    expect(
+      world
+        .calls(client)
+        .slice(sentBefore)
+        .map(({ method }) => method),
+    ).not.toContain('leaseGrant');
+  });
+
+  it('completes if it was in flight, and is rejected once the client has closed', async () => {
+    await using world = await World.open();
+    const { client, here } = await open(world);
+    await here.tryReserve(first);
+    world.latency(client, { requestMs: 50, replyMs: 50 });
+
+    const unreserving = here.unreserve(first.owner);
+    await world.run(client.close());
+
+    expect(await unreserving).toBe(true);
+    await expect(here.unreserve(first.owner)).rejects.toMatchObject({ code: 'CLOSED' });
   });
 });

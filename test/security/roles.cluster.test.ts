@@ -165,11 +165,11 @@ describe('docs/operations/security.md', () => {
   ])('lets different users of a mutex role reserve, extend and unreserve: %s', async (role, place, given) => {
     const namespace = `reserve-${role}`;
     const readwrite = given.map((need) => need.replace('<ns>', namespace).replace('<path>', '/reserved'));
-    const asNewUser = async <T>(use: (mutex: Mutex) => Promise<T>): Promise<T> => {
+    const asNewUser = async <T>(use: (mutex: Mutex, conclave: Conclave) => Promise<T>): Promise<T> => {
       const user = `user${++users}`;
       await etcd.user(user, { readwrite });
       await using conclave = await etcd.as(user, { namespace });
-      return await use(conclave.mutex(place));
+      return await use(conclave.mutex(place), conclave);
     };
     const options = { owner: 'run-7', ttlMs: 600_000 };
 
@@ -180,6 +180,13 @@ describe('docs/operations/security.md', () => {
       expect(await mutex.unreserve('run-7')).toBe(true);
       expect(await mutex.tryAcquire()).toBeDefined();
     });
+    for (const hasSession of [true, false]) {
+      expect(await asNewUser((mutex) => mutex.tryReserve(options))).toBeDefined();
+      await asNewUser(async (mutex, conclave) => {
+        if (hasSession) await mutex.tryAcquire();
+        expect(await Promise.all([mutex.unreserve('run-7'), conclave.close()])).toEqual([true, undefined]);
+      });
+    }
   });
 
   it('lists the prefixes of every feature that accepts a path', () => {

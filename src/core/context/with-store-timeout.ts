@@ -11,6 +11,8 @@ interface TimedCall extends AbortOptions {
   readonly what: string;
   /** See `Backlog.runCallback`. @default true */
   readonly waitsForCallbacks?: boolean;
+  /** If true, the call works until `close` has finished, so that an aborted callback can clean up. @default false */
+  readonly outlastsClose?: boolean;
 }
 
 export interface QueuedCall extends TimedCall {
@@ -66,13 +68,13 @@ export function newBacklog({ store }: ClientContext): Backlog {
 }
 
 async function runTimed<T>(
-  { runtime, store, closing }: ClientContext,
+  { runtime, store, closing, closed }: ClientContext,
   backlog: Backlog,
-  { what, signal, waitsForCallbacks = true }: TimedCall,
+  { what, signal, waitsForCallbacks = true, outlastsClose }: TimedCall,
   work: TimedWork<T>,
 ): Promise<T> {
   const wait = Wait.start(runtime, { signal }, what);
-  wait.abortOn(closing);
+  wait.abortOn(outlastsClose ? closed : closing);
   let remove = (): void => {};
   try {
     return await new Promise<T>((resolve, reject) => {
