@@ -6,8 +6,9 @@ import type { Link } from '../base/linked-list.js';
 import { serializable } from '../base/serializable.js';
 import { Wait, type WaitOptions } from '../base/wait.js';
 import type { ClientContext } from '../core/context/client-context.js';
+import { giveUpAfterLoss, runAwaited } from '../core/context/drain.js';
 import type { Dependent } from '../core/session/session-monitor.js';
-import { enclosingCallbacks } from '../core/session/tasks.js';
+import { enclosingCallbacks, reprieve, type Task } from '../core/session/tasks.js';
 import type { ArrivalOptions, BarrierOptions } from './round/options.js';
 import { type BarrierProgress, observeProgress } from './round/progress.js';
 import { type Barrier, defineBarrier, joinRound, leaveTogether, type TrippedParty } from './round/round.js';
@@ -83,8 +84,9 @@ export class DoubleBarrier {
     const { client } = this.#barrier;
     // Start the callback in the same turn in which the party enters, so that `close` knows about it.
     const { running } = await joinRound(this.#barrier, options, (party) => ({
-      running: client.runCallback(
-        () => new BarrierEntry(this.#barrier, party).during(work, options.signal),
+      running: runAwaited(
+        client,
+        (task) => new BarrierEntry(this.#barrier, party).during(task, work, options.signal),
         this.#barrier.keys.title,
       ),
     }));
@@ -211,9 +213,11 @@ export class BarrierEntry implements AsyncDisposable {
    * @param signal aborts the wait for the other parties
    */
   async during<T>(
+    task: Task,
     work: (entry: BarrierEntry) => T | Promise<T>,
     signal: AbortSignal | undefined,
   ): Promise<T> {
+    giveUpAfterLoss(this.#barrier.client, task, { signal: this.#stopped });
     let result: T;
     try {
       result = await work(this);
@@ -240,6 +244,7 @@ export class BarrierEntry implements AsyncDisposable {
   }
 
   async #stop(reason: Error): Promise<void> {
+    if (!this.#stopped.aborted) reprieve(this.#owners);
     this.#stopped.abort(reason);
     await Promise.race([this.#barrier.client.tasks.untilUnused(this.#owners), untilAborted(this.#left)]);
     await this[Symbol.asyncDispose]();

@@ -6,7 +6,7 @@ import type { Reporter } from '../base/reporter.js';
 import { keepProcessAlive, type Runtime } from '../base/runtime.js';
 import { checkNumber } from '../base/numbers.js';
 import { checkOptions, checkTimeout } from '../base/wait.js';
-import { type CloseOptions, ClientContext, defaultDrainTimeoutMs } from '../core/context/client-context.js';
+import { type CloseOptions, ClientContext } from '../core/context/client-context.js';
 import { Deduplicator } from '../core/commit/deduplicator.js';
 import {
   forceRelease,
@@ -24,15 +24,11 @@ import { KeepAliveThread } from '../core/session/keep-alive-thread.js';
 import { keysPerLeaseWithUser } from '../core/session/lease-pool.js';
 import type { StartThread } from '../core/session/thread-protocol.js';
 import type { Session } from '../core/session/session.js';
+import { defaultDrainTimeoutMs } from '../core/session/stop-sequence.js';
 import type { TicketInfo } from '../core/wait-queue/ticket-value.js';
 import { Store } from '../store/store.js';
 import type { Transport } from '../store/transport.js';
-import {
-  abortTimeoutMs,
-  checkShutdownOptions,
-  ClientDrain,
-  type ShutdownOptions,
-} from './shutdown/shutdown.js';
+import { checkShutdownOptions, ClientDrain, type ShutdownOptions } from './shutdown/shutdown.js';
 import { shutdownOnSignals, type SignalShutdownOptions } from './shutdown/signals.js';
 import { Primitives } from './primitives.js';
 
@@ -280,6 +276,9 @@ export class Conclave extends Primitives implements AsyncDisposable {
    * 3. The client closes. Callbacks that are still running are named in a process warning, aborted, and given
    *    another 5 s to return.
    *
+   * The call does not wait for a callback that was given up earlier, after a time limit, a loss or the stop of its
+   * own call. Such a callback keeps its valid holds until the lease expires.
+   *
    * Holds from `acquire`, `campaign` and `receive` have no callback, so they are released in step 3 without
    * delaying it. To wait for the code that uses them, return its promise from `onDrain`.
    *
@@ -336,8 +335,7 @@ export class Conclave extends Primitives implements AsyncDisposable {
     checkOptions(options, ['drainTimeoutMs'], 'close');
     if (!this.#drain) return this.#close(options);
     const { drainTimeoutMs = Infinity } = options;
-    const close = (): Promise<void> => this.#close({ drainTimeoutMs: abortTimeoutMs });
-    return this.#drain.finish(checkTimeout(drainTimeoutMs, 'drainTimeoutMs'), close);
+    return this.#drain.finish(checkTimeout(drainTimeoutMs, 'drainTimeoutMs'), (each) => this.#close(each));
   }
 
   #close(options: CloseOptions): Promise<void> {

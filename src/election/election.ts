@@ -148,8 +148,8 @@ export class Election {
    * `work` has finished.
    *
    * When `signal` aborts, `leadership.signal` aborts with the same reason while this process is still the
-   * leader. The promise resolves when `work` finishes or `drainTimeoutMs` elapses. If `work` is still running
-   * at that point, leadership is released when it finishes.
+   * leader. The promise resolves when `work` finishes or is given up (see `drainTimeoutMs`). In the second
+   * case, leadership is released when `work` finishes.
    *
    * @example
    * await election.lead(async ({ signal }) => {

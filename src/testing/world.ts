@@ -1,8 +1,12 @@
+import { untilAborted } from '../base/cancellation.js';
 import { warnOfTimestamp } from '../base/numbers.js';
 import { sleep } from '../base/runtime.js';
+import { settledWithin } from '../base/wait.js';
 import { Conclave, type ConclaveOptions } from '../client/conclave.js';
 import { type Probe, probes } from '../base/probes.js';
 import { lockObservers } from '../core/hold/lock-observer.js';
+import { defaultDrainTimeoutMs } from '../core/session/stop-sequence.js';
+import { reprieve } from '../core/session/tasks.js';
 import { Engine } from '../transport/memory/engine.js';
 import { MemoryTransport } from '../transport/memory/transport.js';
 import { loadCronParser } from '../queue/schedule/cron.js';
@@ -408,7 +412,7 @@ export class World extends Faults implements AsyncDisposable {
     this.mend();
     const isLiving = ({ activity }: Peer): boolean => activity !== 'crashed';
     const living = [...this.clients].filter(([, peer]) => isLiving(peer));
-    await this.run(Promise.all(living.map(([client]) => client.close())), { limitMs: closeLimitMs });
+    await this.run(Promise.all(living.map(([client]) => closeAndWait(client))), { limitMs: closeLimitMs });
     await Promise.all(this.peers.filter(isLiving).map(({ transport }) => transport.close()));
     await this.store.close();
     const leaks = await this.#leaks();
@@ -439,6 +443,16 @@ export class World extends Faults implements AsyncDisposable {
     }
     return leaks;
   }
+}
+
+/** Unlike `close`, also waits for callbacks that were given up, because one that is merely slow is not a leak. */
+async function closeAndWait(client: Conclave): Promise<void> {
+  const { tasks, runtime, closed } = Conclave.contextOf(client);
+  const givenUp = closed.aborted ? [] : tasks.givenUp();
+  if (givenUp.length === 0) return client.close();
+  reprieve(givenUp);
+  const ending = Promise.all(givenUp.map(({ ended }) => untilAborted(ended)));
+  await Promise.all([client.close(), settledWithin(runtime, ending, defaultDrainTimeoutMs)]);
 }
 
 /** @throws TypeError, RangeError for an invalid promise or limit, such as a function that was not called */

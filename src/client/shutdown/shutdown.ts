@@ -1,7 +1,8 @@
-import { Cancellation } from '../../base/cancellation.js';
+import { Cancellation, whenAborted } from '../../base/cancellation.js';
 import { systemRuntime } from '../../base/runtime.js';
 import { checkOptions, checkTimeout, raceSignal } from '../../base/wait.js';
-import { type ClientContext, defaultDrainTimeoutMs } from '../../core/context/client-context.js';
+import type { ClientContext, CloseOptions } from '../../core/context/client-context.js';
+import { defaultDrainTimeoutMs, StopSequence, stopTimes } from '../../core/session/stop-sequence.js';
 import { warnOfExitBefore } from './exit.js';
 import { untilServersClose } from './servers.js';
 
@@ -17,9 +18,6 @@ export interface ShutdownOptions {
 }
 
 export const shutdownOptions: readonly (keyof ShutdownOptions)[] = ['drainTimeoutMs', 'onDrain'];
-
-/** How long callbacks that were aborted at the drain timeout have to return and release their holds. */
-export const abortTimeoutMs = 5_000;
 
 /** @throws TypeError, RangeError */
 export function checkShutdownOptions(options: ShutdownOptions, what: string): void {
@@ -56,9 +54,10 @@ export class ClientDrain {
 
   /**
    * Calls `close` when no callback is running, or when the timeout of any caller has elapsed. The last check
-   * and the call share a turn, because a callback that started in between would be interrupted.
+   * and the call share a turn, because a callback that started in between would be interrupted. `close` aborts
+   * the remaining callbacks, and so runs the rest of the sequence.
    */
-  async finish(timeoutMs: number, close: () => Promise<void>): Promise<void> {
+  async finish(timeoutMs: number, close: (options: CloseOptions) => Promise<void>): Promise<void> {
     const client = this.#client;
     const ended = this.#ended;
     const timeOut = (): void => {
@@ -66,14 +65,15 @@ export class ClientDrain {
       if (running.length > 0 && !ended.aborted) client.reporter.warn(timeoutMessage(running, timeoutMs));
       ended.abort(undefined);
     };
-    const timer =
-      timeoutMs === Infinity ? undefined : client.runtime.setTimer(timeoutMs, timeOut, { isLimit: true });
+    const times = stopTimes.shutdown(timeoutMs);
+    const sequence = new StopSequence(client.runtime, times);
+    whenAborted(sequence.aborted, timeOut);
     // Check only after waiting, because an `onDrain` may still be added in the turn of this call.
     do await raceSignal(client.tasks.untilCallbacksEnd(), ended).catch(() => {});
     while (!ended.aborted && client.tasks.runningCallbacks().length > 0);
-    timer?.cancel();
+    sequence.end();
     ended.abort(undefined);
-    return close();
+    return close({ drainTimeoutMs: times.cleanupMs });
   }
 
   /** @throws the first error of an `onDrain` */

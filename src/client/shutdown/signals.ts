@@ -8,9 +8,10 @@ import type { Reporter } from '../../base/reporter.js';
 import { sleep, systemRuntime } from '../../base/runtime.js';
 import { checkOptions, Wait } from '../../base/wait.js';
 import { warnOnce } from '../../base/warnings.js';
-import { type ClientContext, defaultDrainTimeoutMs } from '../../core/context/client-context.js';
+import type { ClientContext } from '../../core/context/client-context.js';
+import { abortTimeoutMs, defaultDrainTimeoutMs } from '../../core/session/stop-sequence.js';
 import { surviveClosedErrors } from './exit.js';
-import { abortTimeoutMs, checkShutdownOptions, type ShutdownOptions, shutdownOptions } from './shutdown.js';
+import { checkShutdownOptions, type ShutdownOptions, shutdownOptions } from './shutdown.js';
 
 export interface SignalShutdownOptions extends ShutdownOptions {
   /**

@@ -1,7 +1,10 @@
-import { type Signal, whenAborted } from '../../base/cancellation.js';
+// Starts the `StopSequence` of a callback when its long-running call is stopped, or when it loses its hold.
+import { type Signal, untilAborted, whenAborted } from '../../base/cancellation.js';
 import { isConclaveError } from '../../base/errors.js';
-import { checkTimeout, raceSignal, settledWithin } from '../../base/wait.js';
-import { type ClientContext, defaultDrainTimeoutMs } from './client-context.js';
+import { checkTimeout, raceSignal } from '../../base/wait.js';
+import { defaultDrainTimeoutMs, StopSequence, stopTimes } from '../session/stop-sequence.js';
+import { enclosingCallbacks, giveUp, type Task } from '../session/tasks.js';
+import type { ClientContext } from './client-context.js';
 
 /** The options that decide how a long-running call stops. */
 export interface DrainOptions {
@@ -29,7 +32,7 @@ export interface StopSignals {
   readonly outlastsClose: boolean;
 }
 
-/** Decides when a long-running call that was stopped interrupts its callbacks, and how long it waits. */
+/** Runs and stops the callbacks of one long-running call. */
 export class CallbackDrain implements StopSignals {
   readonly stopping: AbortSignal;
   readonly ending: AbortSignal;
@@ -59,9 +62,17 @@ export class CallbackDrain implements StopSignals {
     });
   }
 
+  /** Runs one of the call's callbacks. See `ClientContext.runCallback`. */
+  run<T>(start: (task: Task) => Promise<T>, title: string | undefined): Promise<T> {
+    return this.#client.runCallback((task) => {
+      task.signal = this.ending;
+      return start(task);
+    }, title);
+  }
+
   /**
-   * Waits for the callbacks after `stopping` has aborted, and interrupts those that are still running when
-   * the time is up. A shutdown has its own time limit, which replaces the default of the call.
+   * Runs the rest of the sequence after `stopping` has aborted, until the callbacks have finished or the client
+   * has closed. A shutdown has its own time limit, which replaces the default of the call.
    */
   async wait(finished: Promise<unknown>): Promise<void> {
     const client = this.#client;
@@ -71,17 +82,52 @@ export class CallbackDrain implements StopSignals {
     const interrupt = (): void => this.#interrupt();
     const forgetClient = whenAborted(client.drained, interrupt);
     const forgetCaller = signal && !drain ? whenAborted(signal, interrupt) : undefined;
-    const draining = raceSignal(finished, client.closed);
-    if (drainTimeoutMs === Infinity) await draining.catch(() => {});
-    else await settledWithin(client.runtime, draining, drainTimeoutMs);
+    const times = stopTimes[this.ending.aborted ? 'abort' : 'drain'](drainTimeoutMs);
+    const sequence = new StopSequence(client.runtime, times);
+    whenAborted(sequence.aborted, interrupt);
+    await sequence.race(raceSignal(finished, client.closed)).catch(() => {});
     forgetClient();
     forgetCaller?.();
     interrupt();
+    // A shutdown or `close` that is already waiting for the callbacks keeps its own time limit.
+    if (!sequence.givenUp.aborted || client.stopping.aborted) return;
+    for (const task of client.tasks.abortedCallbacks()) if (task.signal === this.ending) giveUp(task);
   }
 
   #interrupt(): void {
     this.#endingController.abort(this.stopping.reason);
   }
+}
+
+/**
+ * Runs the callback of a call such as `run`, which its caller awaits. It is part of the enclosing callback, so it
+ * is given up with that one, unless it starts later. See `ClientContext.runCallback`.
+ */
+export function runAwaited<T>(
+  client: ClientContext,
+  start: (task: Task) => Promise<T>,
+  title: string,
+): Promise<T> {
+  const outer = enclosingCallbacks().at(-1)?.givenUp;
+  return client.runCallback((task) => {
+    if (outer?.aborted === false) task.ended.whenAborted(outer.whenAborted(() => giveUp(task)));
+    return start(task);
+  }, title);
+}
+
+/** Gives up a callback that is still running `cleanupMs` after `signal` has reported the loss of its hold. */
+export function giveUpAfterLoss(
+  client: ClientContext,
+  task: Task,
+  { signal, cleanupMs = defaultDrainTimeoutMs }: { signal: Signal; cleanupMs?: number | undefined },
+): void {
+  task.signal ??= signal;
+  whenAborted(signal, () => {
+    if (!isConclaveError(signal.reason, 'HOLD_LOST', 'SESSION_LOST', 'CONFLICT')) return;
+    const sequence = new StopSequence(client.runtime, stopTimes.abort(cleanupMs));
+    whenAborted(sequence.givenUp, () => giveUp(task));
+    void sequence.race(raceSignal(untilAborted(task.ended), client.closed)).catch(() => {});
+  });
 }
 
 /** Checks whether a callback threw because it reacted to `stopping`, or because its client is closing. */

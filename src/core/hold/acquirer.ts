@@ -5,10 +5,13 @@ import { nameCall } from '../../base/name-call.js';
 import { noResponse, Wait, type WaitOptions, withOwnSignal } from '../../base/wait.js';
 import { isSpaceExceeded } from '../../store/request/outcome.js';
 import type { ClientContext } from '../context/client-context.js';
+import { giveUpAfterLoss, runAwaited } from '../context/drain.js';
 import { bypassSeat, type LocalQueue, type LocalSeat, type LocalWait } from '../context/local-queue.js';
 import { limitAttempt, sessionForWait } from '../context/with-wait.js';
 import { withLeaseCapacity } from '../session/lease-pool.js';
 import type { Session } from '../session/session.js';
+import { defaultDrainTimeoutMs } from '../session/stop-sequence.js';
+import type { Task } from '../session/tasks.js';
 import { untilAdmitted } from '../wait-queue/until-admitted.js';
 import { createTicket, createUnlessDelayed } from '../wait-queue/create-ticket.js';
 import { leaveWaitQueue, removeTicket, requeueTicket } from '../wait-queue/remove-ticket.js';
@@ -214,9 +217,16 @@ export class Acquirer {
     // `close` stops holds asynchronously, and a callback must not start in the meantime.
     const { closing } = this.client;
     if (closing.aborted) hold.interrupt(closing.reason);
-    // An internal lock, as in `once`, proves that it lasted with a guarded write.
-    const start = (callback: typeof work): Promise<T> =>
-      this.client.runCallback(() => hold.runAndRelease(callback, { needsNoProof: !this.#lock }), hold.title);
+    const start = (callback: typeof work): Promise<T> => {
+      const run = (task: Task): Promise<T> => {
+        // A holder that exceeds `maxHoldMs` is promised the safety margin, which grows with the TTL.
+        const cleanupMs = Math.max(defaultDrainTimeoutMs, hold.session.marginMs);
+        giveUpAfterLoss(this.client, task, { signal: hold.stopped, cleanupMs });
+        // An internal lock, as in `once`, proves that it lasted with a guarded write.
+        return hold.runAndRelease(callback, { needsNoProof: !this.#lock });
+      };
+      return runAwaited(this.client, run, hold.title);
+    };
     if (hold.isHeld()) return start(work);
     // The session has come into doubt since the grant, so the callback waits for a renewal.
     const wait = Wait.resume(this.client.runtime, options, this.#what, calledAt);

@@ -21,7 +21,7 @@ import type { StopSignals } from '../context/drain.js';
 import type { RoleLease } from '../session/role-lease.js';
 import type { Dependent } from '../session/session-monitor.js';
 import type { Session } from '../session/session.js';
-import { enclosingCallbacks, type Task } from '../session/tasks.js';
+import { enclosingCallbacks, reprieve, type Task } from '../session/tasks.js';
 import type { TicketMessages } from '../session/ticket-messages.js';
 import type { TicketSpec } from '../wait-queue/ticket.js';
 import type { Grant } from './grant.js';
@@ -158,6 +158,7 @@ export class Hold implements AsyncDisposable {
         key,
         createRevision: this.fencingToken,
         owners: () => this.#owners,
+        isReleasing: () => this.#releasing !== undefined,
         stop: (reason) => this.#stop(reason),
         sessionLost: (error) => this.#lose(error),
         keyGone: () => this.keyGone(key),
@@ -547,6 +548,9 @@ export class Hold implements AsyncDisposable {
   }
 
   async #stop(reason: Error): Promise<void> {
+    // No callback sees the signal of the library's own holds, such as the permit of a job.
+    const isWatched = this.#body !== undefined || this.grant.ticket.request.lock !== undefined;
+    if (isWatched && !this.#stopped.aborted) reprieve(this.#owners);
     if (!this.#stopSignals?.outlastsClose) this.requestStop(reason);
     if (this.#body) await this.#body.catch(() => {});
     else await Promise.race([this.session.options.tasks?.untilUnused(this.#owners), this.#untilReleased()]);

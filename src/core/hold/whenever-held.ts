@@ -1,13 +1,15 @@
 import type { CallMonitor } from '../../base/call-failures.js';
 import { inOwnContext } from '../../base/callback-context.js';
+import { abortOn, Cancellation, untilAborted } from '../../base/cancellation.js';
 import { isConclaveError } from '../../base/errors.js';
 import { sleep } from '../../base/runtime.js';
 import { checkTimeout, raceSignal, Wait } from '../../base/wait.js';
 import { isAwaitingCredentials } from '../../store/request/rejections.js';
 import { restartDelayMs } from '../../store/request/retry.js';
 import type { ClientContext } from '../context/client-context.js';
-import { checkDrainOptions, CallbackDrain, isCausedByDrain } from '../context/drain.js';
+import { checkDrainOptions, CallbackDrain, giveUpAfterLoss, isCausedByDrain } from '../context/drain.js';
 import { mayPass } from '../context/long-running.js';
+import type { Task } from '../session/tasks.js';
 import type { Hold } from './hold.js';
 
 /** Options for methods that run a callback whenever a resource is held. */
@@ -23,7 +25,8 @@ export interface WheneverHeldOptions {
    */
   readonly drain?: boolean | undefined;
   /**
-   * How long to wait for the callback to finish after the call is stopped, in milliseconds.
+   * How long to wait for the callback to finish after the call is stopped, in milliseconds. With `drain: true`, a
+   * callback that is then aborted gets as long again to clean up, but at most 5 s.
    *
    * @default 10000, or the limit of `Conclave.shutdown` if that stops the call
    */
@@ -52,8 +55,10 @@ export interface WheneverHeldParts<H extends Hold> {
    * @default only permanent errors, such as a revoked permission, are final
    */
   readonly isFinal?: (error: unknown) => boolean;
-  /** If true, the call waits for a callback beyond `drainTimeoutMs`, until `close` finishes. @default false */
+  /** If true, the call waits for a callback that it has given up, until `close` finishes. @default false */
   readonly awaitsCallback?: boolean;
+  /** Called when the callback of a stopped call has finished or is given up, whatever `awaitsCallback` is. */
+  readonly onStopped?: () => void;
   /** If true, the call keeps running during a shutdown, until the client closes. @default false */
   readonly outlastsDrain?: boolean;
 }
@@ -85,8 +90,8 @@ export function checkWheneverHeld(work: unknown, options: WheneverHeldOptions, w
  * `work` returns. It never runs `work` concurrently with itself, and releases only after `work` has finished.
  *
  * When `signal` aborts or a shutdown starts, `work` is signaled to stop while the hold is still valid. The
- * promise resolves when `work` finishes or `drainTimeoutMs` elapses. If `work` is still running at that point,
- * the hold is released when it finishes.
+ * promise resolves when `work` finishes or is given up. In the second case, the hold is released when `work`
+ * finishes.
  *
  * @throws the error thrown by `work`, unless `onError` is set; ClosedError; AuthError; SessionLostError if
  *   the context is bound to a single session; any error that `isFinal` matches
@@ -97,7 +102,7 @@ export async function wheneverHeld<H extends Hold>(
   options: WheneverHeldOptions,
 ): Promise<void> {
   const { title, monitor, acquire, isFinal = () => false } = parts;
-  const { signal, pauseMs = 1_000, onError } = options;
+  const { signal, pauseMs = 1_000, drainTimeoutMs, onError } = options;
   const clientStop = parts.outlastsDrain ? client.closing : client.stopping;
   client.closing.throwIfAborted();
   if (signal?.aborted || clientStop.aborted) return;
@@ -123,7 +128,7 @@ export async function wheneverHeld<H extends Hold>(
         return backOff(minBackoffMs, { error });
       });
       if (!hold) continue;
-      const outcome = await runWhileHeld(client, hold, { ...parts, onError }, drain);
+      const outcome = await runWhileHeld(client, hold, { ...parts, drainTimeoutMs, onError }, drain);
       if (typeof outcome === 'string') {
         failures = 0;
         await (outcome === 'done'
@@ -149,18 +154,23 @@ async function runWhileHeld<H extends Hold>(
     title,
     work,
     awaitsCallback,
+    onStopped,
     outlastsDrain,
+    drainTimeoutMs,
     onError,
-  }: WheneverHeldParts<H> & Pick<WheneverHeldOptions, 'onError'>,
+  }: WheneverHeldParts<H> & Pick<WheneverHeldOptions, 'drainTimeoutMs' | 'onError'>,
   drain: CallbackDrain,
 ): Promise<HoldOutcome> {
   let outcome: HoldOutcome = 'done';
   const callback = (): unknown => inOwnContext(() => work(hold));
-  const finished = client
-    .runCallback(
-      () => hold.runAndRelease(callback, { stop: drain, defersRelease: true, needsNoProof: true }),
-      outlastsDrain ? undefined : title,
-    )
+  const givenUp = new Cancellation();
+  const run = (task: Task): Promise<unknown> => {
+    abortOn(givenUp, [task.givenUp]);
+    giveUpAfterLoss(client, task, { signal: hold.stopped, cleanupMs: drainTimeoutMs });
+    return hold.runAndRelease(callback, { stop: drain, defersRelease: true, needsNoProof: true });
+  };
+  const finished = drain
+    .run(run, outlastsDrain ? undefined : title)
     .catch((error: unknown) => {
       const isDraining = drain.outlastsClose || client.isShutdown(drain.stopping.reason);
       const isExpected =
@@ -184,7 +194,8 @@ async function runWhileHeld<H extends Hold>(
     await raceSignal(finished, drain.stopping);
   } catch {
     // A callback that outlasts the drain releases its hold when it returns.
-    await drain.wait(finished);
+    await drain.wait(Promise.race([finished, untilAborted(givenUp)]));
+    onStopped?.();
     if (awaitsCallback) await raceSignal(finished, client.closed).catch(() => {});
   }
   return outcome;

@@ -27,6 +27,8 @@ export interface Dependent {
   readonly createRevision: bigint;
   /** Returns the callbacks that `stop` waits for, however long they run. @default none */
   owners?(): readonly Task[];
+  /** Checks whether the release has started, so that no owner delays it. @default false */
+  isReleasing?(): boolean;
   /** Asks the dependent to stop. Resolves once its key has been released, and never rejects. */
   stop(reason: Error): Promise<void>;
   /** Called synchronously when the session is lost. */

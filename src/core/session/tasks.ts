@@ -1,9 +1,9 @@
 import { CallbackContext } from '../../base/callback-context.js';
-import { Cancellation, untilAborted } from '../../base/cancellation.js';
+import { Cancellation, type Signal, untilAborted, whenAborted } from '../../base/cancellation.js';
 import { weakMemo } from '../../base/collections.js';
 import { LinkedList } from '../../base/linked-list.js';
 import type { Runtime } from '../../base/runtime.js';
-import { settledWithin } from '../../base/wait.js';
+import { StopSequence, stopTimes } from './stop-sequence.js';
 
 /** Work that `close` waits for: a user's callback, or the library's own work, such as a pending release. */
 export interface Task {
@@ -13,6 +13,12 @@ export interface Task {
   readonly ended: Cancellation;
   /** Aborts with `ended`, or later if the task ended without waiting for its callback. */
   returned: Cancellation;
+  /** Aborts at the last step of a `StopSequence`. Nothing waits for the task from then on. */
+  readonly givenUp: Cancellation;
+  /** Set if `close` waits for the holds of this task although it was given up. */
+  isReprieved: boolean;
+  /** Aborts when the callback is told to abandon its work. */
+  signal: Signal | undefined;
   readonly isListener?: boolean;
 }
 
@@ -27,13 +33,30 @@ export function enclosingCallbacks(): readonly Task[] {
   return tasks.at(-1)?.title === undefined ? [] : tasks;
 }
 
-/** Lets the calling task end before its callback does. The callback keeps its holds until `running` settles. */
+/** Stops waiting for a user's callback, which keeps its holds until it returns. */
+export function giveUp(task: Task): void {
+  if (task.title !== undefined && !task.returned.aborted) task.givenUp.abort(undefined);
+}
+
+/** Gives up the calling callback once its task has done the rest of its work, such as settling the job. */
 export function detachCallback(running: Promise<unknown>): void {
   const task = tasksInContext.around().at(-1);
   if (!task) return;
   const returned = new Cancellation();
   void Promise.allSettled([running, untilAborted(task.returned)]).then(() => returned.abort(undefined));
   task.returned = returned;
+  const forget = whenAborted(task.ended, () => giveUp(task));
+  running.then(forget, forget);
+}
+
+/** Makes `close` wait for the holds of these callbacks, even if they were given up. */
+export function reprieve(tasks: readonly Task[]): void {
+  for (const task of tasks) task.isReprieved = true;
+}
+
+/** Checks whether `close` leaves a hold with these owners to expire, without waiting for its release. */
+export function isLeftToExpire(owners: readonly Task[]): boolean {
+  return owners.some((task) => task.givenUp.aborted && !task.isReprieved && !task.returned.aborted);
 }
 
 /**
@@ -41,7 +64,10 @@ export function detachCallback(running: Promise<unknown>): void {
  *
  * 1. Any callback may rely on any hold, so every hold stays for as long as `close` waits for callbacks.
  * 2. After that, a hold stays for as long as one of its owners runs. Its owners are the callbacks in which
- *    it was acquired. An owner that outlasts the wait is late, called `close`, or belongs to another client.
+ *    it was acquired. An owner that outlasts the wait is late, was given up, called `close`, or belongs to
+ *    another client.
+ * 3. `close` waits for such a hold until its timeout, but not if an owner was given up. That owner is reprieved
+ *    if it may still react: `close` has aborted a signal that it had not seen abort, or it called `close`.
  */
 export class Tasks {
   /** Aborts when `close` stops waiting for callbacks. */
@@ -61,10 +87,10 @@ export class Tasks {
   }
 
   /** Calls `start` as a task, which ends when the returned promise settles. */
-  run<T>(start: () => Promise<T>, title?: string): Promise<T> {
+  run<T>(start: (task: Task) => Promise<T>, title?: string): Promise<T> {
     const ended = new Cancellation();
-    const task: Task = { title, client: this, ended, returned: ended };
-    const work = this.#start(task, start);
+    const task = this.#newTask(title, ended);
+    const work = this.#start(task, () => start(task));
     const onEnd = (): void => ended.abort(undefined);
     work.then(onEnd, onEnd);
     return work;
@@ -72,8 +98,12 @@ export class Tasks {
 
   /** Calls a user's listener as a task. It runs under no hold, so calling `close` ends the task too. */
   runListener(listener: () => unknown, title: string, ended: Cancellation): unknown {
-    const task: Task = { title, client: this, ended, returned: ended, isListener: true };
-    return this.#start(task, listener);
+    return this.#start({ ...this.#newTask(title, ended), isListener: true }, listener);
+  }
+
+  #newTask(title: string | undefined, ended: Cancellation): Task {
+    const givenUp = new Cancellation();
+    return { title, client: this, ended, returned: ended, givenUp, isReprieved: false, signal: undefined };
   }
 
   #start<T>(task: Task, start: () => T): T {
@@ -87,9 +117,9 @@ export class Tasks {
     return this.#running.links().map(({ value }) => value);
   }
 
-  /** Resolves when the task has ended or is itself waiting for `close`. */
+  /** Resolves when the task has ended, is given up, or is itself waiting for `close`. */
   untilDone(task: Task): Promise<void> {
-    return Promise.race([task.ended, this.#calledClose(task)].map(untilAborted));
+    return Promise.race([task.ended, task.givenUp, this.#calledClose(task)].map(untilAborted));
   }
 
   /** Returns the titles of the callbacks for which `untilCallbacksEnd` is waiting. */
@@ -97,7 +127,17 @@ export class Tasks {
     return this.#callbacks().flatMap(({ title }) => title ?? []);
   }
 
-  /** Resolves when no callback of a user is running, except for those that are waiting for `close`. */
+  /** Returns the callbacks that have been aborted, and for which `untilCallbacksEnd` is still waiting. */
+  abortedCallbacks(): Task[] {
+    return this.#callbacks().filter(({ signal }) => signal?.aborted);
+  }
+
+  /** Returns the running tasks that were given up, including those of the children. */
+  givenUp(): Task[] {
+    return this.#tree().flatMap((tasks) => tasks.own().filter(({ givenUp }) => givenUp.aborted));
+  }
+
+  /** Resolves when no callback of a user is running, unless it was given up or is waiting for `close`. */
   async untilCallbacksEnd(): Promise<void> {
     this.exemptCallers();
     while (this.#callbacks().length > 0)
@@ -110,6 +150,7 @@ export class Tasks {
       if (task.isListener && this.#includes(task)) task.ended.abort(undefined);
     const callers = tasksInContext.around().filter((task) => this.#includes(task));
     for (const task of callers) for (const tasks of this.#tree()) tasks.#calledClose(task).abort(undefined);
+    reprieve(callers);
     return callers;
   }
 
@@ -125,7 +166,8 @@ export class Tasks {
   /** Waits for the callbacks on behalf of `close`, and then aborts `waitEnded`, in the children too. */
   async waitForCallbacks(runtime: Runtime, timeoutMs: number): Promise<void> {
     const ending = this.untilCallbacksEnd();
-    if (this.#callbacks().length > 0) await settledWithin(runtime, ending, timeoutMs);
+    if (this.#callbacks().length > 0)
+      await new StopSequence(runtime, stopTimes.abort(timeoutMs)).race(ending).catch(() => {});
     for (const tasks of this.#tree()) tasks.waitEnded.abort(undefined);
   }
 
@@ -145,7 +187,9 @@ export class Tasks {
   #callbacks(): Task[] {
     return this.#tree()
       .flatMap((tasks) => tasks.own())
-      .filter((task) => task.title !== undefined && !this.#calledClose(task).aborted);
+      .filter(
+        (task) => task.title !== undefined && !task.givenUp.aborted && !this.#calledClose(task).aborted,
+      );
   }
 
   #includes(task: Task): boolean {

@@ -1,12 +1,13 @@
 import { Inject } from '@nestjs/common';
+import type { Signal } from '../../base/cancellation.js';
 import type { Conclave, Hold } from '../../index.js';
 import { type DecoratedMethod, prototypesOf } from './method.js';
 
 /** The application that a decorated instance belongs to. A process can run several applications. */
 export interface Owner {
   readonly conclave: Conclave;
-  /** Makes a shutdown wait for `work`. */
-  track<T>(title: string, work: Promise<T>): Promise<T>;
+  /** Makes a shutdown wait for `work`, until `givenUp` aborts. */
+  track<T>(title: string, work: Promise<T>, givenUp: Signal): Promise<T>;
   /** Runs the body of a `@Locked` method, and aborts `hold.signal` if a drain times out in the meantime. */
   whileHeld<T>(hold: Hold, body: () => Promise<T>): Promise<T>;
   /**

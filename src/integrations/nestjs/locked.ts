@@ -1,7 +1,9 @@
 import { inspect } from 'node:util';
 import { callbackStorage } from '../../base/callback-context.js';
+import { abortOn, Cancellation } from '../../base/cancellation.js';
 import { checkPositiveDuration } from '../../base/numbers.js';
 import { checkOptions, checkTimeout } from '../../base/wait.js';
+import { enclosingCallbacks } from '../../core/session/tasks.js';
 import type { AcquireOptions, Hold, LockOptions } from '../../index.js';
 import { injectOwner, type Owned, ownerOf } from './binding.js';
 import { handlersOf } from './handler.js';
@@ -67,10 +69,15 @@ export function Locked(
         typeof lockNames === 'string'
           ? conclave.mutex(lockNames, lockOptions)
           : conclave.multiLock(lockNames, lockOptions);
-      const work = (hold: Hold): unknown =>
-        owner.whileHeld(hold, () => holds.run(hold, async () => await body.apply(this, args)));
+      const givenUp = new Cancellation();
+      const work = (hold: Hold): unknown => {
+        const task = enclosingCallbacks().at(-1);
+        if (task) abortOn(givenUp, [task.givenUp]);
+        return owner.whileHeld(hold, () => holds.run(hold, async () => await body.apply(this, args)));
+      };
       const signal = this && handlerSignal(this, method, args[0]);
-      return checkResult(method, await owner.track(title, lock.run(work, { timeoutMs, maxHoldMs, signal })));
+      const running = lock.run(work, { timeoutMs, maxHoldMs, signal });
+      return checkResult(method, await owner.track(title, running, givenUp));
     }
     // `@Cron`, `@Post` and `@UseGuards` store their metadata on the function. Copy it, or they would silently
     // do nothing.

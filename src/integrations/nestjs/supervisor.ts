@@ -1,7 +1,9 @@
 import { inspect } from 'node:util';
 import { Logger } from '@nestjs/common';
-import { settledWithin } from '../../base/wait.js';
-import { abortTimeoutMs } from '../../client/shutdown/shutdown.js';
+import { type Signal, whenAborted } from '../../base/cancellation.js';
+import { raceSignal } from '../../base/wait.js';
+import { abortTimeoutMs, StopSequence, stopTimes } from '../../core/session/stop-sequence.js';
+import { enclosingCallbacks, giveUp } from '../../core/session/tasks.js';
 import { ClosedError, Conclave, type Hold } from '../../index.js';
 import type { Owner } from './binding.js';
 import { abandonedSchedules } from './cron-once.js';
@@ -19,7 +21,7 @@ export class HandlerSupervisor implements Owner {
   readonly #logger = new Logger('Conclave');
   readonly #stop = new AbortController();
   readonly #closed = new AbortController();
-  /** The running loops and calls, with their titles. */
+  /** The running loops and calls that have not been given up, with their titles. */
   readonly #running = new Map<Promise<unknown>, string>();
   /** The titles of the handlers that have stopped permanently. */
   readonly #failed = new Set<string>();
@@ -54,9 +56,12 @@ export class HandlerSupervisor implements Owner {
       );
   }
 
-  track<T>(title: string, work: Promise<T>): Promise<T> {
-    this.#running.set(work, title);
-    return work.finally(() => this.#running.delete(work));
+  track<T>(title: string, work: Promise<T>, givenUp?: Signal): Promise<T> {
+    const awaited = raceSignal(work, givenUp);
+    const forget = (): void => void this.#running.delete(awaited);
+    this.#running.set(awaited, title);
+    awaited.then(forget, forget);
+    return work;
   }
 
   whileHeld<T>(hold: Hold, body: () => Promise<T>): Promise<T> {
@@ -117,7 +122,7 @@ export class HandlerSupervisor implements Owner {
         conclave: this.conclave,
         application,
         runtime,
-        call: (hold) => this.track(title, call(hold)),
+        call: (hold) => this.track(title, call(hold), enclosingCallbacks().at(-1)?.givenUp),
         onError: (error, job) => this.#log(job ? `${title}, ${job.label}` : title, error),
       });
       for (const loop of loops) await loop({ signal: AbortSignal.abort(), drainTimeoutMs });
@@ -151,9 +156,13 @@ export class HandlerSupervisor implements Owner {
   /** Stops the loops, which abort the `signal` of their handlers immediately. */
   async #abortWork(): Promise<void> {
     const { runtime, drainTimeoutMs } = this.#options;
+    // It starts before those of the loops, so the warning names the handlers before the loops give them up.
+    const sequence = new StopSequence(runtime, stopTimes.abort(drainTimeoutMs));
+    whenAborted(sequence.givenUp, () =>
+      this.#warnOfTimeout(this.#running.values(), 'and the shutdown continues without it'),
+    );
     this.#stop.abort(new ClosedError(shuttingDown));
-    await settledWithin(runtime, this.#untilCallsEnd(), drainTimeoutMs);
-    this.#warnOfTimeout(this.#running.values(), 'and the shutdown continues without it');
+    await this.#awaitCleanup(sequence, this.#untilCallsEnd());
   }
 
   /**
@@ -167,9 +176,10 @@ export class HandlerSupervisor implements Owner {
     const reason = new ClosedError(shuttingDown);
     const atStart = [...this.#running.keys()];
     this.#drainDeadline = runtime.now() + drainTimeoutMs;
+    const sequence = new StopSequence(runtime, stopTimes.shutdown(drainTimeoutMs));
     this.#stop.abort(reason);
     client.startDrain();
-    await settledWithin(runtime, untilIdle(), drainTimeoutMs);
+    await raceSignal(untilIdle(), sequence.aborted).catch(() => {});
     client.endDrain(reason);
     // Nest may still accept requests, so a call that started during the drain is not overdue. The client's
     // callbacks include such calls.
@@ -177,10 +187,19 @@ export class HandlerSupervisor implements Owner {
       this.#running.size > 0
         ? atStart.flatMap((work) => this.#running.get(work) ?? [])
         : client.tasks.runningCallbacks();
-    if (overdue.length === 0) return;
+    if (overdue.length === 0 || !sequence.aborted.aborted) {
+      sequence.end();
+      return;
+    }
     this.#warnOfTimeout(overdue, 'so it is aborted');
     for (const hold of this.#holds) hold.interrupt(reason);
-    await settledWithin(runtime, untilIdle(), abortTimeoutMs); // cleanup may need the providers
+    await this.#awaitCleanup(sequence, untilIdle()); // cleanup may need the providers
+  }
+
+  /** Waits for `idle`, and then gives up the callbacks that are aborted by now, so that `close` does not wait again. */
+  async #awaitCleanup(sequence: StopSequence, idle: Promise<void>): Promise<void> {
+    const aborted = Conclave.contextOf(this.conclave).tasks.abortedCallbacks();
+    await sequence.race(idle).catch(() => aborted.forEach(giveUp));
   }
 
   #warnOfTimeout(titles: Iterable<string>, consequence: string): void {

@@ -3,7 +3,7 @@ import { Cancellation, whenAborted } from '../../base/cancellation.js';
 import { isConclaveError, WaitTimeoutError } from '../../base/errors.js';
 import type { Runtime, Timer } from '../../base/runtime.js';
 import { type StandardSchema, validateMaybeSync } from '../../base/schema.js';
-import { defaultDrainTimeoutMs } from '../../core/context/client-context.js';
+import { defaultDrainTimeoutMs } from '../../core/session/stop-sequence.js';
 import { get } from '../../store/model/operations.js';
 import type { KeyValue } from '../../store/model/results.js';
 import { type ReadItem, ReadPacer } from '../../store/read/read-pacer.js';

@@ -6,12 +6,12 @@ import { isConclaveError } from '../../base/errors.js';
 import { counted } from '../../base/format.js';
 import { keepProcessAlive } from '../../base/runtime.js';
 import { raceSignal, Wait } from '../../base/wait.js';
-import { defaultDrainTimeoutMs } from '../../core/context/client-context.js';
 import { checkDrainOptions, CallbackDrain, type DrainOptions } from '../../core/context/drain.js';
 import { errorListener } from '../../core/context/error-listener.js';
 import { mayPass, repeatedErrorMs, runMonitored } from '../../core/context/long-running.js';
 import { checkRate, type Rate } from '../../core/rate-tokens/rate.js';
 import type { TokenSupply } from '../../core/rate-tokens/token-supply.js';
+import { defaultDrainTimeoutMs } from '../../core/session/stop-sequence.js';
 import { isSpaceExceeded } from '../../store/request/outcome.js';
 import { isAwaitingCredentials } from '../../store/request/rejections.js';
 import { isUnreachableOrUnknown, retry } from '../../store/request/retry.js';
@@ -86,7 +86,7 @@ export class WorkerSupervisor {
   }
 
   /**
-   * Starts the loops, which must end after `stop` aborts, and waits up to `drainTimeoutMs` for that.
+   * Starts the loops, which must end after `stop` aborts, and waits for that until `drain` gives up.
    *
    * @param concurrency the number of jobs that the loops can run concurrently
    */

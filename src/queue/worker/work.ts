@@ -41,8 +41,9 @@ export interface WorkOptions<T = unknown, Result = unknown> {
   readonly drain?: boolean | undefined;
   /**
    * How long to wait for a handler to stop, in milliseconds, after `signal` aborts or its job is canceled,
-   * lost or timed out. After this time, `work` continues without the handler, or returns. A timed-out job keeps
-   * its group's slot and its `maxRunning` permit during this wait, but for at most 10 s.
+   * lost or timed out. After this time, `work` continues without the handler, or returns. With `drain: true`, it
+   * first aborts the handler, and allows as long again for cleanup, but at most 5 s. A timed-out job keeps its
+   * group's slot and its `maxRunning` permit during the wait, but for at most 10 s.
    *
    * @default 10000, or the limit of `Conclave.shutdown` if that stops the worker
    */

@@ -162,11 +162,11 @@ export async function runJobs(worker: Worker): Promise<void> {
  * - If the job is canceled, lost or timed out, `delivery.signal` aborts, and the handler has `graceMs` to finish.
  */
 async function runAndSettle(worker: Worker, delivery: Delivery, onHandled: () => void): Promise<void> {
-  const { context, supervisor, handler } = worker;
+  const { supervisor, handler } = worker;
   const run = (): unknown => inOwnContext(() => handler(delivery));
   const handling = { stop: supervisor.drain, graceMs: supervisor.drainTimeoutMs, onHandled };
   // `onError` is called before the callback ends, so that a drain cannot finish in between.
-  await context.client.runCallback(
+  await supervisor.drain.run(
     () =>
       delivery.handle(run, handling).then(
         (problem) => {

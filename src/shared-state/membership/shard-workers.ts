@@ -1,5 +1,6 @@
 import * as asyncMutex from 'async-mutex';
 import type { CallMonitor } from '../../base/call-failures.js';
+import { Cancellation, untilAborted } from '../../base/cancellation.js';
 import { settledWithin } from '../../base/wait.js';
 import type { ClientContext } from '../../core/context/client-context.js';
 import { Acquirer } from '../../core/hold/acquirer.js';
@@ -34,7 +35,7 @@ export class ShardWorkers {
   readonly #options: ShardWorkersOptions;
   readonly #spec: TicketSpec;
   readonly #requestSlots = new asyncMutex.Semaphore(maxRequestSlots);
-  readonly #running = new Map<number, { readonly stop: AbortController; readonly ended: Promise<void> }>();
+  readonly #running = new Map<number, { readonly stop: AbortController; readonly stopped: Cancellation }>();
   #wanted: ReadonlySet<number> = new Set();
 
   constructor(client: ClientContext, layout: ShardsLayout, options: ShardWorkersOptions) {
@@ -57,24 +58,26 @@ export class ShardWorkers {
     for (const shard of shards) if (!this.#running.has(shard)) this.#start(shard);
   }
 
-  /** Resolves when all work has finished. Never rejects. */
-  async ended(): Promise<void> {
-    await Promise.all([...this.#running.values()].map(({ ended }) => ended));
+  /** Resolves when all work has finished or is given up. Never rejects. */
+  async stopped(): Promise<void> {
+    await Promise.all([...this.#running.values()].map(({ stopped }) => untilAborted(stopped)));
   }
 
   #start(shard: number): void {
     const stop = new AbortController();
-    const ended = this.#run(shard, stop.signal)
+    const stopped = new Cancellation();
+    void this.#run(shard, stop.signal, () => stopped.abort(undefined))
       .catch((error: unknown) => this.#options.onFailed(error))
       .then(() => {
         this.#running.delete(shard);
+        stopped.abort(undefined);
         // The shard was assigned to this member again while its work was still stopping.
         if (stop.signal.aborted && this.#wanted.has(shard)) this.#start(shard);
       });
-    this.#running.set(shard, { stop, ended });
+    this.#running.set(shard, { stop, stopped });
   }
 
-  async #run(shard: number, signal: AbortSignal): Promise<void> {
+  async #run(shard: number, signal: AbortSignal, onStopped: () => void): Promise<void> {
     const { work, monitor } = this.#options;
     const waitQueue = this.#layout.waitQueueOf(shard);
     const title = `shard ${shard}: ${waitQueue.title}`;
@@ -96,7 +99,7 @@ export class ShardWorkers {
     await wheneverHeld(
       this.#client,
       // The next run on this shard must not start while its work is still running.
-      { title, monitor, acquire, work: (hold) => work(shard, hold), awaitsCallback: true },
+      { title, monitor, acquire, work: (hold) => work(shard, hold), awaitsCallback: true, onStopped },
       { ...this.#options, signal },
     );
   }

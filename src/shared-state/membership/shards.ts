@@ -108,8 +108,8 @@ export class Shards<Membership extends ShardMember = ShardMember> {
    *
    * With `drain: true`, a handover or a stop aborts only `hold.stopping` at first. Otherwise, when `signal`
    * aborts, every `hold.signal` aborts with the same reason while the shards are still held.
-   * The call resolves when all work has finished, or after `drainTimeoutMs`. Work that is still running at
-   * that point releases its shard when it finishes.
+   * The call resolves when all work has finished or is given up (see `drainTimeoutMs`). Work that was given up
+   * releases its shard when it finishes.
    *
    * @example
    * await group.shards(16).run(async (shard, { signal }) => {
@@ -251,7 +251,7 @@ export class Shards<Membership extends ShardMember = ShardMember> {
     forgetLeft();
     forgetShutdown();
     const drain = new CallbackDrain(client, controller.signal, { ...options, callbacks: 'endless' });
-    await drain.wait(Promise.all([participating, workers.ended()]));
+    await Promise.all([drain.wait(participating), workers.stopped()]);
     if (failure) throw failure.error;
   }
 

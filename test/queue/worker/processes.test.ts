@@ -5,7 +5,7 @@ import { Grace } from '../../../src/queue/worker/processes/grace.js';
 import { inherited, inheritedText } from '../../../src/queue/worker/processes/node-options.js';
 import { packError, unpackError } from '../../../src/queue/worker/processes/packed-error.js';
 import { ProgressReporter } from '../../../src/queue/worker/processes/child/progress-reporter.js';
-import { abortTimeoutMs } from '../../../src/client/shutdown/shutdown.js';
+import { abortTimeoutMs } from '../../../src/core/session/stop-sequence.js';
 import { World } from '../../../src/testing/index.js';
 
 it.each([

@@ -1,7 +1,7 @@
 import { inOwnContext } from '../../../base/callback-context.js';
 import { abortOn, Cancellation, whenAborted } from '../../../base/cancellation.js';
-import { raceWithGrace } from '../../../base/wait.js';
 import { isCausedByDrain } from '../../../core/context/drain.js';
+import { StopSequence, stopTimes } from '../../../core/session/stop-sequence.js';
 import { detachCallback } from '../../../core/session/tasks.js';
 import type { QueueContext } from '../../model/context.js';
 import type { Delivery } from '../delivery.js';
@@ -62,12 +62,11 @@ export async function runBatch(deliveries: readonly Delivery[], run: BatchRun): 
     await handler(deliveries, { signal: stopped.signal, stopping: stopping.signal });
     return undefined;
   };
-  const grace = { signal: unwanted, graceMs: supervisor.drainTimeoutMs };
   const running = inOwnContext(call);
-  const failure = await raceWithGrace(context.client.runtime, running, grace).catch((error: unknown) => ({
-    error,
-  }));
-  if (unwanted.aborted) detachCallback(running);
+  const times = stopTimes.abort(supervisor.drainTimeoutMs);
+  const sequence = new StopSequence(context.client.runtime, times, unwanted);
+  const failure = await sequence.race(running).catch((error: unknown) => ({ error }));
+  if (sequence.givenUp.aborted) detachCallback(running);
   for (const unsubscribe of unsubscribes) unsubscribe();
   // As in `work`, a handler is expected to throw once it has been signaled to stop.
   const isExpected = stopped.aborted || isCausedByDrain(failure?.error, drain.stopping);

@@ -184,7 +184,7 @@ class BatchWorker {
     const { handler } = this.#settings;
     const run = { context: this.#context, supervisor: this.#supervisor, handler, onHandled };
     // One callback covers all jobs, so that `close` does not wait for any of them if the handler calls it.
-    const batch = client.runCallback(() => runBatch(deliveries, run), this.#supervisor.title);
+    const batch = this.#supervisor.drain.run(() => runBatch(deliveries, run), this.#supervisor.title);
     this.#batches.add(batch);
     void batch.then(() => this.#batches.delete(batch));
   }

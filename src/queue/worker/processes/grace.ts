@@ -1,7 +1,8 @@
 import { whenAborted } from '../../../base/cancellation.js';
 import type { Timer } from '../../../base/runtime.js';
-import { type ClientContext, defaultDrainTimeoutMs } from '../../../core/context/client-context.js';
+import type { ClientContext } from '../../../core/context/client-context.js';
 import type { DrainOptions } from '../../../core/context/drain.js';
+import { defaultDrainTimeoutMs } from '../../../core/session/stop-sequence.js';
 
 /**
  * The longest grace period after the drain of a shutdown. The client closes 5 s after that drain, and the job
