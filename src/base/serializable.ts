@@ -13,6 +13,18 @@ export function serializable<T extends object>(value: T): T {
   return value;
 }
 
+/** Like `serializable`, but takes some fields from `replacements`, without calling their getters. */
+export function serializableAs(value: object, replacements: () => object): void {
+  const toJSON = (): unknown => {
+    const fields = {
+      ...Object.getOwnPropertyDescriptors(value),
+      ...Object.getOwnPropertyDescriptors(replacements()),
+    };
+    return toJsonFields(Object.defineProperties({}, fields));
+  };
+  Object.defineProperty(value, 'toJSON', hidden(toJSON));
+}
+
 /** Applies `serializable` to all parts of an etcd response that have a bigint field. */
 export function serializableResponse<T extends object>(response: T): T {
   let hasBigint = false;
@@ -48,13 +60,17 @@ const jsonForInspect = hidden(function (this: { toJSON(): object }): object {
 });
 
 const fieldsAsJson = hidden(function toJSON(this: object): object {
+  return toJsonFields(this);
+});
+
+function toJsonFields(value: object): object {
   const convert = (part: unknown): unknown =>
     // An application that has given bigints a `toJSON` keeps its own format.
     typeof part === 'bigint' && !('toJSON' in BigInt.prototype) ? String(part) : part;
-  if (Array.isArray(this)) return this.map(convert);
-  const fields = Object.fromEntries(Object.entries(this).map(([name, part]) => [name, convert(part)]));
-  return this instanceof Error ? errorWith({ ...fields, message: this.message }, this) : fields;
-});
+  if (Array.isArray(value)) return value.map(convert);
+  const fields = Object.fromEntries(Object.entries(value).map(([name, part]) => [name, convert(part)]));
+  return value instanceof Error ? errorWith({ ...fields, message: value.message }, value) : fields;
+}
 
 /** A replacer receives the result of `toJSON`, so the result is still a map for a replacer that converts maps. */
 const entriesAsJson = hidden(function toJSON(this: ReadonlyMap<string, unknown>): object {

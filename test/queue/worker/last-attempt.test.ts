@@ -1,6 +1,7 @@
 import { once } from 'node:events';
+import { inspect } from 'node:util';
 import { describe, expect, expectTypeOf, it } from 'vitest';
-import type { Conclave, Delivery, ProcessDelivery } from '../../../src/index.js';
+import type { BatchContext, Conclave, Delivery, ProcessDelivery } from '../../../src/index.js';
 import { World } from '../../../src/testing/index.js';
 
 it.each(['work', 'workBatches', 'onError'])('%s sees one last attempt after a lost worker', async (where) => {
@@ -105,44 +106,85 @@ describe('a final-failure hook', () => {
 
 describe.each(['work', 'workBatches', 'receive'])('a last attempt under %s during a shutdown', (method) => {
   const declined = new Error('declined');
-  type Attempt = (job: Delivery, hook: () => unknown, shutDown: () => unknown) => unknown;
+  const fail = (): never => {
+    throw declined;
+  };
+  type Attempt = (job: Delivery, shutDown: () => Conclave) => unknown;
+  const died = { seen: ['attempt 1 is last'], failures: 1 };
+  const returned = { seen: ['not last', 'attempt 1 is last'], failures: 1 };
+  const retried = { seen: ['not last', 'attempt 2 is last'], failures: 2 };
+  const waitThen = (signal: AbortSignal, shutDown: () => unknown) => {
+    const waiting = once(new EventTarget(), 'never', { signal });
+    shutDown();
+    return waiting;
+  };
 
-  it.each<[string, Attempt, string[], number]>([
+  it.each<[string, Attempt, typeof died]>([
+    ['never uses stopping', (_, shutDown) => (shutDown(), fail()), died],
     [
-      'stops early',
-      (job, hook, shutDown) => (shutDown(), hook(), Promise.reject(job.stopping.reason)),
-      ['not last', 'attempt 1 is last'],
-      1,
+      'has passed throwIfAborted',
+      (job, shutDown) => (job.stopping.throwIfAborted(), shutDown(), fail()),
+      died,
     ],
     [
-      'reads the flag and fails',
-      (_, hook, shutDown) => (shutDown(), hook(), Promise.reject(declined)),
-      ['not last', 'attempt 2 is last'],
-      2,
+      'sees that stopping has aborted, and continues',
+      (job, shutDown) => (shutDown(), job.stopping.aborted && fail()),
+      died,
     ],
     [
-      'reads the flag and calls retry',
-      (job, hook, shutDown) => (shutDown(), hook(), job.retry({ error: declined })),
-      ['not last', 'attempt 2 is last'],
-      2,
+      'logs the job',
+      (job, shutDown) => (shutDown(), JSON.stringify({ job }), inspect([job, job.stopping]), fail()),
+      died,
     ],
     [
-      'is still recording an earlier failure',
-      (_, hook, shutDown) => (hook(), shutDown(), Promise.reject(declined)),
-      ['attempt 1 is last'],
-      1,
+      'ends with throwIfAborted',
+      (job, shutDown) => {
+        shutDown();
+        job.stopping.throwIfAborted();
+      },
+      returned,
     ],
-    ['fails without reading the flag', (_, __, shutDown) => (shutDown(), Promise.reject(declined)), [], 1],
-  ])('ends as the flag said if it %s', async (_, attempt, expected, failures) => {
+    [
+      'ends with a destructured stopping',
+      ({ stopping }, shutDown) => {
+        shutDown();
+        stopping.throwIfAborted();
+      },
+      returned,
+    ],
+    ['throws the reason', (job, shutDown) => (shutDown(), Promise.reject(job.stopping.reason)), returned],
+    ['passes stopping to a wait', (job, shutDown) => waitThen(job.stopping, shutDown), returned],
+    [
+      'passes it to AbortSignal.any',
+      (job, shutDown) => waitThen(AbortSignal.any([job.stopping]), shutDown),
+      returned,
+    ],
+    [
+      'replaces the abort with its own error',
+      (job, shutDown) => waitThen(job.stopping, shutDown).catch(fail),
+      retried,
+    ],
+    [
+      'watches conclave.stopping instead',
+      (_, shutDown) => shutDown().stopping.throwIfAborted(),
+      { seen: ['attempt 1 is last', 'attempt 1 is last'], failures: 1 },
+    ],
+  ])('whose handler %s', async (_, attempt, expected) => {
     await using world = await World.open();
     const client = await world.client();
     const [queue, next] = [client.queue('q'), (await world.client()).queue('q')];
     await queue.enqueue(1, { id: 'a', attempts: 1 });
     const seen: string[] = [];
-    const hook = (job: Delivery) =>
-      seen.push(job.isLastAttempt ? `attempt ${job.attempt} is last` : 'not last');
-    const shutDown = () => void client.shutdown({ onDrain: () => world.sleep(client, 100) });
-    const handler = async (job: Delivery) => attempt(job, () => hook(job), shutDown);
+    const shutDown = () => (void client.shutdown({ onDrain: () => world.sleep(client, 100) }), client);
+    const withHook = (body: Attempt) => async (job: Delivery) => {
+      try {
+        await body(job, shutDown);
+      } catch (error) {
+        seen.push(job.isLastAttempt ? `attempt ${job.attempt} is last` : 'not last');
+        throw error;
+      }
+    };
+    const handler = withHook(attempt);
 
     if (method === 'work') void queue.work(handler, { onError() {} });
     else if (method === 'workBatches') void queue.workBatches(([job]) => handler(job!), { onError() {} });
@@ -151,11 +193,39 @@ describe.each(['work', 'workBatches', 'receive'])('a last attempt under %s durin
       await handler(job).catch((error: unknown) => (error === declined ? job.retry({ error }) : undefined));
     }
     await world.advance(200);
-    void next.work((job) => (hook(job), Promise.reject(declined)), { onError() {} });
+    void next.work(withHook(fail), { onError() {} });
     await world.advance(5_000);
 
-    expect(seen).toEqual(expected);
-    expect(await next.get('a')).toMatchObject({ state: 'dead', errors: { length: failures } });
+    expect(seen).toEqual(expected.seen);
+    expect(await next.get('a')).toMatchObject({ state: 'dead', errors: { length: expected.failures } });
+  });
+});
+
+it.each<[string, (first: Delivery, batch: BatchContext) => AbortSignal, boolean]>([
+  ["the batch's stopping", (_, batch) => batch.stopping, false],
+  ["another job's stopping", (first) => first.stopping, false],
+  ['the cancel of another job', (first) => first.stopping, true],
+])('after %s has interrupted a batch', async (_, signalOf, isLast) => {
+  await using world = await World.open();
+  const client = await world.client();
+  const queue = client.queue('q', { attempts: 1 });
+  await queue.enqueueAll(['a', 'b'].map((id) => ({ id, value: id })));
+  let seen: boolean | undefined;
+  void queue.workBatches(
+    ([first, second], batch) =>
+      world
+        .sleep(client, 5_000, { signal: signalOf(first!, batch) })
+        .finally(() => (seen = second!.isLastAttempt)),
+    { onError() {} },
+  );
+  await world.advance(100);
+
+  if (isLast) await queue.cancel('a');
+  await world.run(client.shutdown());
+
+  expect(seen).toBe(isLast);
+  expect(await (await world.client()).queue('q').get('b')).toMatchObject({
+    state: isLast ? 'dead' : 'ready',
   });
 });
 

@@ -488,16 +488,44 @@ describe('during a drain, a handler in a child process', () => {
     expect(await other.queue('q').waitFor('long')).toMatchObject({ result: [false, 'CLOSED'] });
   });
 
+  const interrupted = (signal = 'delivery.stopping'): string => `try { ${signal}.throwIfAborted() } catch {}`;
+  const logs = `JSON.stringify({ delivery }); (await import('node:util')).inspect(delivery);`;
+
   it.each([
-    ['reads isLastAttempt', 'delivery.isLastAttempt', 'false', 0],
-    ['does not read isLastAttempt', '"unread"', 'unread', 1],
-  ])('fails its last attempt as it expects if it %s', async (_, flag, message, dead) => {
+    ['reads isLastAttempt', 'throw new Error(delivery.isLastAttempt)', 'true', 1],
+    [
+      'logs and copies its job',
+      `${logs} Object.entries(delivery); throw new Error({ ...delivery }.isLastAttempt)`,
+      'true',
+      1,
+    ],
+    [
+      'logs its job after an interruption',
+      `${interrupted()} ${logs} throw new Error(delivery.toJSON().isLastAttempt)`,
+      'false',
+      1,
+    ],
+    [
+      'reads isLastAttempt after an interruption',
+      `${interrupted('({ ...delivery }).stopping')} throw new Error(delivery.isLastAttempt)`,
+      'false',
+      0,
+    ],
+  ])('fails its last attempt if it %s', async (_, code, message, dead) => {
     const { queue, startJob, stop, working, errors } = await start({ drain: true, ...forever });
-    await startJob(`${until('stopping')} throw new Error(${flag})`);
+    await startJob(`${until('stopping')} ${code}`);
     stop.abort();
     await working;
     expect(errors).toMatchObject([{ message }]);
     expect(await queue.inspect()).toMatchObject({ dead });
+  });
+
+  it('may clean up after the drain timeout of its worker', async () => {
+    const { queue, startJob, stop, working } = await start({ drain: true, drainTimeoutMs: 2_000 });
+    await startJob(`${until('signal')} ${pause(20)} return 'rolled back'`);
+    stop.abort();
+    await working;
+    expect(await queue.get('long')).toMatchObject({ result: 'rolled back' });
   });
 
   it("may finish after the worker's own drain timeout while the shutdown waits", async () => {

@@ -6,6 +6,7 @@ import { detachCallback } from '../../../core/session/tasks.js';
 import type { QueueContext } from '../../model/context.js';
 import type { Delivery } from '../delivery.js';
 import { FailJob } from '../fail-job.js';
+import { StopDetector } from '../stop-detector.js';
 import type { WorkerSupervisor } from '../supervisor.js';
 
 /** The second argument of a batch handler. */
@@ -49,8 +50,9 @@ export async function runBatch(deliveries: readonly Delivery[], run: BatchRun): 
   const outcome = new Promise<Failure | undefined>((resolve) => {
     finish = resolve;
   });
+  const stopDetector = new StopDetector();
   // The attempts start before the handler does, because it may settle a job immediately.
-  const settled = deliveries.map((delivery) => handleJob(delivery, outcome, supervisor));
+  const settled = deliveries.map((delivery) => handleJob(delivery, outcome, { supervisor, stopDetector }));
 
   const stopped = new Cancellation();
   const stopping = new Cancellation();
@@ -59,7 +61,10 @@ export async function runBatch(deliveries: readonly Delivery[], run: BatchRun): 
     abortOn(stopping, [drain.stopping, stopped]),
   ];
   const call = async (): Promise<undefined> => {
-    await handler(deliveries, { signal: stopped.signal, stopping: stopping.signal });
+    await handler(deliveries, {
+      signal: stopped.signal,
+      stopping: stopDetector.observe(stopping.signal, stopped),
+    });
     return undefined;
   };
   const running = inOwnContext(call);
@@ -86,7 +91,7 @@ interface Failure {
 async function handleJob(
   delivery: Delivery,
   outcome: Promise<Failure | undefined>,
-  supervisor: WorkerSupervisor,
+  { supervisor, stopDetector }: Pick<BatchRun, 'supervisor'> & { readonly stopDetector: StopDetector },
 ): Promise<void> {
   let failure: Failure | undefined;
   const awaitBatch = async (): Promise<void> => {
@@ -95,7 +100,12 @@ async function handleJob(
     if (failure && !isSettledByHandler) throw failure.error;
   };
   try {
-    const handling = { stop: supervisor.drain, graceMs: supervisor.drainTimeoutMs, onHandled: () => {} };
+    const handling = {
+      stop: supervisor.drain,
+      graceMs: supervisor.drainTimeoutMs,
+      onHandled: () => {},
+      stopDetector,
+    };
     const problem = await delivery.handle(awaitBatch, handling);
     if (!problem) return;
     // The error of the batch is reported once, unless it is this job's own timeout.

@@ -3,9 +3,10 @@ import { inOwnContext } from '../../../../base/callback-context.js';
 import { Cancellation } from '../../../../base/cancellation.js';
 import { HoldLostError } from '../../../../base/errors.js';
 import { systemRuntime } from '../../../../base/runtime.js';
-import { inspectedAs, serializable, serializableResponse } from '../../../../base/serializable.js';
+import { inspectedAs, serializableAs, serializableResponse } from '../../../../base/serializable.js';
 import { isCausedByDrain } from '../../../../core/context/drain.js';
 import type { Compare } from '../../../../store/model/operations.js';
+import { StopDetector } from '../../stop-detector.js';
 import type { IpcChannel } from '../channel.js';
 import { packError } from '../packed-error.js';
 import { type PackedJson, packJson } from '../packed-json.js';
@@ -25,6 +26,7 @@ export class Attempt {
   readonly #guard: readonly Compare[];
   readonly #stopping = new Cancellation();
   readonly #stopped = new Cancellation();
+  readonly #stopDetector = new StopDetector();
   readonly #steps = new Map<number, () => unknown>();
   readonly #progress = new ProgressReporter<PackedJson>(systemRuntime, (value) =>
     this.#call('progress', value),
@@ -42,7 +44,8 @@ export class Attempt {
 
   async run(handler: ProcessHandler): Promise<PackedJson | 'stopped'> {
     const { id, attempt, key, fencingToken } = this.#job;
-    const delivery = serializable(this.#delivery());
+    const delivery = this.#delivery();
+    serializableAs(delivery, () => ({ isLastAttempt: this.#isLastAttempt }));
     inspectedAs(delivery, { id, attempt, key, fencingToken: String(fencingToken) });
     try {
       return packJson(await inOwnContext(() => handler(delivery)));
@@ -75,22 +78,31 @@ export class Attempt {
     this.#stopping.abort(reason);
   }
 
+  get #isInterrupted(): boolean {
+    return this.#stopped.aborted || this.#stopDetector.isInterrupted;
+  }
+
+  /** Unlike the delivery's getter, this promises no retry, so it suits a log. */
+  get #isLastAttempt(): boolean {
+    return this.#job.isLastAttempt && this.#mayFail && !this.#isInterrupted;
+  }
+
   #delivery(): ProcessDelivery {
     const isCancelled = (): boolean => this.#isCancelled;
     const isLastAttempt = (): boolean => {
-      if (!this.#job.isLastAttempt || !this.#mayFail) return false;
-      if (this.#stopping.aborted && !this.#isFinished) this.#parent.notify('promiseRetry');
-      return !this.#stopping.aborted;
+      if (this.#job.isLastAttempt && this.#isInterrupted && !this.#isFinished)
+        this.#parent.notify('promiseRetry');
+      return this.#isLastAttempt;
     };
     const onSettled = (): void => {
       this.#mayFail = false;
     };
-    const stopping = this.#stopping;
+    const stopping = (): AbortSignal => this.#stopDetector.observe(this.#stopping.signal, this.#stopped);
     return {
       ...this.#job,
       signal: this.#stopped.signal,
       get stopping() {
-        return stopping.signal;
+        return stopping();
       },
       get isCancelled() {
         return isCancelled();
