@@ -12,7 +12,7 @@ import { manual } from '../documents.js';
 import { root } from '../program.js';
 
 /** The releases, oldest first. The README of the fixtures explains how to add one. */
-const commits = ['493d73e', 'eed2243', '5411ad2', '26dedad', '6248ebd'] as const;
+const commits = ['493d73e', 'eed2243', '5411ad2', '26dedad', '6248ebd', '12a7474'] as const;
 
 export const fixtures: string = join(root, 'test/support/fixtures/released');
 
