@@ -1,4 +1,4 @@
-const [version, commit] = ['0.3', '6248ebd'];
+const [version, commit] = ['0.4', '12a7474'];
 
 /** The release with which the benchmarks compare the current code. Its commit is its name in `--peers`. */
 export const previous = { commit, title: `Conclave ${version}` };
