@@ -32,7 +32,7 @@ it('the fleet benchmark runs every kind of fleet in virtual time', async () => {
 });
 
 it('the fleet benchmark runs on etcd, also with all releases on one queue, and on Redis if it is installed', async () => {
-  const peers = 'conclave,conclave+6248ebd+26dedad+5411ad2+eed2243+493d73e,bullmq';
+  const peers = 'conclave,conclave+12a7474+6248ebd+26dedad+5411ad2+eed2243+493d73e,bullmq';
   const [current, mixed, bullmq] = await rowsOf(`${steady} --real --peers ${peers}`);
 
   for (const row of [current, mixed]) expectMeasured(row, ['requests', 'kB', 'srv ms', 'cli ms']);

@@ -53,6 +53,7 @@ describe('the mixed queue workload', () => {
     ['eed2243', 10],
     ['26dedad', 3],
     ['6248ebd', 3],
+    ['12a7474', 3],
   ])('loses no job and claims none twice while %s shares the queue', async (commit, lastSeed) => {
     expect(await survey(mixedQueueOf([commit, 'current']), 1, lastSeed)).toEqual([]);
   });

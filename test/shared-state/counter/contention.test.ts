@@ -88,7 +88,7 @@ describe('a contended counter', () => {
     [
       'beside the released versions',
       128,
-      ['current', 'eed2243', 'current', '5411ad2', 'current', '26dedad', 'current', '6248ebd'],
+      ['eed2243', '5411ad2', '26dedad', '6248ebd', '12a7474'].flatMap((commit) => ['current', commit]),
     ],
   ])('counts a burst exactly %s', async (_, maxTxnOps, versions) => {
     await using world = await World.open({ trace: false });
