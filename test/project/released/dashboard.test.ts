@@ -74,6 +74,16 @@ const addedIn6248ebd = {
   actions: [],
 };
 
+const addedIn12a7474 = {
+  views: [
+    { view: 'line', thing: resource('mutex', 'reserved') },
+    { view: 'queue', thing: jobs, state: 'all', search: 'ann' },
+    { view: 'job', thing: resource('queue', 'options'), id: 'expiring' },
+    { view: 'job', thing: resource('queue', 'dead dependent'), id: 'ship' },
+  ],
+  actions: [],
+};
+
 it.each(releasesSince('eed2243'))(
   'the dashboard keeps the routes, status codes, JSON fields and Prometheus series of %s',
   async (_, release) => {
@@ -110,6 +120,7 @@ async function responsesOf(library: Package, release: Release): Promise<string[]
     ...(release.isAtLeast('5411ad2') ? [addedIn5411ad2] : []),
     ...(release.isAtLeast('26dedad') ? [addedIn26dedad] : []),
     ...(release.isAtLeast('6248ebd') ? [addedIn6248ebd] : []),
+    ...(release.isAtLeast('12a7474') ? [addedIn12a7474] : []),
   ];
   try {
     for (const view of offered.flatMap((each) => each.views))

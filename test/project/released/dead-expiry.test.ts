@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { type Conclave, prefix, type Queue } from '../../../src/index.js';
+import { type Conclave, prefix, type Queue, toText } from '../../../src/index.js';
 import { World } from '../../../src/testing/index.js';
 import { libraryOf } from '../../evidence/simulation/released.js';
 import { releasesSince } from './released.js';
@@ -86,7 +86,7 @@ describe.each(releasesSince('eed2243'))('the maintenance of %s', (commit, releas
 });
 
 // guarantees.md: job-dependencies
-describe.each(releasesSince('eed2243'))('a dead dependent beside %s', (commit) => {
+describe.each(releasesSince('eed2243'))('a dead dependent beside %s', (commit, release) => {
   const options = { keepMs: 1_000, keepDeadMs: 3_600_000 };
   const flow = [
     { id: 'pack', value: 0, dependentsIfFailed: 'fail' },
@@ -130,7 +130,11 @@ describe.each(releasesSince('eed2243'))('a dead dependent beside %s', (commit) =
     await queue.enqueue(0, { id: 'charge' });
     await failNext(world, queue);
     await world.advance(15 * 60_000);
-    expect((await world.store.get(prefix('conclave/queue/q/ended/'))).count).toBe(0);
+    // A release that watches dead dependents keeps the marker. None keeps the note of the earlier run.
+    const { kvs } = await world.store.get(prefix('conclave/queue/q/ended/'));
+    expect(kvs.map(({ key }) => toText(key))).toEqual(
+      release.isAtLeast('12a7474') ? ['conclave/queue/q/ended/ship/'] : [],
+    );
     expect(await stateAfterRetry(world)).toBe('dead');
     await world.run(released.close());
   });

@@ -23,6 +23,7 @@ const exceptions: Readonly<Record<string, readonly RegExp[]>> = {
   ],
   '26dedad': genericQueueUses,
   '6248ebd': genericQueueUses,
+  '12a7474': genericQueueUses,
 };
 
 describe.each(releasesSince())('the entry points of %s', (commit, release) => {

@@ -48,10 +48,11 @@ describe.each(releasesSince())('%s beside reservations', (commit, release) => {
     await running;
   });
 
-  it('inspects, lists and force-releases a reservation like the ticket of another program', async () => {
+  it('inspects, lists and force-releases a reservation', async () => {
     const { key, fencingToken } = (await mutex.tryReserve(options))!;
     await mutex.tryReserve(options);
-    const holder = { key, fencingToken };
+    // Earlier releases treat it as the ticket of another program.
+    const holder = { key, fencingToken, ...(release.isAtLeast('12a7474') && { owner: 'run-7' }) };
     const reason = { reason: 'abandoned' };
 
     expect(await released.mutex('m').inspect()).toMatchObject({ holder });

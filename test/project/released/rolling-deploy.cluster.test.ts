@@ -734,6 +734,49 @@ describe.each(deploys)('in the rolling deploy %s', (namespace, { release, one, o
     expect(delivery).toMatchObject({ id: 'job', attempt: 1, isLastAttempt: true });
     await delivery.ack();
   });
+
+  if (!release.isAtLeast('12a7474')) return;
+
+  it('a reservation of one version is reported, extended and ended by the other', async () => {
+    const [mine, theirs] = [first.mutex('reserved'), second.mutex('reserved')];
+    const options = { owner: 'run/7', ttlMs: 60_000 };
+    const { key, fencingToken } = (await mine.tryReserve(options))!;
+    expect((await theirs.inspect()).holder).toMatchObject({ key, owner: 'run/7' });
+    expect(await theirs.tryReserve({ ...options, owner: 'other' })).toBeUndefined();
+    expect(await theirs.tryReserve({ ...options, fencingToken })).toEqual({ key, fencingToken });
+    const waiting = mine.acquire(longWait);
+    await untilWaiter(theirs);
+    expect(await theirs.unreserve('run/7')).toBe(true);
+    await (await waiting).release();
+    expect(await mine.tryReserve({ ...options, fencingToken })).toBeUndefined();
+  });
+
+  it('tryRun skips its callback while the other version holds the lock', async () => {
+    const tryRun = (): Promise<unknown> => second.mutex('tried').tryRun(() => 'ran');
+    expect(await first.mutex('tried').tryRun(tryRun)).toEqual({ value: undefined });
+    expect(await tryRun()).toEqual({ value: 'ran' });
+  });
+
+  it('a lock passes to the other version when its holder stops at maxHoldMs', async () => {
+    const hold = await first.mutex('limited').acquire({ maxHoldMs: 50 });
+    const waiting = second.mutex('limited').acquire(longWait);
+    await aborted(hold.signal);
+    await expect(hold.release()).rejects.toMatchObject({ code: 'HOLD_LOST' });
+    const next = await waiting;
+    expect(next.fencingToken).toBeGreaterThan(hold.fencingToken);
+    await next.release();
+  });
+
+  it('one version reports the attempts and the expiry of a job of the other', async () => {
+    const expiresAt = new Date(Date.now() + 3_600_000);
+    await first.queue('attempts').enqueue('x', { id: 'job', attempts: 5, expiresAt });
+    await (await first.queue('attempts').receive(longWait)).retry({ delayMs: 60_000 });
+    expect(await second.queue('attempts').get('job')).toMatchObject({
+      attemptsMade: 1,
+      maxAttempts: 5,
+      expiresAt,
+    });
+  });
 });
 
 describe.each(releasesSince())('parties of %s', (namespace, release) => {

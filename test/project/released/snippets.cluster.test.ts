@@ -12,6 +12,7 @@ const messages: readonly (readonly [message: string, kept: string])[] = [
     'hold on mutex "orders/42" … has been lost: the store refused the write, nothing was written',
     '…orders/42…',
   ],
+  ['hold on mutex "orders/42" … was lost: it exceeded maxHoldMs (100 ms). …', '…orders/42…maxHoldMs…'],
   ['mutex "backup" was released by force by …: stuck', '…stuck…'],
   ['"why":"…a drill"', '"why":"…a drill…"'],
   ['WARN job attempt failed {', 'WARN …{'],

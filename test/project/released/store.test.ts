@@ -50,6 +50,7 @@ describe.each(releasesSince())('while processes of %s still run, the current ver
       'mutex indexers/shards/1: living',
       'mutex indexers/shards/2: living',
       ...(release.isAtLeast('26dedad') ? ['mutex once/running: living'] : []),
+      ...(release.isAtLeast('12a7474') ? ['mutex reserved: '] : []),
       'rwLock catalog: living',
       'semaphore permits: living',
       'election boss: living',
@@ -619,6 +620,73 @@ describe.each(releasesSince('6248ebd'))('with the features of %s, the current ve
     expect(await old.world.run(old.client.queue('contended').cancel('doc'))).toBe('waiting');
     expect(old.world.now() - startedAt).toBeGreaterThanOrEqual(1_000);
     expect((await old.world.store.get(prefix('conclave/queue/contended/turn/'))).count).toBe(0);
+  });
+});
+
+describe.each(releasesSince('12a7474'))('with the features of %s, the current version', (_, release) => {
+  it('extends and ends a reservation that has outlived its process', async () => {
+    await using old = await OldStore.open(release);
+    await old.endOldProcesses();
+    const mutex = old.client.mutex('reserved');
+    const { key, fencingToken, owner } = (await mutex.inspect()).holder!;
+    expect(owner).toBe('run/7');
+    expect(await mutex.tryAcquire()).toBeUndefined();
+    expect(await mutex.tryReserve({ owner: 'other', ttlMs: 60_000 })).toBeUndefined();
+    expect(await mutex.tryReserve({ owner: 'run/7', ttlMs: 60_000, fencingToken })).toEqual({
+      key,
+      fencingToken,
+    });
+    expect(await mutex.unreserve('run/7')).toBe(true);
+    expect((await mutex.tryAcquire())?.fencingToken).toBeGreaterThan(fencingToken);
+    await old.expireLeases();
+  });
+
+  it('acquires a reserved lock when the reservation expires', async () => {
+    await using old = await OldStore.open(release);
+    await old.endOldProcesses();
+    const startedAt = old.world.now();
+    await old.world.run(old.client.mutex('reserved').acquire(), { limitMs: 610_000 });
+    expect(old.world.now() - startedAt).toBeGreaterThanOrEqual(600_000);
+  });
+
+  it('resumes a flow whose dependency completed after its dependent was dead-lettered', async () => {
+    await using old = await OldStore.open(release);
+    const queue = old.client.queue('dead dependent', { keepMs: 1_000, keepDeadMs: 3_600_000 });
+    expect(await drain(old, queue, ({ id }) => id)).toEqual([]);
+    expect(await queue.get('charge')).toBeUndefined();
+    expect(await old.world.run(queue.deadLetters.retryAll())).toBe(2);
+    expect(await drain(old, queue, ({ id }) => id)).toEqual(['pack', 'ship']);
+    await old.expireLeases();
+  });
+
+  it('keeps a pinned floor in place while it runs the jobs of that group', async () => {
+    await using old = await OldStore.open(release);
+    const queue = old.client.queue('pinned');
+    const floor = async (): Promise<string> =>
+      toText((await old.world.store.get('conclave/queue/pinned/floor/group/ann/0')).kvs[0]!.value);
+    const runJobs = async (): Promise<void> => {
+      for (let i = 0; i < 20; i++) {
+        await old.world.run(queue.enqueue(i, { group: 'ann' }));
+        await (await old.world.run(queue.receive())).ack();
+      }
+    };
+    const pinned = await floor();
+    await runJobs();
+    expect(await floor()).toBe(pinned);
+    const [pin] = (await old.world.store.get(prefix('conclave/queue/pinned/pin/'))).kvs;
+    await old.world.store.lease.revoke(pin!.lease);
+    await runJobs();
+    expect(await floor()).not.toBe(pinned);
+  });
+
+  it('fires a cron step that starts at a value, and does not rewrite it when it is declared again', async () => {
+    await using old = await OldStore.open(release);
+    await old.endOldProcesses();
+    const queue = old.client.queue('stepped');
+    await queue.schedule('s', { cron: '0/5 * * * *', timeZone: 'UTC' }, 'x');
+    const [schedule] = (await old.world.store.get('conclave/queue/stepped/schedule/s')).kvs;
+    expect(schedule!.modRevision).toBe(schedule!.createRevision);
+    expect(await drain(old, queue, ({ id }) => id)).toEqual(['s@2023-11-14T22:15:00.000Z']);
   });
 });
 

@@ -130,6 +130,16 @@ async function exercise(library: Package): Promise<void> {
     await (await world.run(typed.receive())).fail('no');
   }
 
+  const mutex = client.mutex('limited');
+  if (Reflect.has(mutex, 'tryRun')) {
+    await mutex.tryRun(() => {});
+    const { signal } = await mutex.acquire({ maxHoldMs: 10 });
+    await world.advance(10);
+    expect(signal.reason).toMatchObject({ code: 'HOLD_LOST' });
+    await client.mutex('reserved').tryReserve({ owner: 'run', ttlMs: 60_000 });
+    await client.mutex('reserved').unreserve('run');
+  }
+
   await world.advance(1_000); // a concurrent response from the same member would prevent the failover
   world.dropRequest(client, { method: 'get' });
   await world.run(client.store.get('anything'));
