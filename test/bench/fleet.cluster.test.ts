@@ -33,7 +33,8 @@ it('the fleet benchmark runs every kind of fleet in virtual time', async () => {
 
 it('the fleet benchmark runs on etcd, also with all releases on one queue, and on Redis if it is installed', async () => {
   const peers = 'conclave,conclave+12a7474+6248ebd+26dedad+5411ad2+eed2243+493d73e,bullmq';
-  const [current, mixed, bullmq] = await rowsOf(`${steady} --real --peers ${peers}`);
+  // Each of the seven versions needs a worker and a producer.
+  const [current, mixed, bullmq] = await rowsOf(`${steady} workers=7 producers=7 --real --peers ${peers}`);
 
   for (const row of [current, mixed]) expectMeasured(row, ['requests', 'kB', 'srv ms', 'cli ms']);
   if (bullmq) expectMeasured(bullmq, ['cli ms']);
