@@ -67,7 +67,8 @@ const scaled = [
   'test/contract/{bounded-calls,bursts}.test.ts',
   'test/size/*.test.ts',
   'test/shared-state/membership/scale.test.ts',
-  ...clusterTests('transport/memory/differential'),
+  'test/project/released/{election,flow-control,pinned-floors}.test.ts',
+  ...clusterTests('transport/memory/differential', 'project/released/{entry-points,rolling-deploy}'),
 ];
 
 const smoke = 'test/**/*.smoke.cluster.test.ts';

@@ -3,7 +3,8 @@ import type { Conclave, Leadership } from '../../../src/index.js';
 import { World } from '../../../src/testing/index.js';
 import { libraryOf, successionOn } from '../../evidence/simulation/released.js';
 import { survey } from '../../evidence/simulation/survey.js';
-import { releases } from './released.js';
+import { isFullSize } from '../../support/full-size.js';
+import { releases, releasesSince, sampleOfReleases } from './released.js';
 
 /** An election whose candidates run different versions, each in a process of its own. */
 class MixedElection implements AsyncDisposable {
@@ -92,7 +93,7 @@ describe.each(pairs)('in an election whose leader runs %s and that %s shares', (
 });
 
 // guarantees.md: one-leader
-it.each(releases.map(({ commit }) => commit))(
+it.each(isFullSize ? releasesSince() : sampleOfReleases())(
   'under random faults, an election shared with %s has one leader, makes progress, and honors the transfers of the current version',
   async (commit) => {
     expect(await survey(successionOn([commit, 'current']), 1, 6)).toEqual([]);

@@ -1,9 +1,10 @@
 import { beforeAll, describe, expect, it } from 'vitest';
+import { isFullSize } from '../../support/full-size.js';
 import { compileErrors } from './compile.js';
 import { Declarations } from './declarations.js';
 import { everyUse } from './every-use.js';
 import { missingFrom } from './fields.js';
-import { current, oldest, type Package, releasesSince } from './released.js';
+import { current, oldest, type Package, releasesSince, sampleOfReleases } from './released.js';
 
 // Uses that the release itself rejects while the types of the queue are type parameters.
 const genericQueueUses = [
@@ -26,19 +27,24 @@ const exceptions: Readonly<Record<string, readonly RegExp[]>> = {
   '12a7474': genericQueueUses,
 };
 
-describe.each(releasesSince())('the entry points of %s', (commit, release) => {
+describe.each(releasesSince())('the entry points of %s', (_, release) => {
   it.each([...release.entryPoints.keys()])('%s keeps its runtime exports', (entryPoint) => {
     const exportsOf = (library: Package): string[] =>
       Object.entries(library.load(entryPoint)).map(([name, value]) => `${name}:${typeof value}`);
     expect(exportsOf(release)).not.toEqual([]);
     expect(missingFrom(exportsOf(current), exportsOf(release))).toEqual([]);
   });
-
-  it('a program that uses all their types, members, arguments and options still compiles', () => {
-    const errors = compileErrors(everyUse(new Declarations(release)), current.folder);
-    expect(errors.filter((error) => !exceptions[commit]?.some((each) => each.test(error)))).toEqual([]);
-  });
 });
+
+describe.each(isFullSize ? releasesSince() : sampleOfReleases())(
+  'the declarations of %s',
+  (commit, release) => {
+    it('a program that uses all their types, members, arguments and options still compiles', () => {
+      const errors = compileErrors(everyUse(new Declarations(release)), current.folder);
+      expect(errors.filter((error) => !exceptions[commit]?.some((each) => each.test(error)))).toEqual([]);
+    });
+  },
+);
 
 it('a method whose signature differs between releases accepts the uses of each, and rejects invalid options', () => {
   const program = `import type { AckOptions, Conclave, Delivery, Queue } from 'conclave';

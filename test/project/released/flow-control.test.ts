@@ -8,7 +8,8 @@ import {
 } from '../../../src/index.js';
 import { World } from '../../../src/testing/index.js';
 import { libraryOf } from '../../evidence/simulation/released.js';
-import { releasesBefore, releasesSince } from './released.js';
+import { isFullSize } from '../../support/full-size.js';
+import { releasesBefore, releasesSince, sampleOfReleases } from './released.js';
 
 const handlerMs = 100;
 const hour = 3_600_000;
@@ -177,7 +178,7 @@ describe.each(releasesSince('26dedad'))('%s, which obeys stored limits', (commit
   });
 });
 
-describe.each(releasesSince())('flow control and %s', (commit, release) => {
+describe.each(isFullSize ? releasesSince() : sampleOfReleases())('flow control and %s', (commit, release) => {
   it('its worker beside a new one runs each job of a limited queue once', async () => {
     await using fleet = await Deployment.open();
     const { world } = fleet;

@@ -2,9 +2,10 @@ import { describe, expect, it } from 'vitest';
 import { prefix } from '../../../src/index.js';
 import { World } from '../../../src/testing/index.js';
 import { libraryOf } from '../../evidence/simulation/released.js';
-import { releasesSince } from './released.js';
+import { isFullSize } from '../../support/full-size.js';
+import { releasesSince, sampleOfReleases } from './released.js';
 
-describe.each(releasesSince())('%s', (commit) => {
+describe.each(isFullSize ? releasesSince() : sampleOfReleases())('%s', (commit) => {
   it('runs every job once and in order while a distant producer pins the floors', async () => {
     await using world = await World.open({ trace: false });
     const peer = world.peer({ name: 'released' });

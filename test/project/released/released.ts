@@ -94,6 +94,11 @@ export function releasesBefore(first: (typeof commits)[number]): [commit: string
   return releasesSince().filter(([, each]) => !each.isAtLeast(first));
 }
 
+/** Rows for the oldest release and the latest three, which is all that `.ci/run` uses in the slowest tests. */
+export function sampleOfReleases(): [commit: string, Release][] {
+  return releasesSince().filter((_, index) => index === 0 || index >= commits.length - 3);
+}
+
 /** Loads a file from `dist` of the oldest release. */
 export function releasedModule(path: string): unknown {
   return oldest.load(`./dist/${path}`);

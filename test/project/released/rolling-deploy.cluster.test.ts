@@ -3,10 +3,11 @@ import { sessionKey } from '../../../src/base/keys.js';
 import { type ArrivalOptions, type Conclave, prefix, toText } from '../../../src/index.js';
 import type { OutboxRow } from '../../../src/integrations/outbox/index.js';
 import { outcome } from '../../lock/observe.js';
+import { isFullSize } from '../../support/full-size.js';
 import { Client } from '../../support/rig/client.js';
 import { Cluster } from '../../support/rig/cluster.js';
 import { pollOptions } from '../../support/rig/timeouts.js';
-import { current, oldest, type Package, releases, releasesSince } from './released.js';
+import { current, oldest, type Package, releasesSince, sampleOfReleases } from './released.js';
 
 /** A timeout far above any expected wait. */
 const longWait = { timeoutMs: 30_000 };
@@ -20,7 +21,7 @@ beforeAll(async () => {
 afterAll(() => cluster.dispose());
 
 /** Both versions are loaded side by side, and communicate only through etcd. */
-const deploys = releases.flatMap((release) => [
+const deploys = (isFullSize ? releasesSince() : sampleOfReleases()).flatMap(([, release]) => [
   [`${release.commit}-then-current`, { release, one: release, other: current }] as const,
   [`current-then-${release.commit}`, { release, one: current, other: release }] as const,
 ]);

@@ -19,9 +19,13 @@ interface Stored {
   readonly keys: readonly StoredKey[];
 }
 
+const parsed = new Map<string, Stored>();
+
 /** Returns everything that a release can store, as written by store.js in the fixtures. */
 export function storedBy({ commit }: Release): Stored {
-  return JSON.parse(readFileSync(join(fixtures, `store-${commit}.json`), 'utf8')) as Stored;
+  const path = join(fixtures, `store-${commit}.json`);
+  if (!parsed.has(path)) parsed.set(path, JSON.parse(readFileSync(path, 'utf8')) as Stored);
+  return parsed.get(path)!;
 }
 
 function leasesOf(keys: readonly StoredKey[]): Set<bigint> {
@@ -45,19 +49,20 @@ export class OldStore implements AsyncDisposable {
 
   /** @param library the package version that provides the World and the client */
   static async open(release: Release, library: Package = current): Promise<OldStore> {
-    const { put } = library.load('conclave');
+    const { put, txn } = library.load('conclave');
     const { World } = library.load('conclave/testing');
     const stored = storedBy(release);
     const world = await World.open({ seed: 2, trace: false }); // store.js uses seed 1, so session ids do not collide
     world.allowKeys('');
-    const { store } = world;
-    for (const id of leasesOf(stored.keys)) await store.lease.grant({ ttlSeconds: leaseSeconds, id });
+    // Every test loads hundreds of revisions, which is several times slower through `world.store`.
+    const { engine } = world;
+    for (const id of leasesOf(stored.keys)) engine.execute('leaseGrant', { ttlSeconds: leaseSeconds, id });
     for (let revision = 2; revision <= stored.revision; revision++) {
       const due = stored.keys.filter(
         ({ created, modified }) => created === revision || modified === revision,
       );
       const puts = due.map(({ key, value, lease = 0 }) => put(key, value, { lease: BigInt(lease) }));
-      await store.txn({ then: puts.length > 0 ? puts : [put('nothing', '')] });
+      engine.execute('txn', txn({ then: puts.length > 0 ? puts : [put('nothing', '')] }));
     }
     // A maintenance ticket can be on a role lease, which ends with its process.
     const sessions = leasesOf(stored.keys.filter(({ key }) => /^\w+\/session\/|\/keepers\//.test(key)));

@@ -1,20 +1,33 @@
 import { channel, subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { MeterProvider } from '@opentelemetry/sdk-metrics';
 import { NodeTracerProvider, type ReadableSpan } from '@opentelemetry/sdk-trace-node';
-import { expect, it } from 'vitest';
+import { beforeAll, expect, it } from 'vitest';
 import { Reader } from '../../integrations/otel/observed.js';
 import { missingFrom } from './fields.js';
-import { current, type Package, releasesSince } from './released.js';
+import { current, type Package, type Release, releasesSince } from './released.js';
+
+interface Telemetry {
+  readonly metrics: string[];
+  readonly spans: string[];
+}
 
 /** A World cannot replace its store. The name and the fields of this channel are checked as part of `DiagnosticEvents`. */
 const unreachableChannel = 'conclave:other-store';
 
+let currentDiagnostics: string[];
+let currentTelemetry: Telemetry;
+
+beforeAll(async () => {
+  const channels = new Set(releasesSince().flatMap(([, release]) => channelsOf(release)));
+  currentDiagnostics = await diagnosticsOf(current, channels);
+  currentTelemetry = await telemetryOf(current);
+});
+
 it.each(releasesSince())('the diagnostics channels of %s keep their names and fields', async (_, release) => {
-  const documented = release.page('diagnostics.md').match(/(?<=\| `)conclave:[a-z-]+/g)!;
-  const channels = new Set(documented.filter((name) => name !== unreachableChannel));
+  const channels = new Set(channelsOf(release));
   const before = await diagnosticsOf(release, channels);
   expect(new Set(before.map(firstWord))).toEqual(channels);
-  expect(missingFrom(await diagnosticsOf(current, channels), before)).toEqual([]);
+  expect(missingFrom(currentDiagnostics, before)).toEqual([]);
 });
 
 it.each(releasesSince('eed2243'))(
@@ -39,11 +52,15 @@ it.each(releasesSince('eed2243'))(
         ...(release.isAtLeast('5411ad2') ? ['receive'] : []),
       ]),
     );
-    const now = await telemetryOf(current);
-    expect(missingFrom(now.metrics, before.metrics)).toEqual([]);
-    expect(missingFrom(now.spans, before.spans)).toEqual([]);
+    expect(missingFrom(currentTelemetry.metrics, before.metrics)).toEqual([]);
+    expect(missingFrom(currentTelemetry.spans, before.spans)).toEqual([]);
   },
 );
+
+function channelsOf(release: Release): string[] {
+  const documented = release.page('diagnostics.md').match(/(?<=\| `)conclave:[a-z-]+/g)!;
+  return documented.filter((name) => name !== unreachableChannel);
+}
 
 function firstWord(text: string): string {
   return text.split(' ')[0]!;
@@ -66,7 +83,7 @@ async function diagnosticsOf(library: Package, channels: ReadonlySet<string>): P
 }
 
 /** Lists each metric with its unit, type and labels, and each span with its kind and attribute types. */
-async function telemetryOf(library: Package): Promise<{ metrics: string[]; spans: string[] }> {
+async function telemetryOf(library: Package): Promise<Telemetry> {
   const reader = new Reader();
   const spans: ReadableSpan[] = [];
   const processor = {
