@@ -24,7 +24,11 @@ const exceptions: Readonly<Record<string, readonly RegExp[]>> = {
   ],
   '26dedad': genericQueueUses,
   '6248ebd': genericQueueUses,
-  '12a7474': genericQueueUses,
+  '12a7474': [
+    ...genericQueueUses,
+    // The release itself rejects this callback, whose parameter is a conditional type while `IsInferred` is unresolved.
+    /^(Typed)?Queue: .*, extra: unknown\) => unknown>\(it\.jobs\.bind\(null\)\);\n[^]*true extends IsInferred/,
+  ],
 };
 
 describe.each(releasesSince())('the entry points of %s', (_, release) => {
