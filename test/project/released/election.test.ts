@@ -92,8 +92,10 @@ describe.each(pairs)('in an election whose leader runs %s and that %s shares', (
   });
 });
 
+const tested = isFullSize ? releasesSince() : sampleOfReleases();
+
 // guarantees.md: one-leader
-it.each(isFullSize ? releasesSince() : sampleOfReleases())(
+it.each(tested)(
   'under random faults, an election shared with %s has one leader, makes progress, and honors the transfers of the current version',
   async (commit) => {
     expect(await survey(successionOn([commit, 'current']), 1, 6)).toEqual([]);

@@ -31,6 +31,13 @@ const exceptions: Readonly<Record<string, readonly RegExp[]>> = {
   ],
 };
 
+const programs = new Map<Package, string>();
+
+function programOf(release: Package): string {
+  if (!programs.has(release)) programs.set(release, everyUse(new Declarations(release)));
+  return programs.get(release)!;
+}
+
 describe.each(releasesSince())('the entry points of %s', (_, release) => {
   it.each([...release.entryPoints.keys()])('%s keeps its runtime exports', (entryPoint) => {
     const exportsOf = (library: Package): string[] =>
@@ -40,15 +47,14 @@ describe.each(releasesSince())('the entry points of %s', (_, release) => {
   });
 });
 
-describe.each(isFullSize ? releasesSince() : sampleOfReleases())(
-  'the declarations of %s',
-  (commit, release) => {
-    it('a program that uses all their types, members, arguments and options still compiles', () => {
-      const errors = compileErrors(everyUse(new Declarations(release)), current.folder);
-      expect(errors.filter((error) => !exceptions[commit]?.some((each) => each.test(error)))).toEqual([]);
-    });
-  },
-);
+const tested = isFullSize ? releasesSince() : sampleOfReleases();
+
+describe.each(tested)('the declarations of %s', (commit, release) => {
+  it('a program that uses all their types, members, arguments and options still compiles', () => {
+    const errors = compileErrors(programOf(release), current.folder);
+    expect(errors.filter((error) => !exceptions[commit]?.some((each) => each.test(error)))).toEqual([]);
+  });
+});
 
 it('a method whose signature differs between releases accepts the uses of each, and rejects invalid options', () => {
   const program = `import type { AckOptions, Conclave, Delivery, Queue } from 'conclave';
@@ -160,7 +166,7 @@ describe('the generated program', () => {
   let errors: readonly string[];
 
   beforeAll(() => {
-    errors = compileErrors(everyUse(new Declarations(oldest)), oldest.folder, (path, text) => {
+    errors = compileErrors(programOf(oldest), oldest.folder, (path, text) => {
       const changes = [...losses, ...gains].filter(([, , file]) => path.endsWith(`/dist/${file}.d.ts`));
       for (const [, , , from] of changes) expect(text).toContain(from);
       return changes.reduce((changed, [, , , from, to]) => changed.replace(from, to), text);

@@ -178,7 +178,9 @@ describe.each(releasesSince('26dedad'))('%s, which obeys stored limits', (commit
   });
 });
 
-describe.each(isFullSize ? releasesSince() : sampleOfReleases())('flow control and %s', (commit, release) => {
+const tested = isFullSize ? releasesSince() : sampleOfReleases();
+
+describe.each(tested)('flow control and %s', (commit, release) => {
   it('its worker beside a new one runs each job of a limited queue once', async () => {
     await using fleet = await Deployment.open();
     const { world } = fleet;

@@ -5,7 +5,9 @@ import { libraryOf } from '../../evidence/simulation/released.js';
 import { isFullSize } from '../../support/full-size.js';
 import { releasesSince, sampleOfReleases } from './released.js';
 
-describe.each(isFullSize ? releasesSince() : sampleOfReleases())('%s', (commit) => {
+const tested = isFullSize ? releasesSince() : sampleOfReleases();
+
+describe.each(tested)('%s', (commit) => {
   it('runs every job once and in order while a distant producer pins the floors', async () => {
     await using world = await World.open({ trace: false });
     const peer = world.peer({ name: 'released' });
