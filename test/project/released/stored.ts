@@ -54,7 +54,7 @@ export class OldStore implements AsyncDisposable {
     const stored = storedBy(release);
     const world = await World.open({ seed: 2, trace: false }); // store.js uses seed 1, so session ids do not collide
     world.allowKeys('');
-    // Every test loads hundreds of revisions, which is several times slower through `world.store`.
+    // Every test loads hundreds of revisions, which is slower through `world.store`.
     const { engine } = world;
     for (const id of leasesOf(stored.keys)) engine.execute('leaseGrant', { ttlSeconds: leaseSeconds, id });
     for (let revision = 2; revision <= stored.revision; revision++) {
