@@ -276,8 +276,9 @@ export class Conclave extends Primitives implements AsyncDisposable {
    * 3. The client closes. Callbacks that are still running are named in a process warning, aborted, and given
    *    another 5 s to return.
    *
-   * The call does not wait for a callback that was given up earlier, after a time limit, a loss or the stop of its
-   * own call. Such a callback keeps its valid holds until the lease expires.
+   * The drain does not wait for a callback that was given up earlier, after a time limit, a loss or the stop of its
+   * own call. Such a callback keeps its valid holds until the lease expires, and gets the 5 s only if it owns a lock
+   * whose `signal` has not aborted yet.
    *
    * Holds from `acquire`, `campaign` and `receive` have no callback, so they are released in step 3 without
    * delaying it. To wait for the code that uses them, return its promise from `onDrain`.

@@ -456,6 +456,17 @@ describe('while its client is closing, unreserve', () => {
     ).not.toContain('leaseGrant');
   });
 
+  it('works on a child client that has no session', async () => {
+    await using world = await World.open();
+    const { client, there } = await open(world);
+    await there.tryReserve(first);
+    const mutex = client.inNamespace('conclave').mutex('m');
+
+    const cleanUp = () => world.sleep(client, 100).then(() => mutex.unreserve(first.owner));
+
+    expect(await duringClose(world, client, cleanUp)).toBe(true);
+  });
+
   it('completes if it was in flight, and is rejected once the client has closed', async () => {
     await using world = await World.open();
     const { client, here } = await open(world);

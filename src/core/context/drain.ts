@@ -1,8 +1,8 @@
 // Starts the `StopSequence` of a callback when its long-running call is stopped, or when it loses its hold.
-import { type Signal, untilAborted, whenAborted } from '../../base/cancellation.js';
+import { Cancellation, type Signal, untilAborted, whenAborted } from '../../base/cancellation.js';
 import { isConclaveError } from '../../base/errors.js';
 import { checkTimeout, raceSignal } from '../../base/wait.js';
-import { defaultDrainTimeoutMs, StopSequence, stopTimes } from '../session/stop-sequence.js';
+import { defaultDrainTimeoutMs, minCleanupMs, StopSequence, stopTimes } from '../session/stop-sequence.js';
 import { enclosingCallbacks, giveUp, type Task } from '../session/tasks.js';
 import type { ClientContext } from './client-context.js';
 
@@ -30,6 +30,8 @@ export interface StopSignals {
   readonly ending: Signal;
   /** If true, `close` leaves it to `ending` to interrupt the callback. */
   readonly outlastsClose: boolean;
+  /** The number of callbacks that have not returned. Their holds update it. */
+  running: number;
 }
 
 /** Runs and stops the callbacks of one long-running call. */
@@ -37,6 +39,7 @@ export class CallbackDrain implements StopSignals {
   readonly stopping: AbortSignal;
   readonly ending: AbortSignal;
   readonly outlastsClose: boolean;
+  running = 0;
   readonly #endingController = new AbortController();
   readonly #client: ClientContext;
   readonly #options: DrainOptions;
@@ -84,14 +87,20 @@ export class CallbackDrain implements StopSignals {
     const forgetCaller = signal && !drain ? whenAborted(signal, interrupt) : undefined;
     const times = stopTimes[this.ending.aborted ? 'abort' : 'drain'](drainTimeoutMs);
     const sequence = new StopSequence(client.runtime, times);
-    whenAborted(sequence.aborted, interrupt);
-    await sequence.race(raceSignal(finished, client.closed)).catch(() => {});
+    const needsNoCleanup = new Cancellation();
+    whenAborted(sequence.aborted, () => {
+      // Only releases are left, as in an outage, and they have had their time.
+      if (times.finishMs !== undefined && this.running === 0) needsNoCleanup.abort(undefined);
+      interrupt();
+    });
+    await sequence.race(raceSignal(raceSignal(finished, needsNoCleanup), client.closed)).catch(() => {});
     forgetClient();
     forgetCaller?.();
     interrupt();
     // A shutdown or `close` that is already waiting for the callbacks keeps its own time limit.
     if (!sequence.givenUp.aborted || client.stopping.aborted) return;
-    for (const task of client.tasks.abortedCallbacks()) if (task.signal === this.ending) giveUp(task);
+    for (const task of client.tasks.abortedCallbacks())
+      if (task.signal === this.ending) giveUpAfter(client, task, minCleanupMs - times.cleanupMs);
   }
 
   #interrupt(): void {
@@ -123,11 +132,19 @@ export function giveUpAfterLoss(
 ): void {
   task.signal ??= signal;
   whenAborted(signal, () => {
-    if (!isConclaveError(signal.reason, 'HOLD_LOST', 'SESSION_LOST', 'CONFLICT')) return;
-    const sequence = new StopSequence(client.runtime, stopTimes.abort(cleanupMs));
-    whenAborted(sequence.givenUp, () => giveUp(task));
-    void sequence.race(raceSignal(untilAborted(task.ended), client.closed)).catch(() => {});
+    if (isConclaveError(signal.reason, 'HOLD_LOST', 'SESSION_LOST', 'CONFLICT'))
+      giveUpAfter(client, task, Math.max(cleanupMs, minCleanupMs));
   });
+}
+
+function giveUpAfter(client: ClientContext, task: Task, cleanupMs: number): void {
+  if (cleanupMs <= 0) {
+    giveUp(task);
+    return;
+  }
+  const sequence = new StopSequence(client.runtime, stopTimes.abort(cleanupMs));
+  whenAborted(sequence.givenUp, () => giveUp(task));
+  void sequence.race(raceSignal(untilAborted(task.ended), client.closed)).catch(() => {});
 }
 
 /** Checks whether a callback threw because it reacted to `stopping`, or because its client is closing. */

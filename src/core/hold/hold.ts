@@ -301,6 +301,7 @@ export class Hold implements AsyncDisposable {
     this.assignToCallback();
     this.#defersRelease = defersRelease;
     this.#stopSignals = stop;
+    if (stop) stop.running++;
     const body = heldInContext.run(
       () => this.#latest().#granted(),
       () => toPromise(() => within(this.#activity, () => work(this))),
@@ -499,6 +500,7 @@ export class Hold implements AsyncDisposable {
 
   /** Records that the callback has finished. @returns the hold to release, which may have replaced this one */
   #endCallback(): Hold {
+    if (this.#body && this.#stopSignals) this.#stopSignals.running--;
     this.#body = undefined;
     this.#defersRelease = false;
     return this.#latest();

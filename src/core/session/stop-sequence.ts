@@ -17,6 +17,12 @@ export const defaultDrainTimeoutMs = 10_000;
 /** How long a callback that is aborted at the end of a drain has to clean up. */
 export const abortTimeoutMs = 5_000;
 
+/**
+ * The least time for cleanup that `close` allows after the abort by a call. With `drainTimeoutMs: 0`, it would
+ * otherwise cut off a callback that stops promptly, and the successor would have to wait for the lease.
+ */
+export const minCleanupMs = 1_000;
+
 export interface StopTimes {
   /** The time between steps 1 and 2. @default step 2 follows in the same tick */
   readonly finishMs?: number;

@@ -259,3 +259,40 @@ it.each(['lead', 'shards.run'])('%s does not wait again for a callback that lost
 
   expect(await durationOf(world, () => (stop.abort(), running))).toBe(0);
 });
+
+it.each([
+  ['needs 50 ms to clean up', 50, 50],
+  ['hangs', Infinity, 1_000],
+])(
+  'after a stop with drainTimeoutMs: 0, a shutdown waits briefly for a handler that %s',
+  async (_, ms, waitMs) => {
+    await using world = await open();
+    const client = await world.client();
+    const handler = () => (ms === Infinity ? hang() : world.sleep(client, 1_000 + ms));
+    await world.run((await stoppedWorker(world, client, handler, 0)).working);
+
+    expect(await durationOf(world, () => client.shutdown())).toBe(waitMs);
+
+    await untilLeasesExpire(world);
+  },
+);
+
+it.each(['lead', 'work'])(
+  '%s adds no time for cleanup if an outage delays only its release',
+  async (call) => {
+    await using world = await open();
+    const client = await world.client();
+    const stop = new AbortController();
+    const options = { signal: stop.signal, drain: true, drainTimeoutMs: 3_000 };
+    const callback = ({ stopping }: Hold) => once(stopping, 'abort');
+    await client.queue('q').enqueue(null);
+    const running =
+      call === 'lead'
+        ? client.election('e').lead(callback, options)
+        : client.queue('q').work(callback, options);
+    await world.advance(100);
+    world.partition(client);
+
+    expect(await durationOf(world, () => (stop.abort(), running))).toBe(3_000);
+  },
+);
