@@ -14,7 +14,6 @@ const etcdWaitsMs = 7_000;
 
 interface Setup {
   readonly hasTls?: boolean;
-  readonly hasRelay?: boolean;
   readonly options?: ConnectOptions;
 }
 
@@ -22,8 +21,6 @@ interface Setup {
 const setups: Record<string, Setup> = {
   'a direct connection': {},
   TLS: { hasTls: true },
-  'a TCP relay': { hasRelay: true },
-  'TLS through a TCP relay': { hasTls: true, hasRelay: true },
   'a password': { options: { username: 'root', password: 'secret' } },
   'the keep-alive thread': { options: { keepAlive: 'thread' } },
 };
@@ -45,16 +42,15 @@ describe.each(['installed', '3.5', '3.6', '3.7'] as const)('a single member', (v
   // guarantees.md: etcd-restart
   it.each(Object.entries(setups).slice(0, version === '3.6' ? undefined : 2))(
     `of ${nameOf(version)} restarts without waiting for a client with %s`,
-    async (_, { hasTls, hasRelay, options }) => {
+    async (_, { hasTls, options }) => {
       await using certificates = hasTls ? await Certificates.create() : undefined;
       await using etcd = await Cluster.start({
         version,
         ...(certificates && { certificates }),
         ...(options?.username !== undefined && { rootPassword: 'secret' }),
       });
-      await using relay = hasRelay ? await Proxy.start(etcd.endpoints[0]!) : undefined;
       await using app = await connect({
-        endpoints: relay?.endpoint ?? etcd.endpoints,
+        endpoints: etcd.endpoints,
         ...(certificates && { tls: { ca: certificates.authority.cert } }),
         ...options,
       });
@@ -69,6 +65,30 @@ describe.each(['installed', '3.5', '3.6', '3.7'] as const)('a single member', (v
       await eventually(() => expect(hold.isHeld()).toBe(true));
     },
   );
+});
+
+describe('behind a TCP proxy, which accepts connections for a stopping member,', () => {
+  beforeEach(skipWithout('3.6'));
+
+  // guarantees.md: etcd-restart
+  it('a holder keeps renewing until the member exits, and a call with a longer dialTimeoutMs waits', async () => {
+    await using etcd = await Cluster.start({ version: '3.6' });
+    await using relay = await Proxy.start(etcd.endpoints[0]!);
+    // Without renewals, this session would be lost after 6.4 s.
+    await using app = await connect({
+      endpoints: relay.endpoint,
+      sessionTtlMs: 8_000,
+      dialTimeoutMs: 15_000,
+    });
+    const hold = await holdWithStreams(app);
+
+    const restarting = etcd.restartGracefully(0);
+    await eventually(() => expect(relay.accepted).toBeGreaterThan(1));
+    const [{ created }] = await Promise.all([app.queue('q').enqueue('job'), restarting]);
+
+    expect(created).toBe(true);
+    await eventually(() => expect(hold.isHeld()).toBe(true));
+  });
 });
 
 describe('while another client delays the exit of a single member,', () => {

@@ -2,7 +2,6 @@ import type { Socket } from 'node:net';
 
 import { detached } from '../../base/callback-context.js';
 import { isUntrusted } from '../../store/request/outcome.js';
-import { clockWithoutStalls } from '../../store/request/stall-timer.js';
 import { memberProbe } from '../../store/model/operations.js';
 import { type StreamListener, TransportError } from '../../store/transport.js';
 import { Authenticator, type Token, type Tokens } from './authenticator.js';
@@ -21,8 +20,6 @@ import { loginRpc, type RpcDefinition, toFrame, unaryRpcs } from './wire/rpcs.js
 
 /** How long a login stays in flight after its callers have timed out. */
 const lateLoginMs = 30_000;
-/** How much longer than the first handshake a probe may take. A relay can hold it for seconds while it retries. */
-const probeGraceMs = 1_000;
 
 /** What the connections of one transport share. */
 export interface ConnectionContext {
@@ -211,18 +208,14 @@ export class EtcdConnection implements Tokens {
   }
 
   async #handshake(tls: TlsOptions): Promise<Http2Connection> {
-    const { runtime } = this.#context.settings;
-    const startedAt = runtime.now();
-    let probeMs = probeGraceMs;
     try {
       const http2 = await this.#context.dialer.open(this.endpoint, {
         tls,
         signal: this.#dial.signal,
         onSocket: (socket) => this.#sockets.push(socket),
         onDown: this.#onDown,
-        onDraining: (probe) => void this.#leaveIfStopping(probe, probeMs),
+        onDraining: (probe) => void this.#leaveIfStopping(probe),
       });
-      probeMs += runtime.now() - startedAt;
       this.#isOpen = true;
       return http2;
     } catch (cause) {
@@ -235,29 +228,18 @@ export class EtcdConnection implements Tokens {
   }
 
   /**
-   * Ends the streams if the server accepts no new connection after its GOAWAY, because a stopping etcd waits 7 s
-   * for them. A proxy that only rotates its connections accepts one. Requests always run to completion.
+   * Ends the streams if the server refuses connections after its GOAWAY, because a stopping etcd waits 7 s for
+   * them. Any other failure may come from a proxy that is only full, where these streams are the only ones that
+   * still work. Requests always run to completion.
    */
-  async #leaveIfStopping(probe: (signal: AbortSignal) => Promise<unknown>, timeoutMs: number): Promise<void> {
+  async #leaveIfStopping(probe: (signal: AbortSignal) => Promise<unknown>): Promise<void> {
     if (this.#streams.size === 0) return;
-    const { calls, settings } = this.#context;
     const done = new AbortController();
-    const timer = clockWithoutStalls(settings.runtime).setTimer(timeoutMs, () => done.abort());
-    try {
-      await calls.runUntil(done.signal, this.endpoint, () => probe(done.signal));
-    } catch (error) {
-      // If TLS fails, as after a certificate has expired, or this host is out of sockets, these streams are the only ones that still work.
-      const { detail } = asTransportError(error);
-      if (
-        isUntrusted({ neverSent: true, detail }) ||
-        / alert |EMFILE|ENFILE|EADDRNOTAVAIL|ENOBUFS/.test(detail)
-      )
-        return;
-      for (const leave of this.#streams) leave();
-    } finally {
-      timer.cancel();
-      done.abort();
-    }
+    const isStopping = await this.#withDialTimeout('probing', () =>
+      probe(done.signal).then(() => false, hasNoListener),
+    ).catch(() => false);
+    done.abort();
+    if (isStopping) for (const leave of this.#streams) leave();
   }
 
   #logIn({ username, password }: Login): Promise<Token> {
@@ -336,6 +318,12 @@ async function logIn(given: string, send: (password: string) => Promise<Token>):
     if (trimmed !== '' || !isWrongPassword(error)) throw error;
     throw new TransportError(error.status, `${error.detail} (empty password)`, { cause: error });
   }
+}
+
+/** Checks the error of a connection attempt. Closing the listener of a Unix socket also deletes its file. */
+function hasNoListener(error: unknown): boolean {
+  const { code, syscall } = error as NodeJS.ErrnoException;
+  return syscall === 'connect' && (code === 'ECONNREFUSED' || code === 'ENOENT');
 }
 
 function isWrongPassword(error: unknown): error is TransportError {

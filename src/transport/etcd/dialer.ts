@@ -10,7 +10,10 @@ import { staggeredRace } from './staggered-race.js';
 export interface OpenOptions extends Pick<DialOptions, 'tls' | 'signal'>, Pick<Http2Options, 'onDown'> {
   /** Called with the socket of each attempt. */
   readonly onSocket: (socket: Socket) => void;
-  /** Like `Http2Options.onDraining`. `probe` repeats the handshake with the same address and certificates. */
+  /**
+   * Like `Http2Options.onDraining`. `probe` repeats the handshake with the same address and certificates. Not
+   * called for a tunnel, where only the proxy can refuse a connection.
+   */
   readonly onDraining: (probe: (signal: AbortSignal) => Promise<unknown>) => void;
 }
 
@@ -67,7 +70,7 @@ export class Dialer {
     onSocket(socket);
     const probe = (probeSignal: AbortSignal): Promise<unknown> => {
       const options = { tls, signal: probeSignal, onSocket: ignore, onDown: ignore, onDraining: ignore };
-      return route.proxied ? this.open(endpoint, options) : this.#handshake(endpoint, options, route);
+      return this.#handshake(endpoint, options, route);
     };
     return openHttp2(socket, {
       authority: connection.authority ?? authorityOf(endpoint),
@@ -76,7 +79,7 @@ export class Dialer {
       onDown: () => {
         if (!signal.aborted) onDown(); // an attempt that lost the race must not retire the winner
       },
-      onDraining: () => onDraining(probe),
+      onDraining: route.proxied ? ignore : () => onDraining(probe),
       // gRPC's keepalive specification (proposal A8) doubles the interval for new connections.
       onTooManyPings: () => {
         this.#pingEveryMs = Math.max(this.#pingEveryMs, Math.min(2 * everyMs, maxPingEveryMs));

@@ -9,6 +9,8 @@ import {
   type ServerHttp2Stream,
 } from 'node:http2';
 import { type AddressInfo, createServer as createListener, type Socket } from 'node:net';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 
 import { describe, expect, it, onTestFinished } from 'vitest';
 
@@ -91,20 +93,13 @@ const closed = (server: Server, connection: number): Promise<void> =>
   eventually(() => expect(server.sockets[connection]?.destroyed).toBe(true));
 
 describe('after a GOAWAY from a server that is stopping,', () => {
-  it.each<[string, (server: Server) => void]>([
-    ['refuses connections', (server) => server.listener.close()],
-    ['is behind a relay that closes them', (server) => (server.accept = (socket) => socket.end())],
-    [
-      'is behind a relay that resets them',
-      (server) => (server.accept = (socket) => socket.resetAndDestroy()),
-    ],
-  ])('streams end and a write in flight completes, if it %s', async (_, stopAccepting) => {
+  it('streams end and a write in flight completes', async () => {
     const server = await Server.start();
     const { etcd, ended } = await watching(`http://127.0.0.1:${server.port}`);
     const write = etcd.call('put', put('k', 'v'));
     await eventually(() => expect(server.calls[1]?.readableEnded).toBe(true));
 
-    stopAccepting(server);
+    server.listener.close();
     await server.drain();
 
     await ended();
@@ -113,18 +108,16 @@ describe('after a GOAWAY from a server that is stopping,', () => {
     await closed(server, 0);
   });
 
-  it('streams end after a second, if a relay keeps new connections waiting', async () => {
-    const server = await Server.start();
-    const { clock, expectOpen, ended } = await watching(`http://127.0.0.1:${server.port}`);
-    server.accept = (socket) => socket.resume();
+  it('streams on a Unix socket end', async () => {
+    const server = new Server(createServer());
+    const path = join(tmpdir(), `draining-${process.pid}.sock`);
+    await once(server.listener.listen(path), 'listening');
+    const { ended } = await watching(`unix://${path}`);
+
+    server.listener.close();
     await server.drain();
 
-    await clock.advance(999);
-    await expectOpen();
-    await clock.advance(1);
-
     await ended();
-    await closed(server, 1);
   });
 
   it('streams end although another address of its name accepts connections', async () => {
@@ -201,16 +194,31 @@ describe('after a routine GOAWAY,', () => {
     expect(server.sockets).toHaveLength(1);
   });
 
-  it('streams continue on a link on which every handshake takes two seconds', async () => {
+  it.each<[string, Server['accept']]>([
+    ['closes', (socket) => socket.resume().end()],
+    ['resets', (socket) => socket.resetAndDestroy()],
+    ['sends an HTTP/1 error on', (socket) => socket.resume().end('HTTP/1.1 503 Service Unavailable\r\n\r\n')],
+  ])('streams continue if a full proxy %s new connections', async (_, accept) => {
     const server = await Server.start();
-    const { runtime, clock } = manualTimers();
-    const { accept } = server;
-    server.accept = (socket) => void clock.advance(2_000).then(() => accept(socket));
-    const { expectOpen } = await watching(`http://127.0.0.1:${server.port}`, {
-      runtime: { ...runtime, now: () => clock.now() },
-    });
+    const { clock, expectOpen } = await watching(`http://127.0.0.1:${server.port}`);
+    const { pendingTimers } = clock;
+    server.accept = accept;
 
     await server.drain();
+    await closed(server, 1);
+    await eventually(() => expect(clock.pendingTimers).toBe(pendingTimers));
+
+    await expectOpen();
+  });
+
+  it('streams continue if a full proxy keeps new connections waiting', async () => {
+    const server = await Server.start();
+    const { clock, expectOpen } = await watching(`http://127.0.0.1:${server.port}`, { dialTimeoutMs: 2_000 });
+    server.accept = (socket) => socket.resume();
+
+    await server.drain();
+    await eventually(() => expect(server.sockets).toHaveLength(2));
+    await clock.advance(2_000);
     await closed(server, 1);
 
     await expectOpen();
