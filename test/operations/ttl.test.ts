@@ -1,6 +1,8 @@
 import { expect, it } from 'vitest';
 import type { Conclave, Hold } from '../../src/index.js';
+import type { KeepAliveMessage, StreamListener } from '../../src/store/transport.js';
 import { World } from '../../src/testing/index.js';
+import { currentLibrary } from '../evidence/workload/library.js';
 import { outcome } from '../lock/observe.js';
 import { documentedTable } from './document.js';
 
@@ -193,6 +195,43 @@ it.each([
     expect(hold.isHeld()).toBe(isHeld);
   },
 );
+
+/** Whether a hold survives a restart of the only member, whose exit another client delays by 7 s. */
+async function survivesRestart(sessionTtlMs: number, downtimeMs: number, seed: number): Promise<boolean> {
+  await using world = await World.open({ members: 1, seed, trace: false });
+  const peer = world.peer();
+  const { transport, runtime } = peer;
+  const openStream = transport.keepAliveStream.bind(transport);
+  let stream: StreamListener<KeepAliveMessage> | undefined;
+  transport.keepAliveStream = (endpoint, listener) => {
+    stream = listener;
+    return openStream(endpoint, listener);
+  };
+  await using client = currentLibrary.open(transport, { runtime, sessionTtlMs });
+  const hold = await client.mutex(lock).acquire();
+  await world.advance((2 * sessionTtlMs) / 3 - 5); // the next renewal is almost due
+
+  stream!.stopping!();
+  await world.settle();
+  world.partition(peer, { refuses: true });
+  await world.advance(7_000 + downtimeMs);
+  world.leaderChange();
+  world.heal(peer);
+  await world.advance(sessionTtlMs);
+
+  return hold.isHeld();
+}
+
+// guarantees.md: etcd-restart
+it('a delayed restart of the only member tolerates the downtime in docs/operations/etcd-setup.md', async () => {
+  const rows = documentedTable('delayed-restart');
+  expect(rows).toHaveLength(3);
+  for (const row of rows) {
+    const [ttl, downtime] = row.map(toMs) as [number, number];
+    for (let seed = 1; seed <= 5; seed++) expect(await survivesRestart(ttl, downtime, seed)).toBe(true);
+    expect(await survivesRestart(ttl, downtime + 500, 1)).toBe(false);
+  }
+});
 
 // versions.md: versions
 it('a process that was frozen for a minute has lost its lock, and can acquire it again', async () => {
