@@ -13,9 +13,12 @@ import { BlockLeases } from './block-leases.js';
 import { countedTokens, withinRate } from './counted-tokens.js';
 import { KeptTicket } from './kept-ticket.js';
 import { OverdueTickets } from './overdue-tickets.js';
-import type { Rate } from './rate.js';
+import { parts, type Rate } from './rate.js';
 
-/** How long a partly free block waits for the rest, per ticket, so that a long wait queue stops fragmenting. */
+/**
+ * How long a block of which less than half is free waits for more, per ticket, so that a long wait queue stops
+ * fragmenting. It waits for at most a fifth of the window.
+ */
 const remainderDelayMs = 10_000;
 
 export interface TokenWaitQueueSpec {
@@ -173,22 +176,28 @@ export class TokenWaitQueue {
     if (isAdmittedImmediately(ticket)) return weight;
     let free = this.#freeTokensFor(ticket, ticket.entries[0]?.initialState);
     // Under sustained demand, tokens return piece by piece, and taking each piece would fragment the blocks.
-    if (free >= Math.max(minWeight, this.isSaturated ? weight / 2 : 0)) return Math.min(free, weight);
+    const enough = Math.max(minWeight, weight / 2);
+    if (free >= (this.isSaturated ? enough : minWeight)) return Math.min(free, weight);
     const { runtime } = this.#client;
     const waiting = new Cancellation();
     const forget = abortOn(waiting, [signal]);
     let granted = weight;
     let timer: Timer | undefined;
     let removing: Cancellation | undefined;
+    const takeFree = (): void => {
+      granted = free;
+      waiting.abort(undefined);
+    };
     const onState: WaitListener['onState'] = (state, mode) => {
       free = this.#freeTokensFor(ticket, state);
-      if (free >= minWeight)
-        timer ??= runtime.setTimer(state.tickets.length * remainderDelayMs, () => {
+      if (free >= enough && free < weight) takeFree();
+      else if (free >= minWeight) {
+        const delayMs = Math.min(state.tickets.length * remainderDelayMs, this.#perMs / parts);
+        timer ??= runtime.setTimer(delayMs, () => {
           timer = undefined;
-          if (free < minWeight) return; // a ticket with a longer window counts again
-          granted = free;
-          waiting.abort(undefined);
+          if (free >= minWeight) takeFree(); // unless a ticket with a longer window counts again
         });
+      }
       if (!this.#observe(state) && removing && mode === 'watching') return;
       removing?.abort(undefined);
       // On standby, this process would not see that a ticket has already been removed.

@@ -88,6 +88,29 @@ describe.each([
   });
 });
 
+it('a worker that replaces another starts max jobs in the next window', async () => {
+  await using world = await World.open({ trace: false });
+  const rate = { max: 100, perMs: 60_000 };
+  const jobs = Array.from({ length: 250 }, (_, value) => ({ value }));
+  await world.run((await world.client()).queue('q').enqueueAll(jobs));
+  let started = 0;
+  const startWorker = async () => {
+    const client = await world.client();
+    world.latency(client, { requestMs: 1, replyMs: 1 });
+    void client.queue('q').work(() => void (started += 1), { concurrency: 100, rate });
+    return client;
+  };
+  const older = await startWorker();
+  await world.advance(30_000);
+  await world.run(older.shutdown());
+  await startWorker();
+
+  await world.advance(29_000);
+  expect(started).toBe(100);
+  await world.advance(6_000);
+  expect(started).toBe(200);
+});
+
 it('a receive that rejects after its claim returns its token', async () => {
   await using world = await World.open();
   const queue = (await world.client()).queue('q');

@@ -198,6 +198,49 @@ describe('a rate limiter', () => {
     expect(taken).toBe(300);
   });
 
+  // guarantees.md: rate-limit
+  it.each([10_000, 60_000, 600_000])(
+    'grants all tokens of a window of %i ms after a deploy',
+    async (perMs) => {
+      await using world = await World.open({ trace: false });
+      const limit = { max: 100, perMs };
+      const uses = new Uses(world);
+      const startProcess = async (): Promise<Conclave> => {
+        const client = await world.client();
+        world.latency(client, { requestMs: 1, replyMs: 1 });
+        const limiter = client.rateLimiter('api', limit);
+        for (let i = 0; i < 100; i++) limiter.take().then(() => uses.at.push(world.now()), String);
+        return client;
+      };
+      const older = await startProcess();
+      await world.advance(perMs / 2);
+      await world.run(older.shutdown());
+      await startProcess();
+
+      await world.advance(perMs / 2 + 1_000);
+
+      expect(uses.at).toHaveLength(200);
+      expect(uses.peak(limit)).toBe(100);
+    },
+  );
+
+  it('grants a few returned tokens to a larger block after a fifth of the window', async () => {
+    await using world = await World.open({ trace: false });
+    const limit = { max: 100, perMs: 60_000 };
+    const other = (await world.client()).rateLimiter('api', limit);
+    await other.take({ tokens: 5 });
+    await world.advance(50_000);
+    await other.take({ tokens: 95 });
+    const limiter = (await world.client()).rateLimiter('api', limit);
+    const takenAt: number[] = [];
+    for (let i = 0; i < 20; i++) limiter.take().then(() => takenAt.push(world.now()), String);
+
+    await world.advance(59_000);
+
+    // The first call had its own block.
+    expect(takenAt).toEqual([60_000, 72_000, 72_000, 72_000, 72_000]);
+  });
+
   it('is forgotten when idle', async () => {
     await using world = await World.open();
     const client = await world.client();
