@@ -198,6 +198,15 @@ groups:
             Adding workers will not help. Run `conclave status` to see the process, lock, barrier or dead-letter job
             that the jobs are waiting for.
 
+      - alert: ConclaveScheduleBlocked
+        expr: conclave_queue_problem{cause="schedule-blocked"}
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: 'A schedule of queue {{ $labels.queue }} ({{ $labels.namespace }}) keeps skipping occurrences'
+          description: >-
+            Its last job has not finished. Run `conclave status` to see the job, and why.
+
       - alert: ConclaveQueueFailing
         expr: conclave_queue_problem{cause="failing"}
         for: 10m

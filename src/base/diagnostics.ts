@@ -47,6 +47,17 @@ export interface DiagnosticEvents {
     error?: unknown;
     dependency?: string | undefined;
   };
+  /**
+   * A schedule with `overlap: 'skip'` has not fired for five occurrences and a minute, and its job `id` has not
+   * finished. The process that runs the queue's maintenance publishes it once for that job.
+   */
+  'conclave:schedule-blocked': {
+    namespace: string;
+    queue: string;
+    queueName: string;
+    schedule: string;
+    id: string;
+  };
   /** A configuration value or setting changed. `revision` is 0n if the fallback is in effect. */
   'conclave:config-changed': { key: string; revision: bigint };
   /**
@@ -88,6 +99,7 @@ const channels: Readonly<Record<keyof DiagnosticEvents, Channel>> = {
   'conclave:lost': channel('conclave:lost'),
   'conclave:job-failed': channel('conclave:job-failed'),
   'conclave:job-dead': channel('conclave:job-dead'),
+  'conclave:schedule-blocked': channel('conclave:schedule-blocked'),
   'conclave:config-changed': channel('conclave:config-changed'),
   'conclave:config-failed': channel('conclave:config-failed'),
   'conclave:session-opened': channel('conclave:session-opened'),

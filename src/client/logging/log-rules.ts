@@ -88,6 +88,13 @@ export function logRules(): LogRules {
         perMinute: 200,
       };
     },
+    'conclave:schedule-blocked': ({ namespace, queueName: queue, schedule, id }) => ({
+      level: 'warn',
+      message: 'schedule is skipping occurrences until its job finishes or is canceled',
+      scope: { namespace, queue },
+      fields: { schedule, id },
+      perMinute: 20,
+    }),
     'conclave:shutdown': ({ namespace, state }) => {
       return { level: 'info', message: `shutdown ${state}`, fields: { namespace } };
     },

@@ -39,6 +39,7 @@ export type ProblemCause =
   | 'group-rate'
   | 'group-paused'
   | 'postponing'
+  | 'schedule-blocked'
   | 'outdated-worker'
   | 'dead-dependency'
   | 'failing'

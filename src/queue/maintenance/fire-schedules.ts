@@ -28,6 +28,9 @@ const bytesPerTransaction = 500_000;
 
 const resyncMs = 3_600_000;
 
+/** A run that outlasts a few periods is what `overlap: 'skip'` is for, so a schedule is blocked only after both. */
+const blockedAfter = { occurrences: 5, ms: 60_000 };
+
 interface StoredSchedule {
   readonly key: string;
   readonly kv: KeyValue;
@@ -41,6 +44,8 @@ interface StoredSchedule {
 interface Firing extends StoredSchedule {
   readonly occurrences: readonly number[];
   readonly upTo: number;
+  /** The id of the unfinished job, if the schedule becomes blocked with this firing. */
+  readonly blockedBy?: string | undefined;
 }
 
 /**
@@ -90,6 +95,18 @@ export async function fireSchedules(loop: TaskLoop): Promise<TaskPass> {
     await mapInTurns(runtime, failed, (schedule) => dueTimes.set(schedule, schedule.next));
     if (failed.length > 0) loop.retry();
   };
+}
+
+/**
+ * Checks whether a schedule whose last job has not finished counts as blocked.
+ *
+ * @returns the first of the latest skipped occurrences that suffice for that, or undefined if it does not
+ */
+export function blockedAt(record: ScheduleRecord, calendar: Calendar): number | undefined {
+  const { overlap, since, upTo, last = upTo } = record;
+  if (overlap !== 'skip' || upTo - last < blockedAfter.ms) return undefined;
+  const skipped = calendar.latest(blockedAfter.occurrences, Math.max(last, since), upTo);
+  return skipped.at(-blockedAfter.occurrences);
 }
 
 /** @returns undefined if the schedule has no more occurrences, or if another application wrote it */
@@ -183,7 +200,10 @@ async function fire(
       body,
     }),
   );
-  const fillGroups = (): void => jobs.forEach(({ body }) => groups.promote(body.group));
+  const onMaybeApplied = (): void => {
+    for (const { body } of jobs) groups.promote(body.group);
+    for (const firing of firings) reportIfBlocked(context, firing);
+  };
   runtime.probe('queue.fire');
   const { succeeded, header } = await store
     .commitAlone(
@@ -198,14 +218,25 @@ async function fire(
       { signal },
     )
     .catch((error: unknown) => {
-      if (isConclaveError(error, 'OUTCOME_UNKNOWN')) fillGroups();
+      if (isConclaveError(error, 'OUTCOME_UNKNOWN')) onMaybeApplied();
       throw error;
     });
   runtime.probe('queue.fired');
-  if (succeeded || store.mayDuplicate) fillGroups();
+  if (succeeded || store.mayDuplicate) onMaybeApplied();
   if (succeeded) return updated.map((kv) => ({ ...kv, modRevision: header.revision }));
   pinFloors(client, floors.if);
   return undefined;
+}
+
+function reportIfBlocked({ client, layout }: MaintenanceContext, { kv, blockedBy: id }: Firing): void {
+  if (id === undefined) return;
+  client.reporter.report('conclave:schedule-blocked', () => ({
+    namespace: client.namespace,
+    queue: layout.title,
+    queueName: layout.name,
+    schedule: nameIn(kv, layout.schedules),
+    id,
+  }));
 }
 
 /** Reads the floors, drops the schedules that have changed, and applies `overlap: 'skip'`. */
@@ -217,16 +248,23 @@ async function refresh(
     layout,
     batch.map(({ record }) => record.job),
   );
-  const readsOf = ({ kv, record }: Firing): readonly GetOp[] => [
-    get(kv.key, { keysOnly: true }),
-    get(layout.job(firedId(nameIn(kv, layout.schedules), record.last ?? 0)), { countOnly: true }),
+  const lastIdOf = ({ kv, record }: Firing): string =>
+    firedId(nameIn(kv, layout.schedules), record.last ?? 0);
+  const readsOf = (firing: Firing): readonly GetOp[] => [
+    get(firing.kv.key, { keysOnly: true }),
+    get(layout.job(lastIdOf(firing)), { countOnly: true }),
   ];
   const reads = [...batch.flatMap(readsOf), ...floorReads(lanes)];
   const { revision, results } = await readTogether(client.store, reads, { signal });
   const firings = batch.flatMap((firing, i) => {
     const [stored, lastJob] = results.slice(2 * i);
     if (stored?.kvs[0]?.modRevision !== firing.kv.modRevision) return [];
-    return firing.record.overlap === 'skip' && lastJob?.count ? { ...firing, occurrences: [] } : firing;
+    const { record, calendar, upTo } = firing;
+    if (record.overlap !== 'skip' || !lastJob?.count) return firing;
+    // The stored schedule decides, so that a process that takes over does not report the same job again.
+    const becomesBlocked =
+      blockedAt(record, calendar) === undefined && blockedAt({ ...record, upTo }, calendar) !== undefined;
+    return { ...firing, occurrences: [], blockedBy: becomesBlocked ? lastIdOf(firing) : undefined };
   });
   return { firings, floors: floorsIn(lanes, results.slice(2 * batch.length), revision) };
 }

@@ -26,7 +26,8 @@ export function checkFailures(queue: PolledQueue): readonly Finding[] {
   ];
 }
 
-function failingCondition(queue: PolledQueue): string {
+/** Returns the condition that all jobs of a queue are failing. */
+export function failingCondition(queue: PolledQueue): string {
   return `failing ${idOf(queue)}`;
 }
 

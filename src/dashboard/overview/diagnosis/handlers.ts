@@ -14,6 +14,11 @@ export function hungCondition(queue: PolledQueue): string {
   return `hung ${idOf(queue)}`;
 }
 
+/** Checks whether the job's schedule has skipped several occurrences since the job last made progress. */
+export function blocksSchedule({ queue, id, activeAt }: StalledJob): boolean {
+  return queue.blockedSchedules.some(({ jobId, blockedAt }) => jobId === id && activeAt <= blockedAt);
+}
+
 /**
  * Reports the hung handlers of a queue, and the handlers that are blocked by each resource.
  *
@@ -22,6 +27,8 @@ export function hungCondition(queue: PolledQueue): string {
 export function checkHandlers(queue: PolledQueue, stalled: readonly StalledJob[], now: number): Finding[] {
   const byResource = new Map<string | undefined, Jobs>();
   for (const job of stalled) {
+    // Without a duration to compare with, a long job is reported only if it delays others.
+    if (!job.wait && !queue.durations && backlogOf(queue) === 0 && !blocksSchedule(job)) continue;
     const id = job.wait && idOf(job.wait.resource);
     byResource.set(id, [...(byResource.get(id) ?? []), job] as readonly StalledJob[] as Jobs);
   }
@@ -40,11 +47,9 @@ interface Situation {
   readonly now: number;
 }
 
-function hung(jobs: Jobs, { isStuck, now }: Situation): Finding | undefined {
+function hung(jobs: Jobs, { isStuck, now }: Situation): Finding {
   const [{ queue, activeAt }] = jobs;
   const { durations } = queue;
-  // Without a duration to compare with, a long job is reported only if it delays others.
-  if (!durations && backlogOf(queue) === 0) return undefined;
   const ageMs = now - activeAt;
   const workers = listText(jobs.map(({ holder }) => holder.name));
   const comparison = durations

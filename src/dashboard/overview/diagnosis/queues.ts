@@ -8,6 +8,7 @@ import { ageText, type Finding, groupsText } from './finding.js';
 import { checkHandlers } from './handlers.js';
 import { checkJobGroups } from './job-groups.js';
 import { checkPause } from './pauses.js';
+import { checkSchedules } from './schedules.js';
 import type { StalledJob } from './stalled-jobs.js';
 import type { Waits } from './waits.js';
 import { checkMissingWorkers, checkOutdatedWorkers, withSimilarQueue } from './workers.js';
@@ -48,7 +49,11 @@ export function checkQueues(
     const groups = checkJobGroups(queue).filter(
       ({ cause }) => cause === 'group-paused' || !(missing ?? isExplained),
     );
-    const others = [missing || pause ? undefined : checkPostponed(queue, now), checkOutdatedWorkers(queue)];
+    const others = [
+      missing || pause ? undefined : checkPostponed(queue, now),
+      checkSchedules(queue, jobs),
+      checkOutdatedWorkers(queue),
+    ];
     return [
       ...(pause ? [pause] : []),
       ...(backlog && !pause ? [{ causedBy: overQuota, ...backlog }] : []),

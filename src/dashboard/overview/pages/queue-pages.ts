@@ -46,6 +46,7 @@ const statesByCause: Partial<Record<ProblemCause, readonly JobTab[]>> = {
   failing: ['delayed', 'dead'],
   'some-failing': ['delayed', 'dead'],
   postponing: ['delayed'],
+  'schedule-blocked': ['delayed', 'running'],
   'group-concurrency': ['grouped'],
   'group-rate': ['grouped'],
   'group-paused': ['grouped'],

@@ -62,6 +62,7 @@ export interface Retry {
 
 /** A job that its handler has postponed. */
 export interface Postponed {
+  readonly id: string;
   readonly key: string;
   readonly group: string | undefined;
   /** Infinity if it waits for a fixed time. */
@@ -271,7 +272,7 @@ function retryIn({ id, record, routing: { group } }: WaitingLocation): readonly 
   return [{ id, group, failures: record.failures, error, pattern: patternOf(error) }];
 }
 
-function postponedIn({ key, record, routing: { group } }: WaitingLocation): readonly Postponed[] {
+function postponedIn({ id, key, record, routing: { group } }: WaitingLocation): readonly Postponed[] {
   const isPostponed = record.because === 'returned' || record.because === 'unknown type';
-  return isPostponed ? [{ key, group, delayMs: record.delay?.ms ?? Infinity }] : [];
+  return isPostponed ? [{ id, key, group, delayMs: record.delay?.ms ?? Infinity }] : [];
 }

@@ -8,6 +8,7 @@ import type { GetResult, KeyValue } from '../../../store/model/results.js';
 import type { Store } from '../../../store/store.js';
 import { ActivityReader, outdatedWorkersOf } from './activity.js';
 import { BacklogAges } from './backlog-ages.js';
+import { BlockedSchedules } from './blocked-schedules.js';
 import { DeadLetterIndex } from './dead-letter-index.js';
 import { JobGroupIndex } from './job-groups.js';
 import { PostponedJobs } from './postponed-jobs.js';
@@ -54,6 +55,7 @@ export class ObservedQueue {
   readonly #deadLetters: DeadLetterIndex;
   readonly #groups: JobGroupIndex;
   readonly #postponed: PostponedJobs;
+  readonly #schedules: BlockedSchedules;
   #oldest: Oldest | undefined;
   #unattendedSince: number | undefined;
   #totals: Totals | undefined;
@@ -67,6 +69,7 @@ export class ObservedQueue {
     this.#deadLetters = new DeadLetterIndex(store, this.layout);
     this.#groups = new JobGroupIndex(store, this.layout);
     this.#postponed = new PostponedJobs(store, this.layout);
+    this.#schedules = new BlockedSchedules(store, this.layout);
   }
 
   /** Returns the reads of the first phase of a count. */
@@ -135,7 +138,7 @@ export class ObservedQueue {
     return { reads: [...bodyReads, ...activity.reads], finish };
   }
 
-  /** Reads the details of dead, grouped and postponed jobs. @throws the same errors as `Store.txn` */
+  /** Reads the details of dead, grouped, postponed and scheduled jobs. @throws the same errors as `Store.txn` */
   async index(signal: AbortSignal): Promise<void> {
     if (!this.state) return;
     const { jobs, overrides, activity } = this.state;
@@ -143,14 +146,16 @@ export class ObservedQueue {
     await this.#deadLetters.refresh(jobs, signal);
     await this.#groups.refresh({ grouped: jobs.grouped, checksLimits }, signal);
     await this.#postponed.refresh(this.state, signal);
+    await this.#schedules.refresh(this.state, signal);
     this.state = { ...this.state, ...this.#indexed() };
   }
 
-  #indexed(): Pick<PolledQueue, 'deadLetters' | 'groups' | 'postponedSince'> {
+  #indexed(): Pick<PolledQueue, 'deadLetters' | 'groups' | 'postponedSince' | 'blockedSchedules'> {
     return {
       deadLetters: this.#deadLetters.current,
       groups: this.#groups.current,
       postponedSince: this.#postponed.since,
+      blockedSchedules: this.#schedules.current,
     };
   }
 

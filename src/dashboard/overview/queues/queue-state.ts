@@ -2,6 +2,7 @@ import type { LimitOverrides } from '../../../queue/limits/limits.js';
 import type { KeyValue } from '../../../store/model/results.js';
 import type { QueueView, ResourceId } from '../views.js';
 import type { WorkerActivity } from './activity.js';
+import type { BlockedSchedule } from './blocked-schedules.js';
 import type { IndexedDeadLetters } from './dead-letter-index.js';
 import type { JobGroups } from './job-groups.js';
 import type { DefaultLimits, Durations } from './worker-statistics.js';
@@ -17,6 +18,8 @@ export interface PolledQueue extends ResourceId {
   /** The number of live processes that can run maintenance, because they have claimed or scheduled a job. */
   readonly maintainers: number;
   readonly schedules: number;
+  /** Oldest job first. */
+  readonly blockedSchedules: readonly BlockedSchedule[];
   readonly paused: KeyValue | undefined;
   /** Undefined if no limit was ever stored for the queue or any of its groups. */
   readonly overrides: LimitOverrides | undefined;
