@@ -481,8 +481,10 @@ export class Queue<T = unknown, Result = unknown> {
   /**
    * Creates or updates a named set of schedules, as `schedule` does for one, and deletes the schedules of
    * that set that are not in the list. This stops schedules that a new version of your application has
-   * renamed or removed. The latest call wins. Schedules in other sets, and schedules created with `schedule`,
-   * are not affected.
+   * renamed or removed. Other schedules are not affected, unless the list has their name.
+   *
+   * The latest call wins. Concurrent calls wait for each other and leave exactly one of their lists, unless
+   * one of them runs Conclave 0.4 or earlier. A call that has nothing to change only reads.
    *
    * @param set the name of the set, such as the name of the application
    * @returns the schedules, in the given order

@@ -73,6 +73,8 @@ export class QueueLayout {
   /** The occupied slots of all groups. */
   readonly slots: string;
   readonly schedules: string;
+  /** The turns of the `scheduleAll` calls that are writing. See `SetTurn`. */
+  readonly scheduleTurns: string;
   /** The wait queue of idle workers. */
   readonly workers: string;
   /** The tickets in `workers`. */
@@ -122,6 +124,7 @@ export class QueueLayout {
     this.groups = `${prefix}floor/group/`;
     this.slots = `${prefix}slot/`;
     this.schedules = `${prefix}schedule/`;
+    this.scheduleTurns = `${prefix}schedule-turn/`;
     this.workers = `${prefix}workers/`;
     this.waiting = `${prefix}workers/t/`;
     this.paused = `${prefix}workers/paused`;

@@ -3,14 +3,14 @@ import type { Backlog } from '../../base/backlog.js';
 import { encodeName } from '../../base/keys.js';
 import { checkOptions, checkSignal, type Wait } from '../../base/wait.js';
 import { warnOnce } from '../../base/warnings.js';
-import { commitExactlyOnceAcrossSessions, removeExactlyOnce } from '../../core/commit/exactly-once.js';
+import { removeExactlyOnce } from '../../core/commit/exactly-once.js';
 import { writeInOrder, writeValidatedInOrder } from '../../core/commit/write-in-order.js';
-import { compare, prefix, put } from '../../store/model/operations.js';
+import { prefix } from '../../store/model/operations.js';
 import { scan } from '../../store/read/scan.js';
 import { calendarOf, checkTiming, type Timing } from './calendar.js';
 import { checkCron, loadCronParser, quoted, withRanges } from './cron.js';
 import { snapshotValue } from '../model/prepare-job.js';
-import { type Backoff, encode } from '../model/records.js';
+import type { Backoff } from '../model/records.js';
 import { checkChoice, type CheckedQueueOptions, checkEnqueueOptions } from '../model/options.js';
 import {
   type CatchUp,
@@ -24,8 +24,8 @@ import {
   scheduleIn,
   type ScheduleRecord,
   toSchedule,
-  updatedSchedule,
 } from './schedule.js';
+import { type Definitions, pageSize, SetReplacement, tryStore } from './write-schedules.js';
 import type { QueueContext } from '../model/context.js';
 
 export interface ScheduleOptions {
@@ -63,7 +63,6 @@ export type ScheduleEntry<Input> =
   | (null extends Input ? Omit<NewSchedule<Input, Timing | string>, 'value'> : never);
 
 type AnyEntry = Omit<NewSchedule<unknown, Timing | string>, 'value'> & { readonly value?: unknown };
-type Definitions = ReadonlyMap<string, ScheduleDefinition>;
 
 const optionNames = [
   'catchUp',
@@ -105,9 +104,12 @@ export class Schedules {
     checkSignal({ signal }, label);
     const validate = (): Promise<ScheduleDefinition> => this.#definition(name, timing, value, rest);
     const call = { key, what: label, validate, signal };
-    const record = await writeValidatedInOrder(client, call, (definition, wait) =>
-      this.#put(name, definition, wait.signal),
-    );
+    const record = await writeValidatedInOrder(client, call, async (definition, wait) => {
+      for (;;) {
+        const stored = await tryStore(client, { key, definition, guards: [] }, wait.signal);
+        if (stored) return stored.record;
+      }
+    });
     return this.#describe(name, record);
   }
 
@@ -121,23 +123,18 @@ export class Schedules {
     const what = `${layout.title}: scheduleAll`;
     const validate = (): Promise<Definitions> => this.#definitions(set, schedules, what);
     const call = { key: layout.schedules, what, validate, signal };
-    const stored: Schedule[] = [];
-    let hasRemoved = false;
+    const replacement = new SetReplacement(this.#context, set);
     const write = async (definitions: Definitions, wait: Wait, backlog: Backlog): Promise<Schedule[]> => {
-      for (const [name, definition] of definitions) {
-        stored.push(await this.#describe(name, await this.#put(name, definition, wait.signal)));
-        backlog.advance();
-      }
-      for await (const [name, { set: owner }] of this.#records(wait.signal)) {
-        if (owner === set && !definitions.has(name) && (await this.remove(name, wait.signal)))
-          hasRemoved = true;
+      const stored: Schedule[] = [];
+      for (const [name, record] of await replacement.run(definitions, wait, backlog)) {
+        stored.push(await this.#describe(name, record));
         backlog.advance();
       }
       return stored;
     };
     return abortableWrites(
       { signal, what },
-      () => stored.length > 0 || hasRemoved,
+      () => replacement.hasWritten,
       () => writeValidatedInOrder(client, call, write),
     );
   }
@@ -157,27 +154,6 @@ export class Schedules {
     return definitions;
   }
 
-  async #put(name: string, definition: ScheduleDefinition, signal: AbortSignal): Promise<ScheduleRecord> {
-    const { client, layout } = this.#context;
-    const key = layout.schedule(name);
-    while (true) {
-      const { kvs } = await client.store.get(key, { signal });
-      const [kv] = kvs;
-      const old = kv && scheduleIn(kv);
-      const record = updatedSchedule(old, definition, client.runtime.wallNow());
-      if (record === old) return record;
-      const { isDone } = await commitExactlyOnceAcrossSessions(
-        client,
-        {
-          if: [compare.modRevision(key, '=', kv?.modRevision ?? 0n)],
-          then: [put(key, encode(record))],
-        },
-        signal,
-      );
-      if (isDone) return record;
-    }
-  }
-
   async remove(name: string, abort?: AbortSignal): Promise<boolean> {
     const { client, layout } = this.#context;
     const key = layout.schedule(name); // validates the name before any I/O
@@ -189,19 +165,15 @@ export class Schedules {
   }
 
   async list(): Promise<readonly Schedule[]> {
-    this.#context.client.closing.throwIfAborted();
-    const schedules: Schedule[] = [];
-    for await (const [name, record] of this.#records()) schedules.push(await this.#describe(name, record));
-    return schedules;
-  }
-
-  async *#records(signal?: AbortSignal): AsyncGenerator<readonly [string, ScheduleRecord]> {
     const { client, layout } = this.#context;
-    for await (const page of scan(client.store, prefix(layout.schedules), { pageSize: 500, signal }))
+    client.closing.throwIfAborted();
+    const schedules: Schedule[] = [];
+    for await (const page of scan(client.store, prefix(layout.schedules), { pageSize }))
       for (const kv of page) {
         const record = scheduleIn(kv);
-        if (record) yield [nameIn(kv, layout.schedules), record];
+        if (record) schedules.push(await this.#describe(nameIn(kv, layout.schedules), record));
       }
+    return schedules;
   }
 
   /** Validates the arguments of `Queue.schedule`. */
