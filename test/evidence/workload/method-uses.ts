@@ -223,7 +223,9 @@ export const methodUses: readonly Use[] = [
   async (call, context) => {
     const queue = context.conclave.queue<number>('scheduled');
     await call(queue, 'schedule', 'a', { everyMs: 60_000 }, 1);
-    await call(queue, 'scheduleAll', 'set', []);
+    await call(queue, 'scheduleAll', 'set', [
+      { name: oneOf(context, 'b', 'c'), when: { everyMs: 60_000 }, value: 1 },
+    ]);
     await call(queue, 'schedules');
     await call(queue, 'unschedule', 'a');
     await call(queue, 'setLimits', { group: 'g', concurrency: 2 });
