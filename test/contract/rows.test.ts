@@ -2,6 +2,7 @@ import { readFileSync } from 'node:fs';
 import { expect, it } from 'vitest';
 import { Primitives } from '../../src/client/primitives.js';
 import { World } from '../../src/testing/world.js';
+import { asyncMethods } from './async-methods.js';
 import { methods } from './calls.js';
 import { rows } from './rows.js';
 import { writes } from './writes.js';
@@ -48,16 +49,7 @@ it('duplicates the requests of every public method that writes', () => {
     /^(DoubleBarrier\.enter|BarrierEntry\.leave|CyclicBarrier\.wait|RateLimiter\.take|Group\.join)$/,
     /^Membership\.(update|leave)$|^Primitives\.(once|resetOnce)$|^Conclave\.(withSession|shutdown|close)$/,
   ];
-  const api = readFileSync('test/project/public-api.txt', 'utf8').replace(
-    /^== conclave\/[^]*^== not exported/m,
-    '',
-  );
-  const all = [...api.matchAll(/^(?:type of )?class (\w+).*\{\n([^]*?)^\}/gm)].flatMap(([, owner, body]) =>
-    body!
-      .split(/^ {4}(?=[\w[])/m)
-      .flatMap((member) => /^\w+(?=[(<][^]*\): Promise<)/.exec(member)?.[0] ?? [])
-      .map((method) => `${owner}.${method}`),
-  );
+  const all = asyncMethods();
   const isCovered = (method: string): boolean =>
     writes.some(({ name }) => new RegExp(`\\b${method.replace('.', '\\b.*:.*\\b')}\\b`).test(name));
 
