@@ -162,18 +162,19 @@ describe('concurrent scheduleAll calls', () => {
     expect(creations, 'neither call loses its turn').toHaveLength(2);
   });
 
-  it('finish even if each step takes longer than a turn may stall', async () => {
+  it('finish even if each write is so slow that its caller appears stalled', async () => {
     await using world = await World.open({ trace: false });
-    const clients = [await replica(world), await replica(world)];
-    for (const client of clients) await world.run(client.mutex('opens the session').run(() => {}));
-    for (const client of clients) world.latency(client, { requestMs: 700, replyMs: 700 });
+    const lists = ['a', 'b', 'c', 'd'].map((value) => ({ s: value }));
 
-    await world.run(Promise.all([declare(clients[0]!, older), declare(clients[1]!, newer)]), {
-      limitMs: 120_000,
+    const calls = lists.map(async (list) => {
+      const client = await replica(world);
+      const slow = { method: 'txn', where: does('put', schedules), ms: 4_500, isSilent: true } as const;
+      for (let nth = 1; nth <= 20; nth++) world.delayRequest(client, { ...slow, nth });
+      return declare(client, list);
     });
+    await world.run(Promise.all(calls));
 
-    expect([older, newer]).toContainEqual(await stored(world));
-    world.mend();
+    expect(lists).toContainEqual(await stored(world));
   });
 
   it('do not repeat or hold up occurrences that fire in the meantime', async () => {
@@ -280,6 +281,21 @@ describe('a scheduleAll call that is interrupted at any point', () => {
     await world.advance(4_000);
 
     expect(await stored(world)).toEqual({ ...list, other: '' });
+  });
+
+  it('appears stalled after 2 s, or after 4 s to a call that is waiting for the second time', async () => {
+    await using world = await World.open();
+    const [client, rival] = [await replica(world), await replica(world)];
+    const list = listOf(20, 's');
+    declare(client, list).catch(() => {});
+    await world.advance(20 * roundTripMs);
+    world.crash(client);
+    await world.store.put(`${turns}stalled`, '');
+    const start = world.now();
+
+    await world.run(declare(rival, list));
+
+    expect(Math.floor((world.now() - start) / 1_000)).toBe(2 + 4);
   });
 
   it('is finished by a call that has the same list', async () => {
