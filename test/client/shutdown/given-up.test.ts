@@ -62,7 +62,7 @@ describe.each(Object.entries(starts))('a callback that %s', (_, start) => {
   };
 
   describe.each(Object.entries(owners))('and owns a lock from %s', (_, own) => {
-    it('delays no drain, and keeps the lock until it has lost it', async () => {
+    it('delays no drain, and keeps the lock until it has lost it #given-up-keeps-lock', async () => {
       await using world = await open();
       const [client, other] = [await world.client(), await world.client()];
       let hold: Hold | undefined;
@@ -145,15 +145,17 @@ describe.each(Object.entries(starts))('a callback that %s', (_, start) => {
 describe('a handler that outlasts the stop of its worker', () => {
   const jobIn = async (world: World) => (await world.client()).queue('q').get('a');
 
-  it('counts no crash when a shutdown leaves its job behind', async () => {
+  it('keeps its job through a shutdown, and counts no crash #given-up-keeps-job', async () => {
     await using world = await open();
     const client = await world.client();
     await world.run((await stoppedWorker(world, client, hang)).working);
 
     await world.run(client.shutdown());
 
+    const start = world.now();
     const job = await world.run((await world.client()).queue('q', { maxCrashes: 1 }).receive());
     expect(job.id).toBe('a');
+    expect(world.now() - start).toBeGreaterThanOrEqual(10_000);
   });
 
   it('has its job completed if it returns just before the shutdown', async () => {

@@ -762,6 +762,20 @@ export const coreMutants: readonly Mutant[] = [
     test: 'close-detached-handler',
   },
   {
+    name: 'close releases the lock of a callback that was given up',
+    file: 'src/core/session/tasks.ts',
+    find: '!task.returned.aborted && !this.#waiverOf(task).aborted',
+    replace: '!task.returned.aborted && !task.givenUp.aborted && !this.#waiverOf(task).aborted',
+    test: 'given-up-keeps-lock',
+  },
+  {
+    name: 'close revokes the lease under a handler that was given up',
+    file: 'src/core/session/session.ts',
+    find: 'const isAbandoned = this.#stopping.size > 0;',
+    replace: 'const isAbandoned = this.#awaitedStops().length > 0;',
+    test: 'given-up-keeps-job',
+  },
+  {
     name: 'the periodic resync does not detect deleted tickets',
     file: 'src/core/session/session-monitor.ts',
     find: 'if (isLinked && kvs[i]?.createRevision !== dependent.createRevision) dependent.keyGone();',
