@@ -17,7 +17,7 @@ export interface Task {
   readonly givenUp: Cancellation;
   /** Set if `close` waits for the holds of this task although it was given up. */
   isReprieved: boolean;
-  /** Aborts when the callback is told to abandon its work. */
+  /** The signal that aborts the callback, at step 2 of a `StopSequence`. */
   signal: Signal | undefined;
   readonly isListener?: boolean;
 }

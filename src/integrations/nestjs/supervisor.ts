@@ -156,7 +156,7 @@ export class HandlerSupervisor implements Owner {
   /** Stops the loops, which abort the `signal` of their handlers immediately. */
   async #abortWork(): Promise<void> {
     const { runtime, drainTimeoutMs } = this.#options;
-    // It starts before those of the loops, so the warning names the handlers before the loops give them up.
+    // Start this timer before stopping the loops, or they would give up their handlers before the warning names them.
     const sequence = new StopSequence(runtime, stopTimes.abort(drainTimeoutMs));
     whenAborted(sequence.givenUp, () =>
       this.#warnOfTimeout(this.#running.values(), 'and the shutdown continues without it'),
