@@ -49,7 +49,7 @@ export interface DiagnosticEvents {
   };
   /**
    * A schedule with `overlap: 'skip'` has not fired for five occurrences and a minute, and its job `id` has not
-   * finished. The process that runs the queue's maintenance publishes it once for that job.
+   * finished. The process that runs the queue's maintenance publishes it, normally once for that job.
    */
   'conclave:schedule-blocked': {
     namespace: string;

@@ -38,13 +38,15 @@ interface StoredSchedule {
   readonly calendar: Calendar;
   /** The time of the next occurrence. */
   readonly next: number;
+  /** The age below which its last job is not reported as blocking. */
+  readonly toleratedMs: number;
 }
 
 /** The due occurrences of a schedule that fit in one transaction. The others stay due. */
 interface Firing extends StoredSchedule {
   readonly occurrences: readonly number[];
   readonly upTo: number;
-  /** The id of the unfinished job, if the schedule becomes blocked with this firing. */
+  /** The id of the unfinished job, if this firing reports the schedule as blocked. */
   readonly blockedBy?: string | undefined;
 }
 
@@ -122,7 +124,22 @@ async function decode(
       ? known.calendar
       : await calendarOf(record.timing, record.since, layout.title);
   const next = calendar.next(record.upTo) ?? Infinity;
-  return Number.isFinite(next) ? { key: toText(kv.key), kv, record, calendar, next } : undefined;
+  if (!Number.isFinite(next)) return undefined;
+  return { key: toText(kv.key), kv, record, calendar, next, toleratedMs: toleranceOf(record, known) };
+}
+
+/** Allows a run twice the time for which the previous one blocked, or long jobs would be reported on every run. */
+function toleranceOf({ last }: ScheduleRecord, known: StoredSchedule | undefined): number {
+  if (!known || known.record.last === last) return known?.toleratedMs ?? 0;
+  const { upTo, last: previous = upTo } = known.record;
+  return blockedAt(known.record, known.calendar) === undefined ? 0 : 2 * (upTo - previous);
+}
+
+/** Checks whether a schedule that has skipped its occurrences until `upTo` is due to be reported. */
+function isOverdue({ record, calendar, toleratedMs }: StoredSchedule, upTo: number): boolean {
+  return (
+    upTo - (record.last ?? upTo) >= toleratedMs && blockedAt({ ...record, upTo }, calendar) !== undefined
+  );
 }
 
 /** Plans one batch at a time, because computing the occurrences of all schedules would block the event loop. */
@@ -259,12 +276,11 @@ async function refresh(
   const firings = batch.flatMap((firing, i) => {
     const [stored, lastJob] = results.slice(2 * i);
     if (stored?.kvs[0]?.modRevision !== firing.kv.modRevision) return [];
-    const { record, calendar, upTo } = firing;
+    const { record, upTo } = firing;
     if (record.overlap !== 'skip' || !lastJob?.count) return firing;
     // The stored schedule decides, so that a process that takes over does not report the same job again.
-    const becomesBlocked =
-      blockedAt(record, calendar) === undefined && blockedAt({ ...record, upTo }, calendar) !== undefined;
-    return { ...firing, occurrences: [], blockedBy: becomesBlocked ? lastIdOf(firing) : undefined };
+    const becomesOverdue = !isOverdue(firing, record.upTo) && isOverdue(firing, upTo);
+    return { ...firing, occurrences: [], blockedBy: becomesOverdue ? lastIdOf(firing) : undefined };
   });
   return { firings, floors: floorsIn(lanes, results.slice(2 * batch.length), revision) };
 }

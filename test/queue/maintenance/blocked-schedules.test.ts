@@ -19,7 +19,7 @@ function work(queue: Queue, handler: (job: Delivery) => unknown): void {
 const hang = ({ signal }: Delivery): Promise<unknown> => once(signal, 'abort');
 
 describe('the log of a schedule that skips occurrences', () => {
-  it('has one line for each run that hangs, at the fifth occurrence', async () => {
+  it('has one line at the fifth occurrence, and one when the next run has hung for twice as long', async () => {
     await using world = await World.open({ trace: false });
     const log = new RecordingLogger();
     const { queue } = await open(world, log);
@@ -38,10 +38,26 @@ describe('the log of a schedule that skips occurrences', () => {
     expect(log.lines).toMatchObject([{ ...line, id: ids[0] }]);
     await world.advance(10 * minute);
     await queue.cancel(ids[0]!);
-    await world.advance(10 * minute);
+    await world.advance(31 * minute - 1);
+    expect(log.of('schedule-blocked')).toHaveLength(1);
+    await world.advance(1);
 
     expect(ids).toHaveLength(2);
     expect(log.of('schedule-blocked')).toMatchObject(ids.map((id) => ({ ...line, id })));
+  });
+
+  it('has one line for consecutive long runs, and another for a long run after a short one', async () => {
+    await using world = await World.open({ trace: false });
+    const log = new RecordingLogger();
+    const { client, queue } = await open(world, log);
+    await queue.schedule('report', { everyMs: 10_000 }, null, skip);
+    const runsMs = [95_000, 75_000, 115_000, 95_000, 1_000, 95_000];
+    const ids: string[] = [];
+    work(queue, ({ id }) => world.sleep(client, runsMs[ids.push(id) - 1] ?? 0));
+
+    await world.advance(10 * minute);
+
+    expect(log.of('schedule-blocked')).toMatchObject([{ id: ids[0] }, { id: ids[5] }]);
   });
 
   it.each<[string, (queue: Queue) => unknown]>([
