@@ -199,7 +199,7 @@ groups:
             that the jobs are waiting for.
 
       - alert: ConclaveScheduleBlocked
-        expr: conclave_queue_problem{cause="schedule-blocked"}
+        expr: max_over_time(conclave_queue_problem{cause="schedule-blocked"}[5m])
         for: 10m
         labels: { severity: warning }
         annotations:

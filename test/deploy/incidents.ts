@@ -50,7 +50,6 @@ export const incidents: readonly Incident[] = [
   simple('ConclaveJobGroupStuck', [queue('oldest_grouped_job_age_seconds'), during(1_801, 1_800)], 20),
   simple('ConclaveJobOverdue', [queue('overdue_job_seconds'), during(61, 60)], 20),
   simple('ConclaveLimitsIgnored', [problem('outdated-worker'), present], 40),
-  simple('ConclaveScheduleBlocked', [problem('schedule-blocked'), present], 20),
   simple('ConclaveQueueFailing', [problem('failing'), present], 20),
   simple('ConclaveDeadLetters', [jobs('dead'), during(4, 3)], 15),
   simple('ConclaveLockWait', ['conclave_lock_longest_wait_seconds', during(1_801, 1_800)], 15),
@@ -136,6 +135,13 @@ export const incidents: readonly Incident[] = [
     series: { [problem('postponing')]: `_x10${' 1 stale'.repeat(25)}` },
     fires: 20,
     clears: 64,
+  },
+  {
+    alert: 'ConclaveScheduleBlocked',
+    when: 'each new attempt of the job clears the problem',
+    series: { [problem('schedule-blocked')]: `_x10${' 1x5 stale _x3'.repeat(5)}` },
+    fires: 20,
+    clears: 61,
   },
   {
     alert: 'ConclaveSessionsLost',
