@@ -1,4 +1,5 @@
 import { once } from 'node:events';
+import { createServer as createHttpServer } from 'node:http';
 import {
   constants,
   createSecureServer,
@@ -8,18 +9,18 @@ import {
   type ServerHttp2Session,
   type ServerHttp2Stream,
 } from 'node:http2';
-import { type AddressInfo, createServer as createListener, type Socket } from 'node:net';
+import { type AddressInfo, connect, createServer as createListener, type Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 
-import { describe, expect, it, onTestFinished } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 
 import { put } from '../../../src/store/model/operations.js';
 import type { TransportError } from '../../../src/store/transport.js';
 import type { EtcdTransportOptions } from '../../../src/transport/etcd/options.js';
 import { eventually } from '../../support/eventually.js';
 import { Certificates } from '../../support/rig/certificates.js';
-import { Client, manualTimers, resolveTo } from './fixture.js';
+import { Client, failLookups, manualTimers, resolveTo } from './fixture.js';
 
 /** A gRPC message with only a header, which is a valid response to every call. */
 const response = Buffer.from([0, 0, 0, 0, 4, 0x0a, 2, 0x18, 1]);
@@ -220,6 +221,25 @@ describe('after a routine GOAWAY,', () => {
     await eventually(() => expect(server.sockets).toHaveLength(2));
     await clock.advance(2_000);
     await closed(server, 1);
+
+    await expectOpen();
+  });
+
+  it('streams in a tunnel continue although the HTTP proxy refuses connections', async () => {
+    const server = await Server.start();
+    const proxy = createHttpServer().on('connect', (_, client: Socket) => {
+      client.on('error', () => {}).write('HTTP/1.1 200 OK\r\n\r\n');
+      client.pipe(connect(server.port, '127.0.0.1').on('error', () => {})).pipe(client);
+    });
+    await once(proxy.listen(0, '127.0.0.1'), 'listening');
+    failLookups();
+    vi.stubEnv('grpc_proxy', `http://127.0.0.1:${(proxy.address() as AddressInfo).port}`);
+    for (const name of ['no_grpc_proxy', 'no_proxy', 'NO_PROXY']) vi.stubEnv(name, '');
+    onTestFinished(() => void vi.unstubAllEnvs());
+    const { expectOpen } = await watching('http://etcd.invalid:2379');
+
+    proxy.close();
+    await server.drain();
 
     await expectOpen();
   });
