@@ -1,5 +1,6 @@
 import type { Backlog } from '../../base/backlog.js';
 import { isConclaveError } from '../../base/errors.js';
+import { mapInTurns } from '../../base/in-turns.js';
 import type { Wait } from '../../base/wait.js';
 import { commitExactlyOnceAcrossSessions, removeAllExactlyOnce } from '../../core/commit/exactly-once.js';
 import type { ClientContext } from '../../core/context/client-context.js';
@@ -111,11 +112,11 @@ export class SetReplacement {
     }
     const current: Entry<ScheduleRecord>[] = [];
     const outdated: Entry<ScheduleDefinition>[] = [];
-    for (const [name, definition] of list) {
+    await mapInTurns(client.runtime, list, ([name, definition]) => {
       const record = found.get(name);
       if (record) current.push([name, record]);
       else outdated.push([name, definition]);
-    }
+    });
     return { current, outdated, obsolete };
   }
 
@@ -123,7 +124,7 @@ export class SetReplacement {
   async #apply({ outdated, obsolete }: Difference, turn: SetTurn, signal: AbortSignal): Promise<void> {
     const { client, layout } = this.#context;
     const { guards } = turn;
-    const stores = outdated.map(([name, definition]) => {
+    const stores = await mapInTurns(client.runtime, outdated, ([name, definition]) => {
       const write = { key: layout.schedule(name), definition, guards };
       return () => tryStore(client, write, signal);
     });
