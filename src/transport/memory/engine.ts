@@ -20,7 +20,7 @@ import type {
 import type { JournalEntry } from './journal.js';
 import { KeepAliveStream } from './keep-alive-stream.js';
 import { type LeaseScan, Lessor } from './lessor.js';
-import { Mvcc, type WriteTransaction } from './mvcc.js';
+import { Mvcc, type VisitListener, type WriteTransaction } from './mvcc.js';
 import { read } from './reading.js';
 import { etcdError } from './etcd-error.js';
 import { checkRequest } from './request-check.js';
@@ -162,6 +162,16 @@ export class Engine {
    */
   get keysWalked(): number {
     return this.#store.keysWalked;
+  }
+
+  /**
+   * Reports the keys that each range, comparison and deletion visits from now on. etcd applies no write during
+   * one such visit.
+   *
+   * @internal
+   */
+  onVisit(listener: VisitListener | undefined): void {
+    this.#store.onVisit = listener;
   }
 
   /** The revision before which history cannot be read, or 0n if there has been no compaction. */

@@ -18,6 +18,9 @@ export interface KeyspaceView {
   pair(key: Uint8Array, at?: bigint): KeyValue | undefined;
 }
 
+/** Receives a range that was read, compared or deleted, and its share of `keysWalked`. */
+export type VisitListener = (range: KeyRange, keys: number) => void;
+
 /** The starting point of a keyspace whose earlier history is compacted. */
 export interface Base {
   /** The next change gets this revision plus one. */
@@ -35,6 +38,7 @@ export class Mvcc implements KeyspaceView {
    * yet compacted.
    */
   keysWalked = 0;
+  onVisit: VisitListener | undefined;
   /** The current pairs. Reads at the current revision use this map, so they skip deleted keys. */
   readonly #current = new SortedMap<KeyValue>();
   readonly #histories = new SortedMap<KeyHistory>();
@@ -64,7 +68,9 @@ export class Mvcc implements KeyspaceView {
 
   pairs(range: KeyRange, at: bigint = this.#revision): Iterable<KeyValue> {
     const span = spanOf(range);
-    this.keysWalked += this.#histories.count(span.first, span.end);
+    const visited = this.#histories.count(span.first, span.end);
+    this.keysWalked += visited;
+    this.onVisit?.(range, visited);
     return at >= this.#changedAt ? this.#current.walk(span.first, span.end) : this.#pastPairs(span, at);
   }
 

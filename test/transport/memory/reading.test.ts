@@ -3,6 +3,7 @@ import type { Engine } from '../../../src/transport/memory/engine.js';
 import {
   type GetOptions,
   type RangeLike,
+  compare,
   fromKey,
   get,
   prefix,
@@ -102,6 +103,24 @@ describe('range reads', () => {
     expect(engine.execute('get', get('key/00007919')).count).toBe(1);
     expect(engine.keysWalked - before).toBe(2);
     expect(engine.execute('get', get(prefix(''))).count).toBe(3000);
+  });
+
+  it('report the keys that each one visits, whatever the limit, with deleted keys until a compaction', () => {
+    const engine = filled('a/1', 'a/2', 'a/3', 'b/1');
+    const { header } = engine.execute('remove', remove(range('a/1', 'a/3')));
+    const request = txn({
+      if: [compare.version(prefix('a/'), '>', 0n)],
+      then: [get(prefix(''), { limit: 1 }), remove(prefix('c/'))],
+      else: [get(prefix('b/'))],
+    });
+    const visited: number[] = [];
+    engine.onVisit((_, keys) => visited.push(keys));
+
+    engine.execute('txn', request);
+    engine.execute('compact', { revision: header.revision, physical: false });
+    engine.execute('txn', request);
+
+    expect(visited).toEqual([3, 4, 0, 1, 2, 0]);
   });
 });
 
