@@ -85,8 +85,9 @@ import {
   rejectWithdrawn,
 } from './pending-batches.js';
 import { orderReplacements, replaceJob } from './replace.js';
+import { EnqueueStrategy } from './strategy.js';
 import { beginSending, withTrace } from './tracing.js';
-import { EnqueueStrategy, EnqueueTransaction, type JobOutcome } from './transaction.js';
+import { EnqueueTransaction, type JobOutcome } from './transaction.js';
 
 export interface Enqueued {
   readonly id: string;
@@ -116,7 +117,14 @@ interface Call extends CallLimits {
 }
 
 /** How an attempt to commit ended. Unless it is `applied`, nothing was written. */
-type Attempt = 'applied' | 'conflict' | 'withdrawn' | 'session lost' | 'too many operations' | 'rejected';
+type Attempt =
+  | 'applied'
+  | 'conflict'
+  | 'needs read'
+  | 'withdrawn'
+  | 'session lost'
+  | 'too many operations'
+  | 'rejected';
 
 /** A call up to this size takes a few milliseconds to prepare, so it is prepared synchronously. */
 const maxJobsAtOnce = 250;
@@ -321,6 +329,10 @@ export class Producer {
       if (attempt === 'rejected') return txn.batches;
       // The same draft is built again, under a new session or in a form that suits the lower limit.
       if (attempt === 'session lost' || attempt === 'too many operations') continue;
+      if (attempt === 'needs read') {
+        await txn.read(wait.signal);
+        continue;
+      }
       // The first draft may only have had a stale revision, so its conflict needs no backoff.
       if (attempt === 'conflict' && txn.drafts > 1) {
         enqueueBacklog(client).advance(); // contention fails only this transaction
@@ -329,7 +341,7 @@ export class Producer {
         );
         await sleep(runtime, backoffMs(runtime, txn.drafts, conflictBackoff), { signal: wait.ended });
         await txn.read(wait.signal);
-      }
+      } else if (attempt === 'conflict' && txn.isLimited) await txn.read(wait.signal);
       txn.draft(rejectWithdrawn(txn.batches));
     }
     return [];
@@ -343,9 +355,10 @@ export class Producer {
     const isWanted = (): boolean => !batches.some((batch) => batch.isWithdrawn);
     // Runs again for each resend, because the known revision (`reached`) comes from the receipt and the epoch.
     const build: ExactlyOnceRequest = (reached, latest) => {
-      if (!isWanted()) return undefined;
+      const parts = isWanted() ? txn.build(reached, latest) : undefined;
+      if (!parts) return undefined;
       for (const batch of batches) batch.mayBeApplied = true; // an abort now has an unknown outcome
-      return { ...txn.build(reached, latest), isWanted };
+      return { ...parts, isWanted };
     };
     // `close` waits for this attempt, and refuses a session to the next one.
     const result = await client
@@ -361,7 +374,7 @@ export class Producer {
       for (const batch of batches) batch.mayBeApplied = false;
       rejectWithdrawn(batches); // the next attempt may have to wait for a session
       if (typeof result === 'string') return result;
-      if (result.isWithdrawn) return 'withdrawn';
+      if (result.isWithdrawn) return isWanted() ? 'needs read' : 'withdrawn';
       txn.recordConflict(result);
       return 'conflict';
     }

@@ -1,14 +1,18 @@
+import { toText } from '../../base/bytes.js';
+import { flatMap, weakMemo } from '../../base/collections.js';
 import { isConclaveError, OutcomeUnknownError } from '../../base/errors.js';
 import type { ExactlyOnceParts, ExactlyOnceResult } from '../../core/commit/exactly-once.js';
+import type { ClientContext } from '../../core/context/client-context.js';
 import type { Witness } from '../../core/session/receipts.js';
 import { compare, get, type GetOp, prefix, txn } from '../../store/model/operations.js';
-import type { GetResult, OpResult } from '../../store/model/results.js';
-import type { Reading } from '../../store/read/read-batcher.js';
+import type { GetResult, KeyValue, OpResult } from '../../store/model/results.js';
 import { readTogether } from '../../store/read/read-together.js';
-import { combineMoves, jobsPerTransaction, type Move, noMove, packed, packedLength } from '../model/batch.js';
+import { defaultMaxOps } from '../../store/request/txn-limit.js';
+import { combineMoves, type Move, noMove, packed, packedLength } from '../model/batch.js';
 import type { QueueContext } from '../model/context.js';
 import {
-  assumedFloors,
+  distinctLanes,
+  firstLaneOf,
   floorReads,
   type Floors,
   floorsIn,
@@ -21,7 +25,8 @@ import { type KnownJobState, knownStateIn, knownStateReads } from '../model/loca
 import { type JobBatch, jobsOf, type PreparedJob, withoutDuplicates } from '../model/prepare-job.js';
 import { type JobTarget, whenDue } from '../model/target.js';
 import { transition } from '../model/transition.js';
-import { SizeLimit } from './size-limit.js';
+import { floorsOfGroup, IdleGroups, type LaneFloor, noneWaiting } from './idle-groups.js';
+import { type EnqueueStrategy, isPlain, type RevisionSource } from './strategy.js';
 
 /** What happened to one job. */
 export interface JobOutcome {
@@ -37,12 +42,25 @@ export interface JobOutcome {
 
 /** The number of drafts in the flat form. A further failure may be due to a generated id that is taken. */
 const flatDrafts = 2;
-/** The number of plain jobs that fit in one transaction, in either form and with all ten priorities. */
-const plainJobsPerTransaction = 100;
 /** The depth that a flat transaction stays within if it can, so that a few others can share its request. */
 const preferredDepth = 116;
 /** Fits even below the comparisons of the largest transaction. */
 const minPackedLength = 4;
+/** The most comparisons in a flat transaction, apart from those of the receipt and the epoch. */
+const maxFlatCompares = 120;
+/** The most lanes that a group may have for its new job to take a slot immediately. Each needs comparisons. */
+const maxLanesOfIdleGroup = 3;
+
+/**
+ * A transaction without a read makes etcd load the jobs that others have enqueued since its revision. They are few if
+ * the client's previous enqueue is this recent, and the client knows of no more than this many later revisions.
+ */
+const fresh = { ms: 50, revisions: 16n };
+/** The steps in which an older revision is compared. A client that knows of a revision beyond them reads first. */
+const staleSteps = [4n, 16n, 64n, 256n];
+/** The number of lanes that one job can enter. The steps of more lanes would cost more than a read. */
+const maxSteppedLanes = 2;
+const latestEnqueue = weakMemo<ClientContext, { at: number }>(() => ({ at: -Infinity }));
 
 /** Builds the transaction that creates the jobs of some batches, and interprets its responses. */
 export class EnqueueTransaction<Batch extends JobBatch> {
@@ -54,10 +72,14 @@ export class EnqueueTransaction<Batch extends JobBatch> {
   readonly #strategy: EnqueueStrategy;
   readonly #source: RevisionSource;
   readonly #lanes: readonly Lane[];
-  /** The reads of the floors, and then of the size. They also run if a comparison fails. */
-  readonly #reads: readonly GetOp[];
-  /** The latest results of `#reads`. */
-  #seen: Reading | undefined;
+  /** The reads of the floors of the ready lanes, and of all floors of the groups. They also run after a conflict. */
+  readonly #floorReads: readonly GetOp[];
+  /** The latest results of `#floorReads`. */
+  #seen:
+    | { readonly floors: Floors; readonly kvs: readonly KeyValue[]; readonly revision: bigint }
+    | undefined;
+  /** The latest results of the reads of the size limit. */
+  #size: readonly GetResult[] = [];
   /** The jobs of the current draft, whose ids are distinct. */
   #jobs: readonly PreparedJob[] = [];
   #sizeGuard = noMove;
@@ -66,23 +88,43 @@ export class EnqueueTransaction<Batch extends JobBatch> {
   #isFlat = false;
 
   constructor(context: QueueContext, strategy: EnqueueStrategy, batches: readonly Batch[]) {
-    const jobs = jobsOf(batches);
-    const bodies = jobs.map(({ body }) => body);
+    const { layout } = context;
+    const bodies = jobsOf(batches).map(({ body }) => body);
+    const groups = new Set(flatMap(bodies, ({ group }) => (group === undefined ? [] : [group])));
     this.batches = batches;
     this.#context = context;
     this.#strategy = strategy;
     this.#source = strategy.nextSource();
-    this.#lanes = lanesOf(context.layout, bodies);
-    this.#reads = [...floorReads(this.#lanes), ...(strategy.limit?.readsFor(jobs) ?? [])];
+    this.#lanes = lanesOf(layout, bodies);
+    this.#floorReads = [
+      ...floorReads(this.#lanes.filter((lane) => lane.prefix.startsWith(layout.ready.prefix))),
+      ...[...groups].map((group) => get(prefix(layout.group(group).floors))),
+    ];
   }
 
   get readsFirst(): boolean {
     return this.#source === 'read';
   }
 
-  /** Reads the current revision, floors and size for the next draft. */
+  /** Whether each draft needs a `read`. A conflict does not count the jobs, because it would block etcd's writes. */
+  get isLimited(): boolean {
+    return this.#strategy.limit !== undefined;
+  }
+
+  /** Reads the current revision, floors and size. */
   async read(signal: AbortSignal): Promise<void> {
-    this.#seen = await readTogether(this.#context.client.store, this.#reads, { signal });
+    const reads = [...this.#floorReads, ...(this.#strategy.limit?.readsFor(jobsOf(this.batches)) ?? [])];
+    const { revision, results } = await readTogether(this.#context.client.store, reads, { signal });
+    this.#see(revision, results);
+    this.#size = results.slice(this.#floorReads.length);
+  }
+
+  /** @param results starts with the responses to `#floorReads` */
+  #see(revision: bigint, results: readonly GetResult[]): void {
+    const kvs = results.slice(0, this.#floorReads.length).flatMap((result) => result.kvs);
+    const byKey = new Map(kvs.map((kv) => [toText(kv.key), [kv]]));
+    const ofLanes = this.#lanes.map(({ floorKey }) => ({ kvs: byKey.get(floorKey) ?? [] }));
+    this.#seen = { floors: floorsIn(this.#lanes, ofLanes, revision), kvs, revision };
   }
 
   /** Chooses the jobs to send, and rejects the batches for which the queue has no room. */
@@ -90,66 +132,128 @@ export class EnqueueTransaction<Batch extends JobBatch> {
     const { limit } = this.#strategy;
     this.drafts++;
     this.batches = batches;
-    if (limit && this.#seen)
-      [this.batches, this.#sizeGuard] = limit.admit(batches, this.#seen.results.slice(this.#lanes.length));
+    if (limit) [this.batches, this.#sizeGuard] = limit.admit(batches, this.#size);
     this.#jobs = withoutDuplicates(jobsOf(this.batches));
   }
 
-  /** See `ExactlyOnceRequest` for `reached` and `latest`. A witness is read last if a comparison fails. */
-  build(reached: bigint, latest: Witness | undefined): ExactlyOnceParts {
+  /**
+   * See `ExactlyOnceRequest` for `reached` and `latest`. A witness is read last if a comparison fails.
+   *
+   * @returns undefined if the transaction needs a `read`, because etcd might otherwise have to visit a backlog
+   */
+  build(reached: bigint, latest: Witness | undefined): ExactlyOnceParts | undefined {
     const { client, layout } = this.#context;
     const jobs = this.#jobs;
-    const read = this.#seen && floorsIn(this.#lanes, this.#seen.results, this.#seen.revision);
+    const read = this.#seen?.floors;
     const mayUseWitness = !read && this.#source === 'witness';
     const witness = mayUseWitness && latest && latest.revision > reached ? latest : undefined;
     const revision = witness?.revision ?? reached;
     const targets = this.#targetsAt(read?.at ?? ((index) => ({ revision, index, isFloorChecked: true })));
-    const bodies = jobs.map(({ body }) => body);
-    const mayBeReady = bodies.filter((_, i) => targets[i]?.kind === 'lane' && targets[i].slot === 'if idle');
-    const floors = read ?? assumedFloors(layout, { jobs: bodies, mayBeReady }, revision);
-    const maxFlat = client.store.txnLimit.scale(plainJobsPerTransaction); // one comparison per job
-    const isFlat = this.drafts <= flatDrafts && jobs.length <= maxFlat && jobs.every(isPlain);
+    const floors = targets && (read ?? this.#assumeFloors(targets, revision));
+    if (!targets || !floors) return undefined;
+    const guards = combineMoves([floors, this.#sizeGuard, proofBy(witness)]);
+    const fitsFlat = guards.if.length + jobs.length <= client.store.txnLimit.scale(maxFlatCompares);
+    const isFlat = this.drafts <= flatDrafts && fitsFlat && jobs.every(isPlain);
     const enqueues = jobs.map((job, i) => {
       const to = targets[i];
       if (!to) return noMove;
       const enqueue = enqueueMove(this.#context, job.replaces ? withArrival(job, reached) : job, to);
       return isFlat ? enqueue : ifIdIsFree(this.#context, job.id, enqueue);
     });
-    const guards = [floors, this.#sizeGuard, proofBy(witness)];
-    const move = isFlat ? allOrNothing(enqueues, guards) : combineMoves([...enqueues, ...guards]);
+    const move = isFlat ? allOrNothing(enqueues, guards) : combineMoves([...enqueues, guards]);
     this.#targets = targets;
     this.#isFlat = isFlat;
     return {
       if: move.if,
       then: move.then,
-      else: witness ? [...this.#reads, get(witness.key, { keysOnly: true })] : this.#reads,
+      else: witness ? [...this.#floorReads, get(witness.key, { keysOnly: true })] : this.#floorReads,
       waitsForBatch: true,
       unordered: prefix(layout.ready.prefix),
     };
   }
 
-  /** Lets the first job of each group that may be idle take a slot immediately. */
-  #targetsAt(positionAt: Floors['at']): readonly JobTarget[] {
+  /**
+   * Lets the first job of each group that may be idle take a slot immediately.
+   *
+   * @returns undefined if the floors of such a group are unknown
+   */
+  #targetsAt(positionAt: Floors['at']): readonly JobTarget[] | undefined {
+    const { client, layout } = this.#context;
     const busy = this.#strategy.busyGroups();
-    const seen = new Set<string>();
-    return this.#jobs.map((job, index) => {
-      const to = firstTarget(this.#context, job, positionAt(index));
+    const groups = new Set<string>();
+    const targets: JobTarget[] = [];
+    for (const job of this.#jobs) {
+      const to = firstTarget(this.#context, job, positionAt(targets.length));
       const { group } = job.body;
-      if (group === undefined || to.kind !== 'lane' || seen.has(group)) return to;
-      seen.add(group);
-      return busy.has(group) ? to : { ...to, slot: 'if idle' };
+      if (group === undefined || to.kind !== 'lane' || groups.has(group) || busy.has(group)) {
+        targets.push(to);
+        continue;
+      }
+      groups.add(group);
+      const floors = this.#floorsOf(job, group);
+      if (!floors) return undefined;
+      if (floors.length > client.store.txnLimit.scale(maxLanesOfIdleGroup)) targets.push(to);
+      else
+        targets.push({
+          ...to,
+          ifNoneWaiting: noneWaiting(layout.group(group), floors, { wasIdle: !this.#seen }),
+        });
+    }
+    return targets;
+  }
+
+  /** Returns the floors of a job's group, as read or remembered. */
+  #floorsOf({ body }: PreparedJob, group: string): readonly LaneFloor[] | undefined {
+    const { client, layout } = this.#context;
+    if (this.#seen) return floorsOfGroup(layout.group(group), this.#seen.kvs);
+    const lane = firstLaneOf(layout, body);
+    const floor = IdleGroups.of(client).floorOf(lane);
+    return floor === undefined ? undefined : [{ lane, floor }];
+  }
+
+  /**
+   * Checks the floors without a read, so the revision may be stale. The comparisons fail if a later job is already
+   * waiting, if a lane has no floor, or if the remembered floor of a group has moved.
+   *
+   * @returns undefined if the revision is too old to compare cheaply
+   */
+  #assumeFloors(targets: readonly JobTarget[], revision: bigint): Move | undefined {
+    const { client, layout } = this.#context;
+    const entered: Lane[] = [];
+    const bounds = new Map<string, bigint>();
+    this.#jobs.forEach(({ body }, i) => {
+      const lane = firstLaneOf(layout, body);
+      entered.push(lane);
+      if (targets[i]?.kind !== 'lane' || !targets[i].ifNoneWaiting) return;
+      entered.push(layout.ready.lane(body.priority));
+      const floor = IdleGroups.of(client).floorOf(lane) ?? revision;
+      if (floor < revision) bounds.set(lane.prefix, floor + 1n);
     });
+    const lanes = distinctLanes(entered);
+    const steps = stepsFor(client, revision, lanes.length);
+    if (!steps) {
+      this.#strategy.onConflict(0, false); // a witness may be more recent
+      return undefined;
+    }
+    return {
+      // The floors come first: if one is too high, etcd does not need to visit the range below it.
+      if: [
+        ...this.#lanes.map((lane) => lane.isAbove(bounds.get(lane.prefix) ?? revision)),
+        ...flatMap(lanes, (lane) => lane.endsBeforeInSteps(revision, steps)),
+      ],
+      then: [],
+    };
   }
 
   /** Records that another producer enqueued jobs, a floor moved, or a lane has no floor yet. */
   recordConflict({ revision, responses }: ExactlyOnceResult): void {
     const results = responses as readonly GetResult[];
-    if (this.#seen)
-      pinFloors(this.#context.client, floorsIn(this.#lanes, this.#seen.results, this.#seen.revision).if);
+    const before = this.#seen;
+    this.#see(revision, results);
+    if (before) pinFloors(this.#context.client, before.floors.if);
     // A missing floor is not contention.
-    if (!this.#seen && results.slice(0, this.#lanes.length).every(({ kvs }) => kvs.length > 0))
-      this.#strategy.onConflict(this.#jobs.length, results[this.#reads.length]?.count === 0);
-    this.#seen = { revision, results };
+    else if (this.#seen?.floors.then.length === 0)
+      this.#strategy.onConflict(this.#jobs.length, results[this.#floorReads.length]?.count === 0);
   }
 
   /** Gives each job its outcome. A duplicate, which was not sent, finds what the first job with its id left. */
@@ -160,6 +264,7 @@ export class EnqueueTransaction<Batch extends JobBatch> {
       ? []
       : (responses?.slice(0, sent.length).map(existingIn) ?? (await this.#readExisting(revision)));
     if (!this.#seen) this.#strategy.onCommit();
+    latestEnqueue(this.#context.client).at = this.#context.client.runtime.now();
     let next = 0;
     const outcomeOf = (job: PreparedJob): JobOutcome => {
       if (job !== sent[next])
@@ -196,99 +301,49 @@ export class EnqueueTransaction<Batch extends JobBatch> {
 
   /** Returns the group of a job that got no slot. @param response undefined if it was lost */
   #groupsToPromote(
-    { body: { group } }: PreparedJob,
+    job: PreparedJob,
     to: JobTarget | undefined,
     response: OpResult | undefined,
   ): readonly string[] {
+    const { group } = job.body;
     if (group === undefined || to?.kind !== 'lane') return [];
     const choice =
       response?.kind === 'txn' ? response.responses.find((each) => each.kind === 'txn') : undefined;
-    if (choice?.succeeded) return [];
-    if (choice) this.#strategy.onBusy(group);
+    if (choice?.succeeded) {
+      this.#recordIdle(job, group);
+      return [];
+    }
+    if (choice) this.#recordBusy(job, group);
     return [group];
+  }
+
+  #recordIdle({ body }: PreparedJob, group: string): void {
+    const { client, layout } = this.#context;
+    if (!this.#seen) return;
+    const lane = firstLaneOf(layout, body);
+    const floors = floorsOfGroup(layout.group(group), this.#seen.kvs);
+    const isOnlyLane = floors.every((each) => each.lane.priority === lane.priority);
+    // The transaction has created a missing floor.
+    const floor = floors[0]?.floor ?? this.#seen.revision - 1n;
+    IdleGroups.of(client).record(lane, isOnlyLane ? floor : undefined);
+  }
+
+  #recordBusy({ body }: PreparedJob, group: string): void {
+    const { client, layout } = this.#context;
+    IdleGroups.of(client).record(firstLaneOf(layout, body), undefined);
+    this.#strategy.onBusy(group);
   }
 }
 
-/**
- * Where a transaction gets the revision for the keys of its jobs.
- *
- * - `receipt`: the session's previous exactly-once transaction. This is enough for the only producer of a queue.
- * - `witness`: the session's latest claim, which is usually for the job whose handler is enqueueing.
- *   It is more recent, but proves nothing once its key has been deleted.
- * - `read`: a read before the transaction, which costs a request but cannot be stale.
- */
-type RevisionSource = 'receipt' | 'witness' | 'read';
-
-/** The number of transactions that use a witness after a conflict. */
-const witnessesAfterConflict = 32;
-/** The number of jobs that may be sent in vain, in consecutive transactions, before reading first is cheaper. */
-const maxWastedJobs = 3;
-const readsAfterWaste = 8;
-/** How long a group that had other jobs is assumed to be busy. */
-const busyGroupMs = 10_000;
-
-/** Shapes the transactions of one `Queue` object, from its size limit and the results of earlier transactions. */
-export class EnqueueStrategy {
-  readonly maxSize: number;
-  readonly limit: SizeLimit | undefined;
-  readonly #context: QueueContext;
-  /** Ordered by time. */
-  readonly #busyUntil = new Map<string, number>();
-  #witnessesLeft = 0;
-  #readsLeft = 0;
-  #wastedJobs = 0;
-
-  constructor(context: QueueContext, maxSize: number) {
-    this.maxSize = maxSize;
-    this.limit = maxSize === Infinity ? undefined : new SizeLimit(context.layout, maxSize);
-    this.#context = context;
-  }
-
-  /** Returns how many jobs a transaction may have if it includes these. */
-  capacityFor(jobs: readonly PreparedJob[]): number {
-    // The size limit of every release assumes that a transaction adds at most `jobsPerTransaction` jobs.
-    const capacity = !this.limit && jobs.every(isPlain) ? plainJobsPerTransaction : jobsPerTransaction;
-    return this.#context.client.store.txnLimit.scale(capacity);
-  }
-
-  /**
-   * Chooses the source of revisions from recent conflicts with other producers. A conflict costs one more request,
-   * as reading first does, but it also sends the jobs twice and goes through the Raft log.
-   */
-  nextSource(): RevisionSource {
-    if (this.limit) return 'read';
-    this.#readsLeft--;
-    if (this.#readsLeft >= 0) return 'read';
-    this.#witnessesLeft--;
-    return this.#witnessesLeft >= 0 ? 'witness' : 'receipt';
-  }
-
-  /** Records that a transaction committed without a read. */
-  onCommit(): void {
-    this.#wastedJobs = 0;
-  }
-
-  /** Records that a transaction without a read failed. */
-  onConflict(jobs: number, isWitnessGone: boolean): void {
-    this.#witnessesLeft = isWitnessGone ? 0 : witnessesAfterConflict;
-    this.#wastedJobs += jobs;
-    if (this.#wastedJobs > maxWastedJobs) this.#readsLeft = readsAfterWaste;
-  }
-
-  /** Returns the groups that skip the check for an idle group, which makes etcd load their jobs. */
-  busyGroups(): ReadonlyMap<string, unknown> {
-    const now = this.#context.client.runtime.now();
-    for (const [group, until] of this.#busyUntil) {
-      if (until > now) break;
-      this.#busyUntil.delete(group);
-    }
-    return this.#busyUntil;
-  }
-
-  onBusy(group: string): void {
-    this.#busyUntil.delete(group);
-    this.#busyUntil.set(group, this.#context.client.runtime.now() + busyGroupMs);
-  }
+/** Returns the steps in which to compare this many lanes from a revision, or undefined if a read is cheaper. */
+function stepsFor(client: ClientContext, revision: bigint, lanes: number): readonly bigint[] | undefined {
+  const { store, runtime } = client;
+  const lag = store.context.highWater.latest.revision - revision;
+  const isFresh = lag <= fresh.revisions && runtime.now() - latestEnqueue(client).at <= fresh.ms;
+  // A read also halves the comparisons, which cannot be nested to suit a lower limit.
+  if (lanes > maxSteppedLanes) return isFresh && store.txnLimit.maxOps === defaultMaxOps ? [] : undefined;
+  if (isFresh) return [];
+  return staleSteps.some((step) => lag < step) ? staleSteps : undefined;
 }
 
 /** Returns where a new job starts. */
@@ -314,14 +369,9 @@ export function withArrival(job: PreparedJob, arrival: bigint): PreparedJob {
   return { ...job, body: { ...job.body, replacement } };
 }
 
-/** A plain job has a generated id and no group, so creating it takes one comparison and two puts. */
-function isPlain({ body }: PreparedJob): boolean {
-  return !body.isNamed && body.group === undefined;
-}
-
 /** Creates all the jobs, or none if an id is taken. The jobs must be plain. */
-function allOrNothing(enqueues: readonly Move[], guards: readonly Move[]): Move {
-  const { if: compares, then } = combineMoves([...guards, ...enqueues]);
+function allOrNothing(enqueues: readonly Move[], guards: Move): Move {
+  const { if: compares, then } = combineMoves([guards, ...enqueues]);
   const length = Math.max(minPackedLength, Math.min(packedLength, preferredDepth - compares.length));
   return { if: compares, then: packed(then, length) };
 }

@@ -74,6 +74,15 @@ export class Lane {
     return this.isEmpty(revision, `${this.prefix}g`); // sorts after all hex digits
   }
 
+  /**
+   * Like `endsBefore`, in consecutive ranges that end at these distances from the revision. etcd loads every job in
+   * a range that it compares, but stops at the first comparison that fails, so it loads only the start of a backlog.
+   */
+  endsBeforeInSteps(revision: bigint, steps: readonly bigint[]): readonly Compare[] {
+    const bounded = steps.map((step, i) => this.isEmpty(revision + (steps[i - 1] ?? 0n), revision + step));
+    return [...bounded, this.endsBefore(revision + (steps.at(-1) ?? 0n))];
+  }
+
   /** Reads the key of the first job at or after this revision. */
   readAny(from: bigint): GetOp {
     return get(this.#range(from, `${this.prefix}g`), { limit: 1, keysOnly: true });

@@ -1,6 +1,6 @@
 import { isDeepStrictEqual } from 'node:util';
 import { weakMemo } from '../../base/collections.js';
-import { compare, type Op, prefix, put, remove, txn } from '../../store/model/operations.js';
+import { compare, type Compare, type Op, prefix, put, remove, txn } from '../../store/model/operations.js';
 import { bytesPerTransaction, type Move } from './batch.js';
 import { firstLaneOf, type LanePosition } from './floors.js';
 import type { QueueLayout } from './keys.js';
@@ -42,11 +42,13 @@ export type JobTarget =
 export interface LaneTarget {
   readonly kind: 'lane';
   readonly position: LanePosition;
+  /** A free slot for the job to occupy. */
+  readonly slot?: number;
   /**
-   * A free slot for the job to occupy. With `if idle`, a new job occupies the first slot if its group has no
-   * other jobs and no limit keys, which saves the transaction that would promote it.
+   * Comparisons that prove that no job is waiting in the group. If they hold, and the group has no occupied slot and
+   * no limit keys, a new job occupies the first slot, which saves the transaction that would promote it.
    */
-  readonly slot?: number | 'if idle';
+  readonly ifNoneWaiting?: readonly Compare[];
   /** The limits that allow the job to have that slot. */
   readonly admission?: SlotAdmission;
 }
@@ -191,7 +193,7 @@ class Mover {
     this.#slot = before?.group === this.#routing.group ? slotAt(from) : undefined;
   }
 
-  toLane({ position, slot: wanted, admission }: LaneTarget): Placement {
+  toLane({ position, slot: wanted, ifNoneWaiting, admission }: LaneTarget): Placement {
     const layout = this.#layout;
     const { from } = this.#job;
     const { priority, group } = this.#routing;
@@ -214,7 +216,7 @@ class Mover {
       const then = [...this.#store(readyKey, record), ...this.#freeSlotUnless(this.#slot)];
       return { states: ['ready'], key: readyKey, if: floors(ready), then };
     }
-    if (typeof wanted === 'number') {
+    if (wanted !== undefined) {
       const slot = layout.slot(group, wanted);
       return {
         states: ['ready'],
@@ -225,7 +227,7 @@ class Mover {
     }
     const grouped = firstLaneOf(layout, this.#routing);
     const key = keyIn(grouped);
-    const slot = this.#slot ?? (wanted && 0);
+    const slot = this.#slot ?? (ifNoneWaiting && 0);
     if (slot === undefined) {
       const then = [...this.#store(key, this.#record()), ...this.#freeSlotUnless(undefined)];
       return { states: ['grouped'], key, if: floors(grouped), then };
@@ -237,7 +239,7 @@ class Mover {
             // The slots come first: while one is occupied, etcd does not need to load the waiting jobs.
             compare.createRevision(prefix(layout.slotsOf(group)), '=', 0n),
             compare.createRevision(prefix(layout.limitsOf(group)), '=', 0n),
-            compare.createRevision(prefix(layout.group(group).prefix), '=', 0n),
+            ...(ifNoneWaiting ?? []),
           ]
         : [compare.value(slotKey, '=', this.#id)];
     const admitted = this.#record(slot, this.#slot === undefined ? { group, slots: 1 } : undefined);
