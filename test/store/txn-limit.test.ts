@@ -196,6 +196,27 @@ describe.each([
     expect(done.sort((a, b) => a - b)).toEqual(values);
   });
 
+  it.each([1, 2, 7, 10])('every job of a long list with %i priorities is stored', async (priorities) => {
+    await using world = await worldWith(limit);
+    const queue = (await clientOf(world)).queue('q');
+    const jobs = times(600, (value) => ({ value, priority: value % priorities }));
+
+    await queue.enqueueAll(jobs);
+    await world.advance(1_000);
+    await queue.enqueueAll(jobs);
+
+    expect(await queue.inspect()).toMatchObject({ ready: 1_200 });
+  });
+
+  it('jobs of twelve groups are stored, whether the groups are new or idle', async () => {
+    await using world = await worldWith(limit);
+    const queue = (await clientOf(world)).queue('q');
+    for (let round = 0; round < 3; round++) {
+      await queue.enqueueAll(times(12, (value) => ({ value, group: `g${value}` })));
+      expect(await queue.clear()).toBe(12);
+    }
+  });
+
   it('four workers compete for a long backlog of all priorities', async () => {
     await using world = await worldWith(limit);
     const queue = async () => (await clientOf(world)).queue<number>('q');

@@ -56,7 +56,9 @@ const maxLanesOfIdleGroup = 3;
  * the client's previous enqueue is this recent, and the client knows of no more than this many later revisions.
  */
 const fresh = { ms: 50, revisions: 16n };
-/** The steps in which an older revision is compared. A client that knows of a revision beyond them reads first. */
+/** A client that knows of more later revisions reads first, because steps do not stop at deleted keys. */
+const maxKnownLag = 64n;
+/** The steps in which an older revision is compared. The last ones cover revisions that the client does not know of. */
 const staleSteps = [4n, 16n, 64n, 256n];
 /** The number of lanes that one job can enter. The steps of more lanes would cost more than a read. */
 const maxSteppedLanes = 2;
@@ -343,7 +345,7 @@ function stepsFor(client: ClientContext, revision: bigint, lanes: number): reado
   // A read also halves the comparisons, which cannot be nested to suit a lower limit.
   if (lanes > maxSteppedLanes) return isFresh && store.txnLimit.maxOps === defaultMaxOps ? [] : undefined;
   if (isFresh) return [];
-  return staleSteps.some((step) => lag < step) ? staleSteps : undefined;
+  return lag <= maxKnownLag ? staleSteps : undefined;
 }
 
 /** Returns where a new job starts. */

@@ -1,6 +1,21 @@
 import { expect, it } from 'vitest';
+import { prefix, type Queue } from '../../../src/index.js';
+import { hex16 } from '../../../src/queue/model/lane.js';
 import { World } from '../../../src/testing/index.js';
+import { largestVisit, visitsDuring } from '../../support/visits.js';
 import { completeAll } from '../pair.js';
+
+const jobsOfAnn = (length: number) => Array.from({ length }, (_, value) => ({ value, group: 'ann' }));
+
+/** Enqueues a job and removes it again, so that the producer remembers the group as idle. */
+async function findIdle(queue: Queue, priority = 0): Promise<void> {
+  await queue.cancel((await queue.enqueue('gone', { group: 'ann', priority })).id);
+}
+
+/** Leaves the group as a crash between a settlement and its fill does: the slot is free, and jobs are waiting. */
+async function loseFirstJob(world: World): Promise<void> {
+  for (const area of ['ready', 'slot']) await world.store.remove(prefix(`conclave/queue/q/${area}/`));
+}
 
 it('a job is ready immediately even if its group was busy a moment ago', async () => {
   await using world = await World.open();
@@ -83,4 +98,86 @@ it('the fills of a busy group do not starve a distant producer', async () => {
 
   expect(await near.get('distant')).toMatchObject({ state: 'completed' });
   await enqueueing;
+});
+
+it('a new group takes one read and one write, and an idle one that the producer knows takes one write', async () => {
+  await using world = await World.open();
+  const queue = (await world.client()).queue('q');
+  await queue.cancel((await queue.enqueue('opens the session')).id);
+
+  for (const expected of [[false, true], [true]]) {
+    const requests = await visitsDuring(world, () => queue.enqueue('a', { group: 'ann', id: 'a' }));
+    expect(requests.map(({ isWrite }) => isWrite)).toEqual(expected);
+    expect(await queue.inspect()).toMatchObject({ ready: 1, grouped: 0 });
+    await queue.cancel('a');
+    await world.settle();
+  }
+});
+
+it.each([
+  { knowledge: 'remembers', priority: 5 },
+  { knowledge: 'remembers', priority: 4 },
+  { knowledge: 'remembers', priority: 6 },
+  { knowledge: 'reads', priority: 5 },
+  { knowledge: 'reads', priority: 6 },
+])(
+  'a producer that $knowledge the floors leaves a free slot to a waiting job of priority $priority #idle-group-waiting',
+  async ({ knowledge, priority }) => {
+    await using world = await World.open();
+    const [queue, other] = [(await world.client()).queue('q'), (await world.client()).queue('q')];
+    if (knowledge === 'remembers') await findIdle(queue, 5);
+    await other.enqueue('lost', { group: 'ann', priority: 5 });
+    await other.enqueue('waiting', { group: 'ann', priority });
+    await world.settle();
+    await loseFirstJob(world);
+    await queue.enqueue('makes the revision recent', { delayMs: 60_000, priority: 5 });
+
+    const { id } = await queue.enqueue('new', { group: 'ann', priority: 5 });
+
+    const { kvs } = await world.store.get(`conclave/queue/q/place/${id}`);
+    expect(Buffer.from(kvs[0]!.value).toString()).toContain('/group/ann/5/');
+  },
+);
+
+it('a producer finds a waiting job below the floor that it remembers #idle-group-lower-floor', async () => {
+  await using world = await World.open();
+  const queue = (await world.client()).queue('q');
+  for (let i = 0; i < 5; i++) await world.store.put('elsewhere', '');
+  await findIdle(queue);
+  await world.settle();
+  // A restore can bring back an earlier floor, and its jobs.
+  await world.store.put('conclave/queue/q/floor/group/ann/0', hex16(1n));
+  await world.store.put(`conclave/queue/q/group/ann/0/${hex16(2n)}-0000/old`, '{"v":1}');
+
+  const { id } = await queue.enqueue('new', { group: 'ann' });
+
+  const { kvs } = await world.store.get(`conclave/queue/q/place/${id}`);
+  expect(Buffer.from(kvs[0]!.value).toString()).toContain('/group/ann/0/');
+});
+
+it('an enqueue between two jobs of a group loads only the start of its backlog', async () => {
+  await using world = await World.open({ trace: false });
+  const other = (await world.client()).queue('q');
+  for (let i = 0; i < 200; i++) await other.enqueueAll(jobsOfAnn(10));
+  await world.settle();
+  await loseFirstJob(world);
+  const queue = (await world.client()).queue('q');
+
+  const requests = await visitsDuring(world, () => queue.enqueue('new', { group: 'ann' }));
+
+  expect(largestVisit(requests.filter(({ isWrite }) => isWrite)).keys).toBeLessThanOrEqual(34 * 10);
+});
+
+it.each([0, 5])('a job of priority %i does not visit the finished jobs of its group', async (priority) => {
+  await using world = await World.open({ trace: false });
+  const [queue, other] = [(await world.client()).queue('q'), (await world.client()).queue('q')];
+  await findIdle(queue, priority);
+  for (let i = 0; i < 150; i++) await other.enqueueAll(jobsOfAnn(2));
+  await world.run(completeAll(other, 300));
+  await queue.enqueue('makes the revision recent', { delayMs: 60_000, priority });
+
+  const requests = await visitsDuring(world, () => queue.enqueue('new', { group: 'ann', priority }));
+
+  expect(largestVisit(requests).keys).toBeLessThanOrEqual(34 * 2);
+  expect(await queue.inspect()).toMatchObject({ ready: 1, grouped: 0 });
 });
