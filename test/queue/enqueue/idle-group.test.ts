@@ -126,7 +126,7 @@ it.each([
     await using world = await World.open();
     const [queue, other] = [(await world.client()).queue('q'), (await world.client()).queue('q')];
     if (knowledge === 'remembers') await findIdle(queue, 5);
-    await other.enqueue('lost', { group: 'ann', priority: 5 });
+    await other.enqueue('lost', { group: 'ann', priority });
     await other.enqueue('waiting', { group: 'ann', priority });
     await world.settle();
     await loseFirstJob(world);

@@ -5,6 +5,8 @@ import { visitsDuring } from '../../support/visits.js';
 import { completeAll } from '../pair.js';
 
 const jobsPerBatch = 20;
+/** A producer is no longer busy after this time, and has had no response from etcd yet. */
+const pauseMs = 100;
 
 async function addBacklog(queue: Queue, batches: number, options = {}): Promise<void> {
   for (let i = 0; i < batches; i++)
@@ -26,10 +28,10 @@ async function costOf(world: World, call: () => Promise<unknown>) {
   };
 }
 
-/** Opens a producer that has enqueued before, and another one. Neither renews its lease during a test. */
+/** Opens a producer that has enqueued before, and another one. */
 async function producersIn(world: World): Promise<{ client: Conclave; stale: Queue; other: Queue }> {
-  const client = await world.client({ sessionTtlMs: 600_000 });
-  const [stale, other] = [client.queue('q'), (await world.client({ sessionTtlMs: 600_000 })).queue('q')];
+  const client = await world.client();
+  const [stale, other] = [client.queue('q'), (await world.client()).queue('q')];
   await other.cancel((await other.enqueue('opens the session')).id);
   await stale.cancel((await stale.enqueue('opens the session')).id);
   return { client, stale, other };
@@ -47,6 +49,7 @@ it('a producer that knows that it is behind reads first, and compares no job', a
 it.each([
   { unrelated: 0, revisions: 4 },
   { unrelated: 30, revisions: 34 },
+  { unrelated: 200, revisions: 56 },
 ])(
   'a producer that is unaware of a backlog loads only its start, after $unrelated unrelated writes',
   async ({ unrelated, revisions }) => {
@@ -54,10 +57,11 @@ it.each([
     const { stale, other } = await producersIn(world);
     await writeElsewhere(world, unrelated);
     await addBacklog(other, 150);
-    await world.advance(1_000);
+    await world.advance(pauseMs);
 
-    const { keys } = await costOf(world, () => stale.enqueue('late'));
+    const { keys, ...requests } = await costOf(world, () => stale.enqueue('late'));
 
+    expect(requests).toEqual({ reads: 0, writes: 2 });
     expect(keys).toBeLessThanOrEqual(revisions * jobsPerBatch + 10);
   },
 );
@@ -69,33 +73,36 @@ it('a batch with many priorities reads first unless its producer is busy', async
   await enqueue();
   expect(await costOf(world, enqueue)).toMatchObject({ reads: 0, writes: 1 });
   await addBacklog(other, 100);
-  await world.advance(1_000);
+  await world.advance(pauseMs);
 
   expect(await costOf(world, enqueue)).toEqual({ reads: 1, writes: 1, keys: 5 });
 });
 
-it.each([0, 1_000])('the only producer needs one request after %i ms and 60 other writes', async (idleMs) => {
-  await using world = await World.open({ trace: false });
-  const { client, stale } = await producersIn(world);
-  await writeElsewhere(world, 60);
-  await client.store.get('any response');
-  await world.advance(idleMs);
+it.each([0, pauseMs])(
+  'the only producer needs one request after %i ms and 60 other writes',
+  async (idleMs) => {
+    await using world = await World.open({ trace: false });
+    const { client, stale } = await producersIn(world);
+    await writeElsewhere(world, 60);
+    await client.store.get('any response');
+    await world.advance(idleMs);
 
-  expect(await costOf(world, () => stale.enqueue('next'))).toMatchObject({ reads: 0, writes: 1 });
-});
+    expect(await costOf(world, () => stale.enqueue('next'))).toMatchObject({ reads: 0, writes: 1 });
+  },
+);
 
 it.each([2, 3, 14, 15, 62, 63, 254, 255, 300])(
   'a stale producer enqueues behind a job that came %i revisions later #stale-steps',
   async (distance) => {
     await using world = await World.open({ trace: false });
-    const client = await world.client({ sessionTtlMs: 600_000 });
+    const client = await world.client();
     const stale = client.queue('q');
     await stale.enqueue('first');
     await writeElsewhere(world, distance);
     // A new session's first job gets the revision at which the session was opened.
     const other = (await world.client()).queue('q');
     await other.enqueue('second');
-    await world.advance(1_000);
+    await world.advance(pauseMs);
 
     await stale.enqueue('third');
 
