@@ -6,8 +6,10 @@ import {
   type Delivery,
   isConclaveError,
   prefix,
+  put,
   UnavailableError,
 } from '../../src/index.js';
+import { raftNoOpTxn } from '../../src/store/model/operations.js';
 import { slots } from '../../src/store/request/throttle.js';
 import { World } from '../../src/testing/index.js';
 import { limitThroughput } from '../support/slow-etcd.js';
@@ -126,6 +128,61 @@ describe('a burst on a healthy etcd', () => {
 
     const receipts = await world.store.get(prefix('conclave/did/'), { countOnly: true });
     expect(receipts.count).toBeLessThanOrEqual(slots.max);
+  });
+});
+
+describe('a burst of reading calls on a slow etcd', () => {
+  const cancelAll = () => burst(1_000, (i) => client.queue('q').cancel(`${i}`));
+  const failingPut = (options = {}) => client.store.put('k', '', options).catch(() => {});
+
+  async function abortPut(): Promise<void> {
+    const controller = new AbortController();
+    void failingPut({ signal: controller.signal });
+    await world.advance(10);
+    controller.abort();
+  }
+
+  function losePut(): Promise<unknown> {
+    world.dropRequest(client, { method: 'put', isSilent: true });
+    return failingPut();
+  }
+
+  beforeEach(async () => {
+    await client.queue('q').enqueue(0);
+    world.latency(client, { requestMs: 300, replyMs: 300 });
+  });
+
+  it.each<[string, () => unknown]>([
+    ['was aborted', abortPut],
+    ['exceeded its own timeoutMs', () => world.run(failingPut({ timeoutMs: 100 }))],
+    ['was lost and timed out', () => world.run(losePut())],
+    ['was lost and is still pending', () => void losePut()],
+    [
+      'lost its connection',
+      () => {
+        world.dropReply(client, { method: 'put' });
+        return world.run(failingPut());
+      },
+    ],
+  ])('succeeds after a write that %s, at the cost of one probe', async (_, abandonWrite) => {
+    await abandonWrite();
+
+    expect(await world.run(cancelAll())).toEqual({ ok: 1_000 });
+
+    expect(world.calls(client).filter(({ request }) => request === raftNoOpTxn)).toHaveLength(1);
+  });
+
+  it('succeeds while writes keep being aborted', async () => {
+    const cancels = cancelAll();
+
+    for (let i = 0; i < 30; i++) {
+      const controller = new AbortController();
+      client.store.commitAlone({ then: [put('k', '')] }, { signal: controller.signal }).catch(() => {});
+      await world.advance(300);
+      controller.abort();
+    }
+
+    expect(await world.run(cancels)).toEqual({ ok: 1_000 });
   });
 });
 

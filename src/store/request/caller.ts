@@ -17,6 +17,7 @@ import { defaultBackoff, fastBackoff, retry, type RetryLoopOptions } from './ret
 import { clockWithoutStalls } from './stall-timer.js';
 import { Throttle } from './throttle.js';
 import { TriedEndpoints } from './tried-endpoints.js';
+import { WriteHealth } from './write-health.js';
 
 export interface CallOptions {
   /** Rejects the call with the signal's reason when it aborts. A write in flight may still be applied. */
@@ -154,6 +155,7 @@ export class Caller {
   readonly #endpoints: Endpoints;
   readonly #highWater: HighWater;
   readonly #failover: Failover;
+  readonly #writes: WriteHealth;
   readonly #defaultTimeoutMs: number;
   readonly #inFlight = new LinkedList<Call<unknown>>();
   #clusterCheckedAt = -Infinity;
@@ -161,7 +163,10 @@ export class Caller {
 
   constructor(context: StoreContext, defaultTimeoutMs: number) {
     const { transport, runtime, reporter, endpoints, highWater } = context;
-    this.throttle = new Throttle(runtime, defaultTimeoutMs);
+    this.#writes = new WriteHealth(runtime, defaultTimeoutMs, () =>
+      this.call('txn', raftNoOpTxn, unthrottled),
+    );
+    this.throttle = new Throttle(runtime, defaultTimeoutMs, this.#writes);
     this.#failover = new Failover(context);
     this.#transport = transport;
     this.#runtime = runtime;
@@ -281,7 +286,7 @@ export class Caller {
     // The application's write keeps waiting for an unresponsive member, but must not block other calls.
     const giveUp = call.mayBeAbandoned || !call.isUnsafeToRepeat ? abandon : () => this.#releaseSlot(call);
     const monitored = isMonitored && this.#failover.monitor({ endpoint, sentAt, raftTerm, abandon: giveUp });
-    if (request.isMutation) this.throttle.unservedWriteAt = sentAt;
+    if (request.isMutation) this.#writes.recordSent();
     try {
       const { requireLeader, proof } = request;
       const response = await request.send(endpoint, { signal, requireLeader });
@@ -326,7 +331,7 @@ export class Caller {
   /** A probe proves no progress, because a member can serve reads while all writes hang. */
   #served({ isThrottled, request }: Call<unknown>, sentAt: number): void {
     this.lastFailure = undefined;
-    if (request.isMutation) this.throttle.unservedWriteAt = -Infinity;
+    if (request.isMutation) this.#writes.recordServed();
     if (isThrottled || request.isMutation) this.throttle.advance(sentAt);
   }
 

@@ -3,6 +3,7 @@ import { type Signal, whenAborted } from '../../base/cancellation.js';
 import { UnavailableError } from '../../base/errors.js';
 import { LinkedList } from '../../base/linked-list.js';
 import type { Runtime, Timer } from '../../base/runtime.js';
+import type { WriteHealth } from './write-health.js';
 
 /**
  * The number of slots. `usual` is two full batches, so that etcd applies one while the other is prepared. More help
@@ -37,10 +38,8 @@ interface WaitingCall {
 export class Throttle {
   /** When a burst last made progress. That restarts the timeouts of whole calls, through their `Backlog`. */
   advancedAt: number = -Infinity;
-  /** When the latest write was sent, unless etcd has served a write since. */
-  unservedWriteAt: number = -Infinity;
   readonly #runtime: Runtime;
-  readonly #timeoutMs: number;
+  readonly #writes: WriteHealth;
   readonly #backlog: Backlog;
   /** Each function removes its call from the list, and gives it a slot unless it has timed out. */
   readonly #waiting = new LinkedList<() => void>();
@@ -50,9 +49,9 @@ export class Throttle {
   #responseMs = 0;
   #fastestMs = Infinity;
 
-  constructor(runtime: Runtime, timeoutMs: number) {
+  constructor(runtime: Runtime, timeoutMs: number, writes: WriteHealth) {
     this.#runtime = runtime;
-    this.#timeoutMs = timeoutMs;
+    this.#writes = writes;
     this.#backlog = new Backlog(runtime, timeoutMs);
   }
 
@@ -127,7 +126,7 @@ export class Throttle {
     const now = this.#runtime.now();
     this.#backlog.advance();
     // If only reads succeed, the calls whose writes hang must still time out.
-    if (now - this.unservedWriteAt > 2 * this.#timeoutMs) this.advancedAt = now;
+    if (this.#writes.check()) this.advancedAt = now;
     this.#responseMs = now - sentAt;
     this.#fastestMs = Math.min(this.#fastestMs, this.#responseMs);
     this.#slots += Math.sign(this.#targetSlots() - this.#slots);
