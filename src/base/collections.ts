@@ -1,3 +1,5 @@
+import { originalOf } from './overlay.js';
+
 /** Splits a list into consecutive lists of at most `size` items. */
 export function chunks<T>(items: readonly T[], size: number): readonly (readonly T[])[] {
   return Array.from({ length: Math.ceil(items.length / size) }, (_, i) =>
@@ -39,10 +41,12 @@ export function without<T extends object, Key extends keyof T>(object: T, key: K
 /**
  * Returns a function that calls `create` once for each object, and keeps the result as long as that object
  * lives. Modules use it to attach state to a client, store or session, which then need not import them.
+ * An `overlay` shares the state of its original.
  */
 export function weakMemo<Key extends object, Value>(create: (key: Key) => Value): (key: Key) => Value {
   const values = new WeakMap<Key, Value>();
-  return (key) => {
+  return (object) => {
+    const key = originalOf(object);
     if (!values.has(key)) values.set(key, create(key));
     return values.get(key) as Value;
   };

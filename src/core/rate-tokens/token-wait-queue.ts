@@ -1,6 +1,7 @@
 import { abortOn, Cancellation, type Signal } from '../../base/cancellation.js';
 import type { Timer } from '../../base/runtime.js';
 import { raceSignal } from '../../base/wait.js';
+import { backgroundStore } from '../../store/background-store.js';
 import type { ClientContext } from '../context/client-context.js';
 import { withLeaseCapacity } from '../session/lease-pool.js';
 import { isAdmittedImmediately, untilWaitQueueAdmits } from '../wait-queue/until-admitted.js';
@@ -61,7 +62,7 @@ export class TokenWaitQueue {
     this.#max = max;
     this.#perMs = perMs;
     this.#rate = { max, perMs };
-    this.#leases = new BlockLeases(client.store, perMs);
+    this.#leases = new BlockLeases(backgroundStore(client.store), perMs);
     this.#overdue = new OverdueTickets(client.store, perMs);
     this.#known = { revision: unread.revision, free: max };
   }

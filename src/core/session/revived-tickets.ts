@@ -1,6 +1,7 @@
 import { toText } from '../../base/bytes.js';
 import { isConclaveError } from '../../base/errors.js';
 import { folderPrefix, parseMessageKey, type WaitQueueFolder, ticketNameIn } from '../../base/keys.js';
+import { backgroundStore } from '../../store/background-store.js';
 import { compare, remove } from '../../store/model/operations.js';
 import type { Store } from '../../store/store.js';
 import type { SessionMessages } from './ticket-messages.js';
@@ -69,7 +70,8 @@ export class RevivedTickets {
 
   /** Sends one request per lease if nothing was revived, and none before the first release. Never rejects. */
   async sweep(roleLeaseId?: bigint): Promise<void> {
-    const { store, leaseId, messages, signal } = this.#session;
+    const { leaseId, messages, signal } = this.#session;
+    const store = backgroundStore(this.#session.store);
     if (this.#isSweeping || messages.newestEnded === 0n) return;
     this.#isSweeping = true;
     try {
@@ -88,7 +90,8 @@ export class RevivedTickets {
   }
 
   async #removeIfRevived(key: string, leaseId: bigint): Promise<void> {
-    const { store, messages, names, signal } = this.#session;
+    const { messages, names, signal } = this.#session;
+    const store = backgroundStore(this.#session.store);
     const [kv] = (await store.get(key, { signal })).kvs;
     if (kv?.lease !== leaseId || kv.createRevision > messages.newestEnded) return;
     // A name is in use from before its ticket is created. If it is unused after the read, the ticket that

@@ -2,6 +2,7 @@ import { detached } from '../../base/callback-context.js';
 import { Cancellation, type Signal } from '../../base/cancellation.js';
 import { sleep } from '../../base/runtime.js';
 import { raceSignal } from '../../base/wait.js';
+import { backgroundStore } from '../../store/background-store.js';
 import type { KeyValue } from '../../store/model/results.js';
 import { Front, minSessionsAhead } from './front.js';
 import { type WaitQueue, type WaitQueueState, maxShortQueueKeys, positionOf, unread } from './wait-queue.js';
@@ -170,7 +171,9 @@ export class SessionWaiters {
           continue;
         }
         skipped = 0;
-        lastRead = await views.readCurrent(this.#waitQueue).catch(() => lastRead);
+        lastRead = await views
+          .readCurrent(this.#waitQueue, undefined, backgroundStore(session.store))
+          .catch(() => lastRead);
       }
       const missing = front().toMarkFrom(0);
       this.#mark(missing.filter(({ createRevision }) => createRevision <= this.#standbyAllowedAt));

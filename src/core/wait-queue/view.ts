@@ -35,8 +35,12 @@ export class WaitQueueViews {
     this.#store = store;
   }
 
-  async readCurrent(waitQueue: WaitQueue, signal?: AbortSignal): Promise<WaitQueueState> {
-    const { header, kvs } = await this.#store.get(waitQueue.range, { signal });
+  async readCurrent(
+    waitQueue: WaitQueue,
+    signal?: AbortSignal,
+    store: Store = this.#store,
+  ): Promise<WaitQueueState> {
+    const { header, kvs } = await store.get(waitQueue.range, { signal });
     return waitQueue.stateOf(header.revision, kvs);
   }
 

@@ -9,6 +9,7 @@ import type { Session } from '../../core/session/session.js';
 import { untilAdmitted } from '../../core/wait-queue/until-admitted.js';
 import type { Ticket, TicketSpec } from '../../core/wait-queue/ticket.js';
 import { WaitQueue } from '../../core/wait-queue/wait-queue.js';
+import { backgroundStore } from '../../store/background-store.js';
 import { prefix as keysUnder } from '../../store/model/operations.js';
 import { restartBackoff, restartDelayMs } from '../../store/request/retry.js';
 
@@ -87,7 +88,7 @@ export class Campaign {
   async #workIfVacant(): Promise<void> {
     const { store, closing } = this.#client;
     const oldest = { sort: ['create', 'ascend'], limit: 1, keysOnly: true, signal: closing } as const;
-    const { header, kvs } = await store.get(keysUnder(this.#role.prefix), oldest);
+    const { header, kvs } = await backgroundStore(store).get(keysUnder(this.#role.prefix), oldest);
     const session = this.#client.openSession;
     if (kvs[0] && kvs[0].createRevision <= (this.#lostAt ?? header.revision)) this.#yieldToHolder();
     else if (session) this.#startTerm(session);

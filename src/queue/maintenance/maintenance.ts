@@ -2,6 +2,7 @@ import { detached } from '../../base/callback-context.js';
 import { weakMemo } from '../../base/collections.js';
 import { isConclaveError } from '../../base/errors.js';
 import { sleep } from '../../base/runtime.js';
+import { backgroundClient } from '../../core/context/background-client.js';
 import type { ClientContext } from '../../core/context/client-context.js';
 import type { Rate } from '../../core/rate-tokens/rate.js';
 import { noOlderTicket } from '../../core/wait-queue/rules.js';
@@ -95,7 +96,7 @@ export class QueueMaintenance {
         prefix: layout.maintenance,
         spec: exclusive,
         work: (signal) => {
-          const context = { ...this.#context, signal };
+          const context = this.#termContext(signal);
           return Promise.all([
             ...tasks.map((task) => reconcile(context, task, loops)),
             expireOutcomes(context),
@@ -126,8 +127,13 @@ export class QueueMaintenance {
     this.#campaign(candidacy, {
       prefix: layout.limitKeepers,
       spec: { ...exclusive, ...ticketSpec(noOlderTicket, rate && { rate }) },
-      work: (signal) => keepLimits({ ...this.#context, signal }, loops),
+      work: (signal) => keepLimits(this.#termContext(signal), loops),
     });
+  }
+
+  /** All workers depend on the work of a role. A catch-up serves only its caller, and waits like any other call. */
+  #termContext(signal: AbortSignal): MaintenanceContext {
+    return { ...this.#context, client: backgroundClient(this.#context.client), signal };
   }
 
   /** Never rejects. */

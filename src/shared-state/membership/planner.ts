@@ -155,7 +155,9 @@ async function writePlan(
   const modRevision = stored?.modRevision ?? 0n;
   // Another member's plan may reflect newer candidates. Planning for the older ones would undo it.
   const isBehind = modRevision !== last.modRevision && modRevision > last.state.revision;
-  const state = isBehind ? await readAtLeast(modRevision, views.readCurrent(candidates, signal)) : last.state;
+  const state = isBehind
+    ? await readAtLeast(modRevision, views.readCurrent(candidates, signal, store))
+    : last.state;
   const before = readPlan(stored, shards);
   const isFirst = before.length === 0;
   const assignment = assign(shards, isFirst ? last.assignment : before, membersIn(state, shards));

@@ -6,6 +6,7 @@ import { ClosedError, isConclaveError } from '../../base/errors.js';
 import { sleep } from '../../base/runtime.js';
 import { serializable } from '../../base/serializable.js';
 import { checkOptions, Wait } from '../../base/wait.js';
+import { backgroundClient } from '../../core/context/background-client.js';
 import type { ClientContext } from '../../core/context/client-context.js';
 import { CallbackDrain } from '../../core/context/drain.js';
 import { errorListener } from '../../core/context/error-listener.js';
@@ -243,7 +244,7 @@ export class Shards<Membership extends ShardMember = ShardMember> {
     const participating = Promise.all([
       this.#campaign(member.id, options.monitor, controller.signal).catch(end),
       this.#watchPlan(member.id, workers, controller.signal).catch(end),
-      backUpPlanner(client, this.#layout, controller.signal).catch(end),
+      backUpPlanner(backgroundClient(client), this.#layout, controller.signal).catch(end),
     ]);
     await untilAborted(controller.signal);
     workers.want(new Set(), controller.signal.reason);
@@ -276,7 +277,7 @@ export class Shards<Membership extends ShardMember = ShardMember> {
         monitor,
         acquire: (acquireSignal) =>
           acquirer.acquire(spec, { signal: acquireSignal }, (grant) => new Hold(grant)),
-        work: (hold) => plan(client, this.#layout, hold),
+        work: (hold) => plan(backgroundClient(client), this.#layout, hold),
         isFinal: (error) => error instanceof ShardCountMismatchError,
       },
       { signal },

@@ -15,7 +15,7 @@ import { type HighWater, type Proof, proofOf } from './high-water.js';
 import { blamesEndpoint, isSpaceExceeded, outcomeOf, toConclaveError } from './outcome.js';
 import { defaultBackoff, fastBackoff, retry, type RetryLoopOptions } from './retry.js';
 import { clockWithoutStalls } from './stall-timer.js';
-import { Throttle } from './throttle.js';
+import { Throttle, type Traffic } from './throttle.js';
 import { TriedEndpoints } from './tried-endpoints.js';
 import { WriteHealth } from './write-health.js';
 
@@ -35,12 +35,14 @@ export interface RepeatableCallOptions extends CallOptions {
   readonly isRepeatable?: boolean;
   /** Called before each attempt, as long as no earlier attempt may have been applied. */
   readonly onSend?: () => void;
-  readonly [skipsThrottle]?: true;
+  readonly [throttling]?: 'none' | 'background';
 }
 
-const skipsThrottle: unique symbol = Symbol('skips throttle');
+const throttling: unique symbol = Symbol('throttling');
 /** The options of a request that is sent without waiting for earlier ones. See `Throttle`. */
-export const unthrottled: RepeatableCallOptions = { [skipsThrottle]: true };
+export const unthrottled: RepeatableCallOptions = { [throttling]: 'none' };
+/** The options that `backgroundStore` adds to each request. */
+export const asBackground: RepeatableCallOptions = { [throttling]: 'background' };
 
 /** An internal option of reads. Each retry sends the result of this function, which may request less. */
 export const rebuild: unique symbol = Symbol('rebuild');
@@ -94,8 +96,8 @@ interface Call<T> extends RetryLoopOptions {
   readonly skipsStalls: boolean;
   /** Whether a duplicate of the request could do harm. */
   readonly isUnsafeToRepeat: boolean;
-  /** Whether the call needs a slot of the `Throttle`. */
-  readonly isThrottled: boolean;
+  /** Undefined if the call needs no slot of the `Throttle`. */
+  readonly traffic: Traffic | undefined;
   hasSlot: boolean;
   /** Whether `Failover` may abandon an attempt. */
   readonly mayBeAbandoned: boolean;
@@ -213,8 +215,7 @@ export class Caller {
       until: this.#runtime.now() + limitMs,
       skipsStalls: this.skipsStalls && options.timeoutMs === undefined,
       isUnsafeToRepeat: request.isMutation && !isRepeatable,
-      // Requests that are pinned to an unresponsive member must not block those for other members.
-      isThrottled: !options[skipsThrottle] && !request.isRecoverable && request.endpoint === undefined,
+      traffic: trafficOf(request, options),
       hasSlot: false,
       mayBeAbandoned: isRepeatable || request.isRecoverable === true,
       backoff: request.isRecoverable ? fastBackoff : defaultBackoff,
@@ -229,11 +230,11 @@ export class Caller {
     };
     const forget = signal && whenAborted(signal, () => call.signal.abort(signal.reason));
     const link = this.#inFlight.add(call);
-    call.hasSlot = call.isThrottled && this.throttle.tryAcquire();
+    call.hasSlot = call.traffic !== undefined && this.throttle.tryAcquire(call.traffic);
     try {
-      if (call.isThrottled && !call.hasSlot) {
+      if (call.traffic && !call.hasSlot) {
         const waiting = { what: request.what, signal: call.signal, timeoutMs: options.timeoutMs };
-        call.until = (await this.throttle.acquire(waiting)) + this.#runtime.now();
+        call.until = (await this.throttle.acquire(call.traffic, waiting)) + this.#runtime.now();
         call.hasSlot = true;
       }
       const response = await retry(this.#runtime, () => this.#attempt(call), call);
@@ -324,15 +325,16 @@ export class Caller {
   }
 
   #releaseSlot(call: Call<unknown>): void {
-    if (call.hasSlot) this.throttle.release();
+    if (call.traffic && call.hasSlot) this.throttle.release(call.traffic);
     call.hasSlot = false;
   }
 
-  /** A probe proves no progress, because a member can serve reads while all writes hang. */
-  #served({ isThrottled, request }: Call<unknown>, sentAt: number): void {
+  /** A read proves progress only for its own traffic, because a member can serve reads while all writes hang. */
+  #served({ traffic, request }: Call<unknown>, sentAt: number): void {
     this.lastFailure = undefined;
     if (request.isMutation) this.#writes.recordServed();
-    if (isThrottled || request.isMutation) this.throttle.advance(sentAt);
+    const advanced = request.isMutation ? 'all' : traffic;
+    if (advanced) this.throttle.advance(sentAt, advanced);
   }
 
   #limit(call: Call<unknown>, timeoutMs: number, onDue: () => void): Timer {
@@ -439,6 +441,12 @@ export function requestOf<M extends Method>(
     proof: proofOf(method, request),
     send,
   };
+}
+
+function trafficOf(request: Request<unknown>, options: RepeatableCallOptions): Traffic | undefined {
+  // Requests that are pinned to an unresponsive member must not block those for other members.
+  if (options[throttling] === 'none' || request.endpoint !== undefined) return undefined;
+  return options[throttling] ?? (request.isRecoverable ? undefined : 'application');
 }
 
 function isSafeToResend(error: TransportError, isUnsafeToRepeat: boolean): boolean {

@@ -17,6 +17,19 @@ export const slots: Readonly<Record<'min' | 'initial' | 'usual' | 'max', number>
 };
 /** A read is retried after three times as long. */
 const slowResponseMs = 500;
+/** Each kind of traffic may use this many slots even if the other has taken all of them. */
+export const reservedSlots: number = slots.min / 2;
+
+/** Who needs a request: a call of the application, or work that other processes depend on. */
+export type Traffic = 'application' | 'background';
+
+/** The calls of one kind of traffic. */
+interface Share {
+  usedSlots: number;
+  /** Each function removes its call from the list, and gives it a slot unless it has timed out. */
+  readonly waiting: LinkedList<() => void>;
+  readonly backlog: Backlog;
+}
 
 interface WaitingCall {
   /** Describes the request in the timeout message. @default a transaction */
@@ -31,6 +44,9 @@ interface WaitingCall {
  * requests time out. Instead, calls wait for a slot in call order, and their timeouts restart whenever etcd serves
  * a request. In an outage, every call still fails after one timeout.
  *
+ * Each kind of `Traffic` waits separately, and a free slot goes to the kind that uses fewer. A burst of one kind
+ * therefore neither delays nor starves the other.
+ *
  * A request is `unthrottled` if it must not be late, like a release or a probe, or if the holder of a slot may
  * wait for it, which could otherwise deadlock. That includes every `Store.commit`, so a call that uses one to
  * start new work acquires the slot itself, with `run`.
@@ -40,11 +56,8 @@ export class Throttle {
   advancedAt: number = -Infinity;
   readonly #runtime: Runtime;
   readonly #writes: WriteHealth;
-  readonly #backlog: Backlog;
-  /** Each function removes its call from the list, and gives it a slot unless it has timed out. */
-  readonly #waiting = new LinkedList<() => void>();
+  readonly #shares: Readonly<Record<Traffic, Share>>;
   #slots = slots.initial;
-  #usedSlots = 0;
   /** The latest and the shortest response time of this burst. */
   #responseMs = 0;
   #fastestMs = Infinity;
@@ -52,7 +65,16 @@ export class Throttle {
   constructor(runtime: Runtime, timeoutMs: number, writes: WriteHealth) {
     this.#runtime = runtime;
     this.#writes = writes;
-    this.#backlog = new Backlog(runtime, timeoutMs);
+    const share = (): Share => ({
+      usedSlots: 0,
+      waiting: new LinkedList(),
+      backlog: new Backlog(runtime, timeoutMs),
+    });
+    this.#shares = { application: share(), background: share() };
+  }
+
+  get #usedSlots(): number {
+    return this.#shares.application.usedSlots + this.#shares.background.usedSlots;
   }
 
   /** Whether so many slots are in use that an unresponsive member could block all of them. */
@@ -60,19 +82,20 @@ export class Throttle {
     return this.#usedSlots > slots.min / 2;
   }
 
-  /** Runs `work` in a slot, synchronously if one is free. @throws the errors of `acquire` and of `work` */
+  /** Runs `work` in a slot of the application, synchronously if one is free. @throws the errors of `acquire` and of `work` */
   async run<T>(call: WaitingCall, work: () => Promise<T>): Promise<T> {
-    if (!this.tryAcquire()) await this.acquire(call);
+    if (!this.tryAcquire('application')) await this.acquire('application', call);
     try {
       return await work();
     } finally {
-      this.release();
+      this.release('application');
     }
   }
 
-  tryAcquire(): boolean {
-    if (this.#usedSlots >= this.#slots || !this.#waiting.isEmpty) return false;
-    this.#usedSlots++;
+  tryAcquire(traffic: Traffic): boolean {
+    const share = this.#shares[traffic];
+    if (!this.#hasSlotFor(share) || !share.waiting.isEmpty) return false;
+    share.usedSlots++;
     return true;
   }
 
@@ -82,11 +105,12 @@ export class Throttle {
    * @returns the milliseconds that remain of the timeout
    * @throws UnavailableError on timeout, or the signal's reason
    */
-  acquire({ what = () => 'txn', signal, timeoutMs }: WaitingCall): Promise<number> {
+  acquire(traffic: Traffic, { what = () => 'txn', signal, timeoutMs }: WaitingCall): Promise<number> {
+    const share = this.#shares[traffic];
     return new Promise((resolve, reject) => {
       signal.throwIfAborted();
       const leave = (): void => {
-        this.#waiting.remove(link);
+        share.waiting.remove(link);
         timeout.cancel();
         unsubscribe();
       };
@@ -94,13 +118,13 @@ export class Throttle {
         leave();
         reject(unsentError(what(), timeoutMs));
       };
-      const timeout = this.#startTimeout(timeoutMs, onTimeout);
-      const link = this.#waiting.add(() => {
+      const timeout = this.#startTimeout(share, timeoutMs, onTimeout);
+      const link = share.waiting.add(() => {
         const remainingMs = timeout.remainingMs();
         // A write that is sent without time for its response would only become unknown.
         if (remainingMs <= (timeoutMs === undefined ? 0 : 1.5 * this.#responseMs)) return onTimeout();
         leave();
-        this.#usedSlots++;
+        share.usedSlots++;
         resolve(remainingMs);
       });
       const unsubscribe = whenAborted(signal, () => {
@@ -110,9 +134,9 @@ export class Throttle {
     });
   }
 
-  release(): void {
-    this.#usedSlots--;
-    while (this.#usedSlots < this.#slots && this.#waiting.first) this.#waiting.first();
+  release(traffic: Traffic): void {
+    this.#shares[traffic].usedSlots--;
+    for (let admit = this.#nextCall(); admit; admit = this.#nextCall()) admit();
     if (this.#usedSlots > 0) return;
     // etcd may be slower at the next burst.
     this.#slots = slots.initial;
@@ -120,11 +144,17 @@ export class Throttle {
     this.#fastestMs = Infinity;
   }
 
-  /** Records that etcd has served a request that was sent at `sentAt`. */
-  advance(sentAt: number): void {
-    if (this.#waiting.isEmpty) return;
+  /**
+   * Records that etcd has served a request that was sent at `sentAt`.
+   *
+   * @param traffic the waiting calls whose timeouts restart
+   */
+  advance(sentAt: number, traffic: Traffic | 'all'): void {
+    const { application, background } = this.#shares;
+    if (application.waiting.isEmpty && background.waiting.isEmpty) return;
     const now = this.#runtime.now();
-    this.#backlog.advance();
+    if (traffic !== 'background') application.backlog.advance();
+    if (traffic !== 'application') background.backlog.advance();
     // If only reads succeed, the calls whose writes hang must still time out.
     if (this.#writes.check()) this.advancedAt = now;
     this.#responseMs = now - sentAt;
@@ -132,15 +162,33 @@ export class Throttle {
     this.#slots += Math.sign(this.#targetSlots() - this.#slots);
   }
 
+  #hasSlotFor({ usedSlots }: Share): boolean {
+    return this.#usedSlots < this.#slots || usedSlots < reservedSlots;
+  }
+
+  /** Returns the waiting call that gets a slot now, if any. */
+  #nextCall(): (() => void) | undefined {
+    const { application, background } = this.#shares;
+    const isBackgroundNext =
+      application.waiting.isEmpty ||
+      (!background.waiting.isEmpty && background.usedSlots <= application.usedSlots);
+    const share = isBackgroundNext ? background : application;
+    return this.#hasSlotFor(share) ? share.waiting.first : undefined;
+  }
+
   #targetSlots(): number {
     if (this.#responseMs > slowResponseMs) return slots.min;
     return this.#responseMs < 1.5 * this.#fastestMs ? slots.max : slots.usual;
   }
 
-  #startTimeout(timeoutMs: number | undefined, onTimeout: () => void): Timer & { remainingMs(): number } {
+  #startTimeout(
+    { backlog }: Share,
+    timeoutMs: number | undefined,
+    onTimeout: () => void,
+  ): Timer & { remainingMs(): number } {
     if (timeoutMs === undefined) {
       const call = { onTimeout };
-      return { cancel: this.#backlog.add(call), remainingMs: () => this.#backlog.remainingMs(call) };
+      return { cancel: backlog.add(call), remainingMs: () => backlog.remainingMs(call) };
     }
     const until = this.#runtime.now() + timeoutMs;
     const timer = this.#runtime.setTimer(timeoutMs, onTimeout, { isLimit: true });

@@ -2,10 +2,10 @@ import { type Signal, whenAborted } from '../../base/cancellation.js';
 import { CompactedError, type ConclaveError, FutureRevisionError } from '../../base/errors.js';
 import type { Link } from '../../base/linked-list.js';
 import type { Runtime, Timer } from '../../base/runtime.js';
-import { get, type KeyRange } from '../model/operations.js';
+import { get, type GetOptions, type KeyRange } from '../model/operations.js';
 import type { KeyValue, StoreEvent } from '../model/results.js';
 import { readAtLeast } from '../read/read-at-least.js';
-import { unthrottled } from '../request/caller.js';
+import { type CallOptions, unthrottled } from '../request/caller.js';
 import { isUnreachable, retry } from '../request/retry.js';
 import type { Store } from '../store.js';
 import type { PeriodicResync, Resyncable, ResyncRead } from './resync.js';
@@ -220,12 +220,12 @@ export class RangeView<State extends { readonly revision: bigint }> implements R
       return await this.#read({ revision, serializable: true, ...unthrottled });
     } catch (error) {
       if (error instanceof FutureRevisionError) return this.#read({ revision, ...unthrottled });
-      if (error instanceof CompactedError) return readAtLeast(revision, this.#read());
+      if (error instanceof CompactedError) return readAtLeast(revision, this.#read(unthrottled));
       throw error;
     }
   }
 
-  async #read(options: { revision?: bigint; serializable?: boolean } = {}): Promise<State> {
+  async #read(options: GetOptions & CallOptions): Promise<State> {
     const { header, kvs } = await this.#store.get(this.#source.range, options);
     return this.#source.stateOf(options.revision ?? header.revision, kvs);
   }
