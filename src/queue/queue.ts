@@ -19,6 +19,7 @@ import { namedCall } from '../base/name-call.js';
 import { keepProcessAlive } from '../base/runtime.js';
 import type { InputOf, OutputOf } from '../base/schema.js';
 import { checkOptions, checkSignal, type WaitOptions } from '../base/wait.js';
+import { backgroundClient } from '../core/context/background-client.js';
 import type { ClientContext } from '../core/context/client-context.js';
 import { handledOnClose } from '../core/context/handled-on-close.js';
 import { perClient } from '../core/context/per-client.js';
@@ -161,7 +162,7 @@ export class Queue<T = unknown, Result = unknown> {
     this.#options = checkQueueOptions(options, layout.title);
     const { keepMs, keepDeadMs, types } = this.#options;
     this.#context = { client, layout, retention: Retention.of(client, keepMs), keepDeadMs, types };
-    this.#groups = new GroupPromotion(this.#context, this.#options);
+    this.#groups = new GroupPromotion({ ...this.#context, client: backgroundClient(client) }, this.#options);
     this.#limits = new LimitControl(this.#context, (group) => this.#groups.promote(group, 'recheck'));
     const onGroup = (group: string | undefined): void => this.#afterWrite(group);
     const onNextRun = (): void => this.#afterHolding();

@@ -32,6 +32,7 @@ import { isTransient } from '../../core/context/is-transient.js';
 import { limitAttempt } from '../../core/context/with-wait.js';
 import type { Hold } from '../../core/hold/hold.js';
 import type { Session } from '../../core/session/session.js';
+import { backgroundStore } from '../../store/background-store.js';
 import { get } from '../../store/model/operations.js';
 import { isAwaitingCredentials } from '../../store/request/rejections.js';
 import { backoffMs, defaultBackoff, restartDelayMs } from '../../store/request/retry.js';
@@ -227,7 +228,8 @@ export class Consumer {
     this.#pending = new PendingReceives(context.layout.title);
     this.#context = { ...context, ...queue, pending: this.#pending, bodies: new BodyReader(context) };
     this.#permits = new Permits(context, queue.options);
-    this.#search = new Search(context.client.store, context.layout.ready);
+    // Other workers wait for the permit, the tokens or the idle position that this one holds while it searches.
+    this.#search = new Search(backgroundStore(context.client.store), context.layout.ready);
     this.#idleWorker = new IdleWorker(context, this.#search, queue.options);
     this.#isolation = new Isolation(context, queue.options);
     this.#claimer = new Claimer(this.#context, this.#search);

@@ -1,4 +1,5 @@
 import { chunks } from '../../../base/collections.js';
+import { backgroundStore } from '../../../store/background-store.js';
 import { compare, type Compare, prefix, put, txn, type TxnOp } from '../../../store/model/operations.js';
 import type { KeyValue } from '../../../store/model/results.js';
 import { isUnreachableOrUnknown, retry } from '../../../store/request/retry.js';
@@ -30,7 +31,8 @@ export function wakeSuccessors({ client }: QueueContext, position: IdlePosition,
  * Wakes the workers that were idle at `revision`, and marks them as stalled. Those that respond leave, and no
  * job is left for the others.
  */
-export async function wakeAll({ client: { store }, layout }: QueueContext, revision: bigint): Promise<void> {
+export async function wakeAll({ client, layout }: QueueContext, revision: bigint): Promise<void> {
+  const store = backgroundStore(client.store);
   const { kvs } = await store.get(prefix(layout.waiting), { keysOnly: true, maxCreateRevision: revision });
   // A transaction can write a key only once.
   for (const version of [ticketVersions.woken, ticketVersions.stalled]) {
@@ -46,7 +48,7 @@ export async function wakeAll({ client: { store }, layout }: QueueContext, revis
 export function announceLimits(context: QueueContext): void {
   const { client, layout } = context;
   const announce = async (): Promise<void> => {
-    const [limits] = (await client.store.get(layout.limits, { keysOnly: true })).kvs;
+    const [limits] = (await backgroundStore(client.store).get(layout.limits, { keysOnly: true })).kvs;
     if (limits) await wakeAll(context, limits.createRevision);
   };
   const shouldRetry = (error: unknown): boolean => isUnreachableOrUnknown(error) && !client.closing.aborted;
