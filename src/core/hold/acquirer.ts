@@ -52,7 +52,7 @@ export interface AcquirerOptions {
   readonly isReentrant?: boolean | undefined;
   /** Selects the `RoleLease` for a ticket of `acquire`. @default the session's lease @internal */
   readonly roleLeaseOf?: (session: Session) => TicketRequest['roleLease'];
-  /** Whether `acquire` waits for the `Throttle`, because any call may start it in the background. @default false */
+  /** Whether `acquire` waits for a background slot of the `Throttle`, because any call may start it. @default false */
   readonly isThrottled?: boolean;
   /** Replaces the standard way to wait. @default waits until the spec's rule admits the ticket */
   readonly waitStrategy?: WaitStrategy;
@@ -280,7 +280,12 @@ export class Acquirer {
     let creating: Promise<Ticket>;
     if (seat.ticket) creating = Promise.resolve(seat.ticket);
     else if (!this.#options.isThrottled) creating = create();
-    else creating = session.store.throttle.run({ signal: wait.ended, timeoutMs: Infinity }, create);
+    else
+      creating = session.store.throttle.run(
+        { signal: wait.ended, timeoutMs: Infinity },
+        create,
+        'background',
+      );
     try {
       while (true) {
         wait.setReason(noResponse);

@@ -82,13 +82,13 @@ export class Throttle {
     return this.#usedSlots > slots.min / 2;
   }
 
-  /** Runs `work` in a slot of the application, synchronously if one is free. @throws the errors of `acquire` and of `work` */
-  async run<T>(call: WaitingCall, work: () => Promise<T>): Promise<T> {
-    if (!this.tryAcquire('application')) await this.acquire('application', call);
+  /** Runs `work` in a slot, synchronously if one is free. @throws the errors of `acquire` and of `work` */
+  async run<T>(call: WaitingCall, work: () => Promise<T>, traffic: Traffic = 'application'): Promise<T> {
+    if (!this.tryAcquire(traffic)) await this.acquire(traffic, call);
     try {
       return await work();
     } finally {
-      this.release('application');
+      this.release(traffic);
     }
   }
 
