@@ -88,6 +88,13 @@ describe('work that other processes depend on, in a process with a burst of call
     await expectDuringBurst(() => prepare().then(nextJob));
   });
 
+  it('a new worker takes up the maintenance', async () => {
+    await queue.enqueue(0, { delayMs: 1_000 });
+    await world.run(other.close());
+
+    await expectDuringBurst(async () => (await busy.queue('q').receive()).ack());
+  });
+
   it('the limit keeper ends the pause of a group', async () => {
     await queue.setLimits({ group: 'g', concurrency: 1 });
     await maintain();
