@@ -11,6 +11,7 @@ const names = [
   'history',
   'size',
   'failover',
+  'neighbours',
   'dashboard',
   'search',
   'startup',
@@ -36,6 +37,8 @@ if (name === '' || name.startsWith('--')) {
   await (await import('./size/main.js')).main(args.slice(1));
 } else if (name === 'failover') {
   await (await import('./failover/failover.js')).main(args.slice(1));
+} else if (name === 'neighbours') {
+  await (await import('./neighbours/neighbours.js')).main(args.slice(1));
 } else if (name === 'dashboard') {
   await (await import('./dashboard/dashboard.js')).main(args.slice(1));
 } else if (name === 'search') {
