@@ -104,7 +104,7 @@ describe('large values on a slow link', () => {
     };
     await world.run(list());
     expect(dead).toEqual(ids.slice(0, 10));
-    expect(slow.link.aborted).toBe(3);
+    expect(slow.link.aborted).toBe(2);
   });
 
   it.each([

@@ -5,11 +5,13 @@ import { chunks } from '../../base/collections.js';
 import { isConclaveError } from '../../base/errors.js';
 import { checkDuration } from '../../base/numbers.js';
 import { checkOptions, checkSignal, raceSignal } from '../../base/wait.js';
-import { get, txn } from '../../store/model/operations.js';
-import type { KeyValue } from '../../store/model/results.js';
+import { compare, get, prefix, txn } from '../../store/model/operations.js';
+import type { GetResult, KeyValue } from '../../store/model/results.js';
 import { type ReadItem, ReadPacer } from '../../store/read/read-pacer.js';
+import { readInBatches } from '../../store/read/read-together.js';
 import { fastBackoff, isUnavailableOrUnknown, retry } from '../../store/request/retry.js';
-import { jobsPerTransaction, type Move } from '../model/batch.js';
+import { maxBatchOps } from '../../store/request/txn-limit.js';
+import { bytesPerTransaction, combineMoves, jobsPerTransaction, type Move } from '../model/batch.js';
 import type { QueueContext } from '../model/context.js';
 import type { GroupFilter } from '../model/group-filter.js';
 import { readHistory } from '../model/history.js';
@@ -25,7 +27,8 @@ import {
   withBody,
 } from '../model/location.js';
 import { groupToChange } from '../model/options.js';
-import { bodyIn, decode, type HeldRecord, type NewBody } from '../model/records.js';
+import { overheadBytes } from '../model/prepare-job.js';
+import { bodyIn, decode, hasOwnFormat, type HeldRecord, type NewBody } from '../model/records.js';
 import { transition } from '../model/transition.js';
 import { GroupReader } from '../read/group-reader.js';
 import { BulkScan, reportCount } from './bulk-scan.js';
@@ -52,6 +55,16 @@ interface Removal {
   readonly move: Move;
 }
 
+/** The removal of a job whose body was not read. */
+interface UnreadRemoval extends Removal {
+  readonly from: WaitingLocation;
+}
+
+/** The records in `held` can be large, and the others cannot. */
+const heldPages = { pageSize: jobsPerTransaction };
+const recordPages = { pageSize: 8 * maxBatchOps };
+/** The largest body that is compared instead of read. etcd loads it three times, while it applies no other write. */
+const maxUnreadBytes = 4_096;
 /** How many times to follow a job that moves while it is being removed. */
 const maxRetries = 3;
 
@@ -91,6 +104,8 @@ class Clearing {
   readonly #scan: BulkScan;
   readonly #options: CheckedOptions;
   readonly #onGroup: (group: string) => void;
+  /** A revision that etcd reached shortly before the next commit. */
+  #recentRevision = 0n;
 
   constructor(context: QueueContext, options: CheckedOptions, onGroup: (group: string) => void) {
     const { group } = options;
@@ -107,22 +122,28 @@ class Clearing {
   async run(): Promise<void> {
     const { layout } = this.#context;
     const reader = this.#reader;
-    const before = { count: this.count, revision: this.#scan.revision };
+    const scan = this.#scan;
+    const before = { count: this.count, revision: scan.revision };
     // Dependents are removed before the removal of their dependencies could start or dead-letter them.
     await this.#clear(await this.#heldKeys());
-    await this.#clearAt(layout.delayed);
-    await this.#clearAt(reader ? layout.group(reader.group).prefix : layout.grouped);
-    if (reader) await this.#clear((await this.#scan.read((at) => reader.slotHolders(at))).ready);
-    else await this.#clearAt(layout.ready.prefix);
+    await this.#clearPages(scan.pages(prefix(layout.delayed), recordPages));
+    if (reader) {
+      await this.#clearPages(scan.lanePages(layout.group(reader.group), recordPages));
+      await this.#clear((await scan.read((at) => reader.slotHolders(at))).ready);
+    } else {
+      await this.#clearPages(scan.pages(prefix(layout.grouped), recordPages));
+      await this.#clearPages(scan.lanePages(layout.ready, recordPages));
+    }
     // After a compaction, a job may have moved to a key that the scan had already passed.
-    const wasCompacted = this.#scan.revision !== (before.revision || this.#scan.start);
+    const wasCompacted = scan.revision !== (before.revision || scan.start);
     if (wasCompacted && this.count > before.count) await this.run();
   }
 
   /** Returns the newest key first, because a flow writes each job after its dependencies. */
   async #heldKeys(): Promise<readonly string[]> {
     const held = [];
-    for await (const page of this.#pages(this.#context.layout.held)) {
+    const pages = this.#scan.pages(prefix(this.#context.layout.held), heldPages);
+    for await (const page of this.#filter(pages)) {
       for (const kv of page) {
         const { index = 0 }: Partial<HeldRecord> = ifReadable(() => decode(kv)) ?? {};
         held.push({ key: toText(kv.key), revision: Number(kv.createRevision), index });
@@ -131,15 +152,17 @@ class Clearing {
     return held.sort((a, b) => b.revision - a.revision || b.index - a.index).map(({ key }) => key);
   }
 
-  async #clearAt(start: string): Promise<void> {
-    for await (const page of this.#pages(start)) await this.#clear(page.map(({ key }) => toText(key)));
+  async #clearPages(pages: AsyncIterable<readonly KeyValue[]>): Promise<void> {
+    for await (const page of this.#filter(pages)) {
+      const unread = page.flatMap((kv) => this.#unreadRemoval(kv) ?? []);
+      const handled = (await this.#areBodiesSmall(unread)) ? await this.#removeUnread(unread) : undefined;
+      await this.#clear(page.map(({ key }) => toText(key)).filter((key) => !handled?.has(key)));
+    }
   }
 
-  /** Only a value in `held` can be large. */
-  async *#pages(start: string): AsyncGenerator<readonly KeyValue[]> {
-    const pageSize = jobsPerTransaction * (start === this.#context.layout.held ? 1 : 12);
+  async *#filter(pages: AsyncIterable<readonly KeyValue[]>): AsyncGenerator<readonly KeyValue[]> {
     this.#throwIfStopped();
-    for await (const page of this.#scan.pages(start, { pageSize })) {
+    for await (const page of pages) {
       yield this.#reader ? await this.#reader.filter(page) : page;
       this.#throwIfStopped();
     }
@@ -148,6 +171,69 @@ class Clearing {
   #throwIfStopped(): void {
     this.#context.client.closing.throwIfAborted();
     this.#options.signal?.throwIfAborted();
+  }
+
+  /**
+   * Lets etcd check that the body is older than the call and not in a newer format. The record proves neither,
+   * because a `replace` can rewrite the body alone.
+   *
+   * @returns undefined if the job's age or group is needed, which only the body is sure to have
+   */
+  #unreadRemoval(kv: KeyValue): UnreadRemoval | undefined {
+    const { layout } = this.#context;
+    const from = ifReadable(() => waitingAt(layout, toText(kv.key), kv));
+    if (!from || (from.record.slot ?? from.record.delay?.slot) !== undefined) return undefined;
+    if (this.#options.latest !== Infinity || (this.#reader && from.state !== 'grouped')) return undefined;
+    const removal = this.#removal(from, false);
+    if (!removal) return undefined;
+    const body = layout.job(from.id);
+    const checks = [compare.modRevision(body, '<', this.#scan.start + 1n), ...hasOwnFormat(body)];
+    return { ...removal, from, move: combineMoves([removal.move, { if: checks, then: [] }]) };
+  }
+
+  /** Reads a sample, because etcd cannot report the size of a value. */
+  async #areBodiesSmall(jobs: readonly Removal[]): Promise<boolean> {
+    const sample = jobs.filter((_, i) => i % jobsPerTransaction === 0);
+    const found = await this.#bodies.readAll(sample.map(({ id }) => [get(this.#context.layout.job(id))]));
+    this.#recentRevision = found.at(-1)?.revision ?? this.#recentRevision;
+    return found.every(({ kvs: [body] }) => (body?.value.length ?? 0) <= maxUnreadBytes);
+  }
+
+  /** @returns the keys of the jobs that it removed */
+  async #removeUnread(all: readonly UnreadRemoval[]): Promise<ReadonlySet<string>> {
+    const bytes = Math.max(1, ...all.map(({ id, group }) => overheadBytes(this.#context.layout, id, group)));
+    const keys = new Set<string>();
+    for (const removals of chunks(all, Math.min(maxBatchOps, Math.ceil(bytesPerTransaction / bytes)))) {
+      this.#throwIfStopped();
+      const before = this.#recentRevision;
+      const { failed, isInDoubt } = await this.#commit(removals);
+      const kept = new Set(isInDoubt ? await this.#withoutRemovedSince(before, failed) : failed);
+      const removed = removals.filter((each) => !kept.has(each));
+      for (const { from } of removed) keys.add(from.key);
+      this.count += removed.length;
+      reportCount(this.#options, this.count);
+    }
+    return keys;
+  }
+
+  /** Omits the jobs that a request without a response has removed: those that were waiting before it, and are gone. */
+  async #withoutRemovedSince(
+    revision: bigint,
+    jobs: readonly UnreadRemoval[],
+  ): Promise<readonly UnreadRemoval[]> {
+    const { client, layout } = this.#context;
+    const signal = this.#options.signal ?? client.closing;
+    const keys = jobs.flatMap(({ id, from }) => [layout.job(id), from.key]);
+    const now = await readInBatches(
+      client.store,
+      keys.map((key) => get(key, { keysOnly: true })),
+      signal,
+    );
+    const records = jobs.map(({ from }) => get(from.key, { keysOnly: true, revision }));
+    const past = await readHistory(this.#context, records, signal);
+    // A key that was created since then belongs to a later job with the same id.
+    const remains = ({ kvs }: GetResult): boolean => kvs.some((kv) => kv.createRevision <= revision);
+    return jobs.filter((_, i) => past?.[i]?.count === 0 || now.slice(2 * i, 2 * i + 2).some(remains));
   }
 
   /** Removes the jobs that the scan found at these keys, wherever they wait now. */
@@ -227,7 +313,9 @@ class Clearing {
     return { id, isNextRun, group: from.routing.group, move };
   }
 
-  async #commit(removals: readonly Removal[]): Promise<{ failed: readonly Removal[]; isInDoubt: boolean }> {
+  async #commit<Each extends Removal>(
+    removals: readonly Each[],
+  ): Promise<{ failed: readonly Each[]; isInDoubt: boolean }> {
     const { store, runtime, closing } = this.#context.client;
     this.#options.signal?.throwIfAborted();
     this.hasSent = true;
@@ -245,6 +333,7 @@ class Clearing {
         );
       },
     });
+    this.#recentRevision = result?.header.revision ?? this.#recentRevision;
     for (const group of new Set(removals.flatMap(({ group }) => group ?? []))) this.#onGroup(group);
     const failed = removals.filter((_, i) => !result?.responses[i]?.succeeded);
     return { failed, isInDoubt: request.isRepeated || !result };

@@ -251,7 +251,7 @@ export class DeadLetters<Input = unknown> {
     let total = 0;
     const run = async (): Promise<number> => {
       client.closing.throwIfAborted();
-      for await (const page of bulk.pages(layout.dead, { pageSize, signal: call.signal })) {
+      for await (const page of bulk.pages(prefix(layout.dead), { pageSize, signal: call.signal })) {
         await act(page.filter(isIncluded), (jobs) => {
           total += jobs;
           return reportCount(options, total);

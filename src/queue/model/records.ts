@@ -4,6 +4,7 @@ import { encodeName } from '../../base/keys.js';
 import type { WithDefaults } from '../../base/with-defaults.js';
 import type { Rate } from '../../core/rate-tokens/rate.js';
 import type { Holder } from '../../core/session/holder.js';
+import { compare, type Compare } from '../../store/model/operations.js';
 import type { KeyValue } from '../../store/model/results.js';
 import { ifReadable } from './if-readable.js';
 
@@ -227,6 +228,11 @@ export function encode(content: object): string {
   if (content === freshRecord) return encodedFreshRecord;
   const fields = stringifyDeep(content).slice(1); // copying the object to add a field would take as long
   return `{"v":${format}${fields === '}' ? '' : ','}${fields}`;
+}
+
+/** Compares that a value starts as `encode` starts it, so that etcd checks the format of a value that was not read. */
+export function hasOwnFormat(key: string): readonly Compare[] {
+  return [compare.value(key, '>', `{"v":${format},`), compare.value(key, '<', `{"v":${format}-`)]; // "-" follows ","
 }
 
 /**

@@ -116,7 +116,7 @@ describe.each([{}, { group: 'a' }])('clear(%j)', (scope) => {
   }
 
   it.each(Object.entries(later))('keeps a job that is %s after any of its requests', async (_, prepare) => {
-    for (let requests = 1; requests <= 7; requests++)
+    for (let requests = 1; requests <= 9; requests++)
       for (const isCompacted of [false, true])
         if (!isCompacted || prepare !== later['retried by the worker that was running it'])
           expect(await stateAfter(prepare, requests, { isCompacted }), `${requests}`).toMatch(
@@ -125,7 +125,7 @@ describe.each([{}, { group: 'a' }])('clear(%j)', (scope) => {
   });
 
   it.each(Object.entries(older))('removes a job that %s after any of its requests', async (_, prepare) => {
-    for (let requests = 1; requests <= 7; requests++)
+    for (let requests = 1; requests <= 9; requests++)
       expect((await stateAfter(prepare, requests)) ?? 'completed', `${requests}`).toBe('completed');
   });
 
@@ -210,8 +210,8 @@ describe('clear', () => {
     await queue.enqueueAll([{ value: 0 }, { id: 'job', value: 1 }]);
     world.dropReply(operator, { method: 'txn', where: (request) => !isRead(request) });
 
-    // The fifth request reads the jobs, and the next one removes them.
-    expect(await scene.during(clear, () => queue.change('job', { delayMs: hourMs }), 5)).toBe(2);
+    // The sixth request reads a body, and the next one removes the jobs.
+    expect(await scene.during(clear, () => queue.change('job', { delayMs: hourMs }), 6)).toBe(2);
     expect(await countWaiting(queue)).toBe(0);
   });
 
