@@ -11,6 +11,7 @@ import { runningAt } from '../model/location.js';
 import { countReads, countsIn } from './counts.js';
 import { GroupReader } from './group-reader.js';
 import { type RunningJob, runningJobOf } from './job-info.js';
+import { readQueues, Slicer } from './slicer.js';
 
 /** A snapshot of a queue, or of one of its groups, at one etcd revision. */
 export interface QueueState {
@@ -31,18 +32,18 @@ export interface QueueState {
   readonly workers: number;
 }
 
-/** See `Queue.inspect`. Costs one read, in which etcd counts the waiting jobs. */
-export async function inspectQueue({ client, layout }: QueueContext): Promise<QueueState> {
+/** See `Queue.inspect`. Costs a read of the floors, and usually one read in which etcd counts the waiting jobs. */
+export async function inspectQueue(
+  { client, layout }: QueueContext,
+  slicer: Slicer = new Slicer(layout),
+): Promise<QueueState> {
   client.closing.throwIfAborted();
-  const { revision, results } = await readTogether(client.store, [
-    get(prefix(layout.active)),
-    get(layout.paused, { keysOnly: true }),
-    ...countReads(layout),
-  ]);
-  const [active, paused, ...counted] = results;
+  const reads = [get(prefix(layout.active)), get(layout.paused, { keysOnly: true }), ...countReads(layout)];
+  const { revision, results } = await readQueues(client.store, [{ slicer, reads }]);
+  const [active, paused, ...counted] = results.flat();
   const { jobs, workers } = countsIn(layout, counted);
-  const running = runningIn(layout, active.kvs);
-  return serializable({ revision, isPaused: paused.kvs.length > 0, ...jobs, workers, running });
+  const running = runningIn(layout, active?.kvs ?? []);
+  return serializable({ revision, isPaused: paused?.count === 1, ...jobs, workers, running });
 }
 
 /** Like `inspectQueue`, for one group. It scans the delayed, held and dead jobs of all groups. */
