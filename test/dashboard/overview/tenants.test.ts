@@ -194,7 +194,7 @@ describe('the requests for groups', () => {
       .calls(fixture.viewer)
       .slice(length)
       .map((call) => JSON.stringify(call, asText));
-    return calls.filter((call) => /mails\/(floor|limits|group\/tenant)/.test(call)).length;
+    return calls.filter((call) => /mails\/(floor\/group|limits|group\/tenant)/.test(call)).length;
   }
 
   it('are none without groups, and four per round with many groups, whose longest wait is found', async () => {

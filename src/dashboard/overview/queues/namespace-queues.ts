@@ -1,8 +1,9 @@
 import { toBytes, toText } from '../../../base/bytes.js';
 import { whenAborted } from '../../../base/cancellation.js';
 import { decodeName } from '../../../base/keys.js';
+import { readQueues } from '../../../queue/read/slicer.js';
 import { get, type KeyRange, prefix, prefixEnd, range } from '../../../store/model/operations.js';
-import { readInBatches, readTogether } from '../../../store/read/read-together.js';
+import { readInBatches } from '../../../store/read/read-together.js';
 import { isDenied } from '../../../store/request/rejections.js';
 import type { Store } from '../../../store/store.js';
 import type { Watch } from '../../../store/watch/watch.js';
@@ -11,8 +12,8 @@ import { ObservedQueue } from './observed-queue.js';
 import type { PolledQueue } from './queue-state.js';
 import { Rates } from './rates.js';
 
-/** A queue is counted at one revision, with 25 of the 128 operations that a transaction may have. */
-const queuesPerRead = 4;
+/** The number of queues that share a read of their floors, which fits the lowest supported `--max-txn-ops`. */
+const queuesPerRead = 32;
 /** The number of keys that the search for queues reads at a time. */
 const keysPerRead = 200;
 /** The maximum number of queues whose finishing jobs are watched. Further queues have no rates. */
@@ -87,10 +88,9 @@ export class NamespaceQueues {
   }
 
   async #count(queues: readonly ObservedQueue[]): Promise<void> {
-    const reads = queues.map((queue) => queue.reads());
-    const { revision, results } = await readTogether(this.#store, reads.flat(), { signal: this.#signal });
-    const first = [...results];
-    const pending = queues.map((queue, i) => queue.prepare(first.splice(0, reads[i]?.length ?? 0), revision));
+    const reads = queues.map((queue) => ({ slicer: queue.slicer, reads: queue.reads() }));
+    const { revision, results } = await readQueues(this.#store, reads, this.#signal);
+    const pending = queues.map((queue, i) => queue.prepare(results[i] ?? [], revision));
     const moreReads = pending.flatMap((count) => count.reads);
     const second = await readInBatches(this.#store, moreReads, this.#signal);
     for (const count of pending) count.finish(second.splice(0, count.reads.length));

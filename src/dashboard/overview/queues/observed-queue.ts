@@ -3,6 +3,7 @@ import { overridesIn } from '../../../queue/limits/limits.js';
 import { QueueLayout } from '../../../queue/model/keys.js';
 import { bodyIn } from '../../../queue/model/records.js';
 import { countReads, countsIn } from '../../../queue/read/counts.js';
+import { Slicer } from '../../../queue/read/slicer.js';
 import { get, type GetOp, prefix } from '../../../store/model/operations.js';
 import type { GetResult, KeyValue } from '../../../store/model/results.js';
 import type { Store } from '../../../store/store.js';
@@ -43,6 +44,7 @@ export interface PendingCount {
 /** Observes one queue. etcd counts its jobs, and sends the value of only the oldest one, once. */
 export class ObservedQueue {
   readonly layout: QueueLayout;
+  readonly slicer: Slicer;
   /** Undefined while the queue's finishing jobs are not watched. */
   rates: Rates | undefined;
   /** Undefined before the first count. */
@@ -63,6 +65,7 @@ export class ObservedQueue {
   /** @throws RangeError for an invalid name */
   constructor(store: Store, namespace: string, name: string) {
     this.layout = new QueueLayout(namespace, name);
+    this.slicer = new Slicer(this.layout);
     this.#store = store;
     this.#namespace = namespace;
     this.#activity = new ActivityReader(this.layout);
