@@ -3,8 +3,8 @@ import { isConclaveError } from '../../base/errors.js';
 import { serializable } from '../../base/serializable.js';
 import { get, prefix } from '../../store/model/operations.js';
 import type { KeyValue } from '../../store/model/results.js';
-import { readInBatches, readTogether } from '../../store/read/read-together.js';
-import { scan } from '../../store/read/scan.js';
+import { readSliced, scanSlices } from '../../store/read/read-sliced.js';
+import { readInBatches } from '../../store/read/read-together.js';
 import type { QueueContext } from '../model/context.js';
 import type { QueueLayout } from '../model/keys.js';
 import { runningAt } from '../model/location.js';
@@ -67,25 +67,23 @@ async function readGroup(
 ): Promise<QueueState> {
   const { store, closing } = client;
   closing.throwIfAborted();
-  const counted = [
-    prefix(layout.group(group).prefix),
-    prefix(layout.waiting),
-    layout.paused,
-    layout.pauseOf(group),
-  ];
-  const counts = counted.map((keys) => get(keys, { countOnly: true }));
-  const { revision, results } = await readTogether(store, counts, { signal });
-  const [grouped = 0, workers = 0, ...pauses] = results.map(({ count }) => count);
+  const slicer = new Slicer(layout, layout.group(group));
+  const landmarks = await slicer.readLandmarks(store, signal);
+  const { revision } = landmarks;
+  const lanes = layout.prefixesOf('grouped', group).map((start) => prefix(start));
+  const counts = [layout.paused, layout.pauseOf(group), prefix(layout.waiting), ...lanes]
+    .map((keys) => get(keys, { countOnly: true }))
+    .map((read) => ({ read, slices: slicer.slicesOf(read.range, landmarks) }));
+  const results = await readSliced(store, counts, { revision, signal });
+  const [paused, groupPaused, workers = 0, ...inLanes] = results.map(({ count }) => count);
+  const grouped = inLanes.reduce((sum, count) => sum + count, 0);
 
   const reader = new GroupReader(store, layout, group);
   const countAt = async (start: string): Promise<number> => {
     let count = 0;
-    for await (const page of scan(store, prefix(start), {
-      pageSize: reader.pageSizeAt(start),
-      revision,
-      signal,
-    }))
-      count += (await reader.filter(page, revision)).length;
+    const options = { pageSize: reader.pageSizeAt(start), revision, signal };
+    for await (const { kvs } of scanSlices(store, slicer.listingOf(prefix(start), landmarks), options))
+      count += (await reader.filter(kvs, revision)).length;
     return count;
   };
   const [holders, delayed, held, dead] = await Promise.all([
@@ -100,7 +98,7 @@ async function readGroup(
   const claims = await readInBatches(store, reads, signal);
   const running = holders.running.map((kv, i) => runningJobOf(runningAt(kv, claims[i]?.kvs[0])));
   const jobs = { ready: holders.ready.length, delayed, grouped, held, dead };
-  return serializable({ revision, isPaused: pauses.includes(1), ...jobs, workers, running });
+  return serializable({ revision, isPaused: paused === 1 || groupPaused === 1, ...jobs, workers, running });
 }
 
 /** @param kvs the running jobs and their claims */

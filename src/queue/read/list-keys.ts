@@ -1,12 +1,12 @@
 import { toBytes, toText } from '../../base/bytes.js';
 import { contains, keyText, spanOf } from '../../store/model/key-text.js';
-import { get, type KeyRange } from '../../store/model/operations.js';
-import { ReadPacer } from '../../store/read/read-pacer.js';
-import { readTogether } from '../../store/read/read-together.js';
-import { type ScanPage, scanPage, type ScanPosition } from '../../store/read/scan.js';
+import type { KeyRange } from '../../store/model/operations.js';
+import { scanSlices } from '../../store/read/read-sliced.js';
+import type { ScanPosition } from '../../store/read/scan.js';
 import type { Store } from '../../store/store.js';
 import type { QueueLayout } from '../model/keys.js';
-import { GroupReader, type SlotHolders } from './group-reader.js';
+import { GroupReader } from './group-reader.js';
+import { Slicer } from './slicer.js';
 
 /** The number of other groups' jobs after which a page ends, even if it is empty. */
 const maxSkipped = 1_000;
@@ -48,27 +48,20 @@ export function parseCursor(after: string | undefined, ranges: readonly KeyRange
 export async function listKeys(
   store: Store,
   layout: QueueLayout,
-  cursor: Cursor,
+  { ranges, position }: Cursor,
   limit: number,
 ): Promise<ListedKeys> {
-  const start = await withoutEmptyRanges(store, cursor);
+  const slicer = new Slicer(layout);
+  const landmarks = await slicer.readLandmarks(store);
+  const { revision } = landmarks;
+  const slices = ranges.flatMap((range) => slicer.listingOf(range, landmarks));
   const keys: string[] = [];
-  let { revision } = start;
   let depth: number | undefined;
-  for (const [index, range] of start.ranges.entries()) {
-    let position: ScanPosition | undefined = (index === 0 && cursor.position) || { from: range.key };
-    while (position && keys.length < limit) {
-      const page: ScanPage = await scanPage(store, range, position, {
-        pageSize: limit,
-        keysOnly: true,
-        revision,
-      });
-      keys.push(
-        ...page.kvs.map(({ key }) => toText(key)).filter((key) => layout.parse(key)?.role !== 'claim'),
-      );
-      ({ revision, next: position } = page);
-      depth = position?.depth;
-    }
+  const options = { start: position, pageSize: limit, keysOnly: true, revision };
+  for await (const { kvs, next } of scanSlices(store, slices, options)) {
+    keys.push(...kvs.map(({ key }) => toText(key)).filter((key) => layout.parse(key)?.role !== 'claim'));
+    depth = next?.depth;
+    if (keys.length >= limit) break;
   }
   return { revision, keys: keys.slice(0, limit), cursorAfter: (key) => formatCursor(key, depth) };
 }
@@ -80,35 +73,41 @@ export async function listGroupKeys(
   { group, cursor, limit }: { readonly group: string; readonly cursor: Cursor; readonly limit: number },
 ): Promise<ListedKeys> {
   const reader = new GroupReader(store, layout, group);
-  const pacer = new ReadPacer(store);
-  const start = await withoutEmptyRanges(store, cursor, layout.grouped);
+  const slicer = new Slicer(layout, layout.group(group));
+  const landmarks = await slicer.readLandmarks(store);
+  const { revision } = landmarks;
+  const { ranges, position } = cursor;
+  const within = (...starts: string[]): readonly KeyRange[] =>
+    ranges.filter(({ key }) => starts.some((start) => toText(key).startsWith(start)));
+  const [withSlot, lanes] = [within(layout.ready.prefix, layout.active), within(layout.grouped)];
+  const others = ranges.slice(withSlot.length + lanes.length);
   const keys: string[] = [];
-  let { revision } = start;
-  let holders: SlotHolders | undefined;
+  if (withSlot.length > 0) {
+    const { ready, running } = await reader.slotHolders(revision);
+    const all = [...ready, ...running.map(({ key }) => toText(key))];
+    for (const [index, range] of withSlot.entries()) {
+      const rest = spanOf(index === 0 && position ? { ...range, key: position.from } : range);
+      keys.push(...all.filter((key) => contains(rest, keyText(toBytes(key)))));
+    }
+  }
   let depth: number | undefined;
   let skipped = 0;
   const cursorAfter = (key: string): string => formatCursor(key, depth);
-  for (const [index, range] of start.ranges.entries()) {
-    const area = toText(range.key);
-    let position: ScanPosition | undefined = (index === 0 && cursor.position) || { from: range.key };
-    if (area === layout.active || area.startsWith(layout.ready.prefix)) {
-      holders ??= await reader.slotHolders(revision);
-      ({ revision } = holders);
-      const rest = spanOf({ ...range, key: position.from });
-      const all = [...holders.ready, ...holders.running.map(({ key }) => toText(key))];
-      keys.push(...all.filter((key) => contains(rest, keyText(toBytes(key)))));
-      continue;
-    }
-    const pageSize = area.startsWith(layout.grouped) ? limit : reader.pageSizeAt(area);
-    while (position && keys.length < limit) {
-      const page: ScanPage = await scanPage(store, range, position, { pageSize, revision, pacer });
-      ({ revision, next: position } = page);
-      depth = position?.depth;
-      const own = await reader.filter(page.kvs, revision);
+  const scans = [
+    { ranges: lanes, pageSize: limit },
+    ...others.map((range) => ({ ranges: [range], pageSize: reader.pageSizeAt(toText(range.key)) })),
+  ];
+  for (const { ranges: scanned, pageSize } of scans) {
+    if (keys.length >= limit) break;
+    const slices = scanned.flatMap((range) => slicer.listingOf(range, landmarks));
+    for await (const { kvs, next } of scanSlices(store, slices, { start: position, pageSize, revision })) {
+      depth = next?.depth;
+      const own = await reader.filter(kvs, revision);
       keys.push(...own.map(({ key }) => toText(key)));
-      skipped += page.kvs.length - own.length;
-      const last = page.kvs.at(-1);
-      if (last && skipped >= maxSkipped && keys.length < limit)
+      if (keys.length >= limit) break;
+      skipped += kvs.length - own.length;
+      const last = kvs.at(-1);
+      if (last && skipped >= maxSkipped)
         return { revision, keys, cursorAfter, rest: cursorAfter(toText(last.key)) };
     }
   }
@@ -117,21 +116,4 @@ export async function listGroupKeys(
 
 function formatCursor(key: string, depth: number | undefined): string {
   return depth === undefined ? key : `${key} ${depth}`;
-}
-
-/**
- * Saves the first page a request per empty lane. For later pages, counting would cost more than it saves.
- *
- * @param within counts only the ranges under this prefix
- */
-async function withoutEmptyRanges(
-  store: Store,
-  { ranges, position }: Cursor,
-  within = '',
-): Promise<{ readonly revision: bigint; readonly ranges: readonly KeyRange[] }> {
-  const counted = ranges.filter(({ key }) => toText(key).startsWith(within));
-  if (position || counted.length <= 1) return { revision: 0n, ranges };
-  const counts = counted.map((range) => get(range, { countOnly: true }));
-  const { revision, results } = await readTogether(store, counts);
-  return { revision, ranges: ranges.filter((range) => results[counted.indexOf(range)]?.count !== 0) };
 }

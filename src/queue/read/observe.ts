@@ -5,6 +5,7 @@ import { mayPass } from '../../core/context/long-running.js';
 import type { QueueContext } from '../model/context.js';
 import { queueEvents } from './events.js';
 import { inspectGroup, inspectQueue, type QueueState } from './inspect.js';
+import { Slicer } from './slicer.js';
 
 /** The state of a queue, and the number of jobs that have finished since observation started. */
 export interface QueueProgress {
@@ -35,6 +36,7 @@ export async function* observeQueue(
   { signal, group, onRetry }: ObserveQueueOptions,
 ): AsyncGenerator<QueueProgress, void, undefined> {
   const { client } = context;
+  const slicer = new Slicer(context.layout);
   const stop = new AbortController();
   const observed = { ended: 0, wake: (): void => {}, error: undefined as unknown };
   const forget = whenAborted(signal, () => observed.wake());
@@ -43,7 +45,8 @@ export async function* observeQueue(
     while (!signal.aborted) {
       const woken = new Cancellation();
       observed.wake = () => woken.abort(undefined);
-      const inspecting = group === undefined ? inspectQueue(context) : inspectGroup(context, group, signal);
+      const inspecting =
+        group === undefined ? inspectQueue(context, slicer) : inspectGroup(context, group, signal);
       const state = await raceSignal(inspecting, signal).catch((error: unknown) => {
         if (signal.aborted) return;
         if (!mayPass(client, error)) throw error;

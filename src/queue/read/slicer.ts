@@ -1,8 +1,8 @@
 import { toBytes, toText } from '../../base/bytes.js';
 import { isConclaveError } from '../../base/errors.js';
-import { get, type GetOp, type KeyRange, prefix } from '../../store/model/operations.js';
+import { get, type GetOp, type KeyRange, prefix, range } from '../../store/model/operations.js';
 import type { GetResult, KeyValue } from '../../store/model/results.js';
-import { readSliced } from '../../store/read/read-sliced.js';
+import { readSliced, type Slice } from '../../store/read/read-sliced.js';
 import { readTogether } from '../../store/read/read-together.js';
 import type { Store } from '../../store/store.js';
 import { type Lanes, priorities, type QueueLayout } from '../model/keys.js';
@@ -26,7 +26,7 @@ const revisions: Scale = { even: 256, minWidth: 4 };
 const milliseconds: Scale = { even: 10_000, minWidth: 1_000 };
 
 /** The floors of a queue or group, and the moment at which they were read. */
-interface Landmarks {
+export interface Landmarks {
   readonly floors: readonly KeyValue[];
   readonly revision: bigint;
   readonly now: number;
@@ -53,15 +53,18 @@ export class Slicer {
     return get(prefix(this.#lanes.floors));
   }
 
+  async readLandmarks(store: Store, signal?: AbortSignal): Promise<Landmarks> {
+    const { header, kvs } = await store.get(prefix(this.#lanes.floors), { signal });
+    return { floors: kvs, revision: header.revision, now: store.runtime.wallNow() };
+  }
+
   /** Returns slices that contain all keys of a range at the revision of the landmarks. */
   slicesOf(keys: KeyRange, { floors, revision, now }: Landmarks): readonly KeyRange[] {
-    // Every enqueue leaves a ready floor, so without one there is nothing to slice.
-    if (floors.length === 0) return [keys];
     const layout = this.#layout;
     const start = toText(keys.key);
     const { peak = Infinity, first } = this.#seen.get(start) ?? {};
     const isSmall = peak <= maxSmall;
-    const lane = priorities.map((each) => this.#lanes.lane(each)).find((each) => each.prefix === start);
+    const lane = this.#laneAt(start);
     if (lane) {
       const floor = floorOf(lane, floors);
       if (floor === undefined) return [keys];
@@ -79,17 +82,48 @@ export class Slicer {
         [...past, ...future].map((due) => layout.delayedBefore(due)),
       );
     }
-    // Every job leaves deleted keys in the first two, even if the queue is always short.
-    const byId = [layout.jobs, layout.active, ...(isSmall ? [] : [layout.held, layout.dead])];
-    return cutAt(keys, byId.includes(start) ? idCuts.map((cut) => start + cut) : []);
+    // Every job leaves deleted keys in these two, even if the queue is always short.
+    if (start === layout.jobs || start === layout.active) return slicesById(start);
+    const isById = [layout.held, layout.dead, layout.results, layout.cancelled].includes(start);
+    return isById && !isSmall ? slicesById(start) : [keys];
+  }
+
+  /** Like `slicesOf`, but covers the whole range, so that a listing also shows a key that no worker would find. */
+  listingOf(keys: KeyRange, landmarks: Landmarks): readonly Slice[] {
+    const slices = this.slicesOf(keys, landmarks);
+    const lane = this.#laneAt(toText(keys.key));
+    if (!lane) return slices.map((each) => ({ keys: each }));
+    const floor = floorOf(lane, landmarks.floors);
+    if (floor === undefined) return [{ keys, isLikelyEmpty: true }];
+    const cuts = distances(Number(floor), 24, revisions).map((back) => floor - BigInt(back));
+    const below = cutAt(
+      range(lane.prefix, lane.prefix + hex16(floor)),
+      cuts.filter((revision) => revision > 0n).map((revision) => lane.prefix + hex16(revision)),
+    );
+    return [
+      ...below.map((each) => ({ keys: each, isLikelyEmpty: true })),
+      ...slices.map((each) => ({ keys: each })),
+    ];
   }
 
   /** Records the result of a read, for later slices. */
-  learn({ range, countOnly }: GetOp, { count, kvs: [kv] }: GetResult): void {
-    const start = toText(range.key);
+  learn({ range: keys, countOnly }: GetOp, { count, kvs: [kv] }: GetResult): void {
+    const start = toText(keys.key);
     const { peak = 0, first } = this.#seen.get(start) ?? {};
     this.#seen.set(start, { peak: Math.max(peak, count), first: countOnly ? first : kv && toText(kv.key) });
   }
+
+  #laneAt(start: string): Lane | undefined {
+    return priorities.map((priority) => this.#lanes.lane(priority)).find((lane) => lane.prefix === start);
+  }
+}
+
+/** Slices a prefix whose keys continue with a job's id. Named ids usually fall into one slice. */
+export function slicesById(start: string): readonly KeyRange[] {
+  return cutAt(
+    prefix(start),
+    idCuts.map((cut) => start + cut),
+  );
 }
 
 /**

@@ -1,9 +1,12 @@
 import { chunks } from '../../base/collections.js';
-import type { GetOp, KeyRange } from '../model/operations.js';
+import { includesKey } from '../model/key-text.js';
+import { get, type GetOp, type KeyRange } from '../model/operations.js';
 import type { GetResult } from '../model/results.js';
 import type { CallOptions } from '../request/caller.js';
 import type { Store } from '../store.js';
+import { ReadPacer } from './read-pacer.js';
 import { readTogether } from './read-together.js';
+import { positionIn, type ScanOptions, type ScanPage, scanPage, type ScanPosition } from './scan.js';
 
 /** A read, and the ascending parts of its range that contain all of its keys. */
 export interface SlicedRead {
@@ -28,6 +31,52 @@ export async function readSliced(
   for (const batch of chunks(ops, store.txnLimit.maxOps))
     results.push(...(await readTogether(store, batch, options)).results);
   return reads.map(({ read, slices }) => merge(read, results.splice(0, slices.length)));
+}
+
+/** A part of a scan. */
+export interface Slice {
+  readonly keys: KeyRange;
+  /** The slice shares a request with the next one, because the scan is not expected to stop in it. */
+  readonly isLikelyEmpty?: boolean;
+}
+
+/**
+ * Scans slices in order, like `scanPage`. It looks for keys in several slices per request: few at first, so that a
+ * caller that stops early has not visited the rest.
+ *
+ * @param start skips the keys before this position, if it is in one of the slices
+ */
+export async function* scanSlices(
+  store: Store,
+  slices: readonly Slice[],
+  { start, ...options }: ScanOptions & { readonly start?: ScanPosition | undefined },
+): AsyncGenerator<ScanPage, void, undefined> {
+  const { keysOnly = false, pageSize, revision, signal } = options;
+  const paging = { pacer: keysOnly ? undefined : new ReadPacer(store), ...options };
+  async function* pagesFrom(keys: KeyRange, from: ScanPosition | undefined): AsyncGenerator<ScanPage> {
+    for (let position = from; position;) {
+      const page = await scanPage(store, keys, position, paging);
+      yield page;
+      position = page.next;
+    }
+  }
+  const index = start ? slices.findIndex(({ keys }) => includesKey(keys, start.from)) : -1;
+  if (slices[index]) yield* pagesFrom(slices[index].keys, start);
+  const rest = slices.slice(index + 1);
+  const probe = keysOnly ? { keysOnly, limit: pageSize, revision } : { countOnly: true, revision };
+  for (let wanted = 2; rest.length > 0; wanted *= 8) {
+    const last = rest.filter(({ isLikelyEmpty }) => !isLikelyEmpty)[wanted - 1];
+    const batch = rest.splice(0, Math.min(last ? rest.indexOf(last) + 1 : Infinity, store.txnLimit.maxOps));
+    const reads = batch.map(({ keys }) => get(keys, probe));
+    const reading = await readTogether(store, reads, { signal });
+    for (const [i, { keys }] of batch.entries()) {
+      const result = reading.results[i];
+      if (!result?.count) continue;
+      const next = keysOnly ? positionIn(keys, result) : { from: keys.key };
+      if (keysOnly) yield { kvs: result.kvs, revision: revision ?? reading.revision, next };
+      yield* pagesFrom(keys, next);
+    }
+  }
 }
 
 function merge({ limit, countOnly }: GetOp, parts: readonly GetResult[]): GetResult {

@@ -1,7 +1,7 @@
 import { isConclaveError } from '../../base/errors.js';
 import { contains, keyText, spanOf } from '../model/key-text.js';
 import { type KeyRange, prefixEnd, type RangeLike, toRange } from '../model/operations.js';
-import type { KeyValue } from '../model/results.js';
+import type { GetResult, KeyValue } from '../model/results.js';
 import type { Store } from '../store.js';
 import { ReadPacer } from './read-pacer.js';
 
@@ -95,16 +95,30 @@ export async function scanPage(
   { from, depth }: ScanPosition,
   { pageSize, pacer, ...options }: ScanOptions,
 ): Promise<ScanPage> {
-  const length = Math.min(depth ?? sharedLength(keys), from.length);
   const end = depth === undefined ? undefined : endWithin(keys, from.subarray(0, depth));
   const window = { ...keys, key: from, ...(end && { end }) };
   const read = { ...options, limit: pageSize };
-  const { header, kvs, more, count } = await (pacer?.readPage(window, read) ?? store.get(window, read));
-  const revision = options.revision || header.revision;
+  const result = await (pacer?.readPage(window, read) ?? store.get(window, read));
+  const length = Math.min(depth ?? sharedLength(keys), from.length);
+  const next = positionAfter(result, length, depth) ?? (end && { from: end, depth: length - 1 });
+  return { kvs: result.kvs, revision: options.revision || result.header.revision, next };
+}
+
+/** Returns where a scan continues after a read of the whole range with a limit, or undefined if it is complete. */
+export function positionIn(keys: KeyRange, result: GetResult): ScanPosition | undefined {
+  return positionAfter(result, sharedLength(keys), undefined);
+}
+
+/** @param length the length of the prefix that the read was confined to */
+function positionAfter(
+  { kvs, more, count }: GetResult,
+  length: number,
+  depth: number | undefined,
+): ScanPosition | undefined {
   const last = kvs.at(-1);
-  if (!more || !last) return { kvs, revision, next: end && { from: end, depth: length - 1 } };
+  if (!more || !last) return undefined;
   const nextDepth = count - kvs.length > maxSkippedKeys ? length + 1 : depth;
-  return { kvs, revision, next: { from: new Uint8Array([...last.key, 0]), depth: nextDepth } };
+  return { from: new Uint8Array([...last.key, 0]), depth: nextDepth };
 }
 
 /** Returns the end of a prefix, or undefined unless it comes before the end of the range. */

@@ -112,9 +112,9 @@ describe('a search reveals nothing about', () => {
 });
 
 describe('a long search', () => {
-  const listingsPerSearch = 11;
+  const listingsPerSearch = 9;
 
-  /** Makes each page take about a second, and counts the requests that list the keys of jobs. */
+  /** Makes each page take about a second, and counts the pages, each of which starts by reading the floors. */
   async function slowQueue(): Promise<{ started: number; mostInFlight: number }> {
     await fixture.enqueue('mails', 600);
     const { world, viewer } = fixture;
@@ -122,7 +122,7 @@ describe('a long search', () => {
     const listings = { started: 0, mostInFlight: 0 };
     let inFlight = 0;
     viewer.store.get = async (range, options) => {
-      if (options?.keysOnly && toText(toRange(range).key).includes('/mails/ready/')) {
+      if (toText(toRange(range).key).endsWith('/mails/floor/ready/')) {
         listings.started++;
         listings.mostInFlight = Math.max(listings.mostInFlight, ++inFlight);
         await world.sleep(viewer, 450); // the search then rests for as long

@@ -160,6 +160,9 @@ it('makes etcd visit no ready or grouped job of another group', async () => {
     const groups = ['a', 'a', ...Array.from({ length: others }, (_, i) => `other-${i % 50}`)];
     await (await world.client()).queue('q').enqueueAll(groups.map((group) => ({ value: 0, group })));
     await world.advance(100);
+    // The number of slices follows the revision.
+    world.allowKeys('padding');
+    while (world.revision < 100n) await world.store.put('padding', '');
     const spies = [vi.spyOn(client.store, 'get'), vi.spyOn(client.store, 'txn')];
     const queue = client.queue('q');
 
