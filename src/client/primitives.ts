@@ -384,7 +384,8 @@ export abstract class Primitives {
   }
 
   /**
-   * Lists the names of all job queues that have data in etcd. Reads one key per queue.
+   * Lists the names of all job queues that have data in etcd. etcd visits all keys of a queue to find it, so do not
+   * poll this.
    *
    * @example
    * for await (const name of conclave.queues()) console.log(name);

@@ -48,17 +48,18 @@ it('reads a bounded number of keys and no values, however many keys etcd has', a
     ...times(1_000, (i) => `b/session/${i}`),
     ...times(1_000, (i) => `without-any-slash-${i}`),
   ]);
-  const get = vi.spyOn(conclave.store, 'get');
+  const txn = vi.spyOn(conclave.store, 'txn');
   expect(await namespaceHint(conclave)).toMatch(/\ba \(200\D+ locks, 1\D+ queues\), b\b/);
-  expect(get.mock.calls.length).toBeLessThanOrEqual(16);
-  for (const [, options] of get.mock.calls) expect(options).toMatchObject({ keysOnly: true, limit: 200 });
+  expect(txn.mock.calls.length).toBeLessThanOrEqual(16);
+  for (const read of txn.mock.calls.flatMap(([{ then = [] }]) => then))
+    expect(read).toMatchObject({ keysOnly: true, limit: 200 });
 });
 
 it('names only the current namespace if the user cannot read the others', async () => {
   await using conclave = await connectFresh();
   const here = await namespaceHint(conclave);
   await fill(conclave, ['shop/gate/g']);
-  vi.spyOn(conclave.store, 'get').mockRejectedValue(new AuthError('permission denied'));
+  vi.spyOn(conclave.store, 'txn').mockRejectedValue(new AuthError('permission denied'));
   expect(await namespaceHint(conclave)).toBe(here);
 });
 

@@ -175,7 +175,7 @@ describe('queue.clear', () => {
   });
 });
 
-it('conclave.queues lists the existing queues with one read per queue', async () => {
+it('conclave.queues lists the existing queues with one request', async () => {
   await using world = await World.open();
   const client = await world.client();
   for (const name of ['mails', 'a/b', 'reports'])
@@ -184,7 +184,7 @@ it('conclave.queues lists the existing queues with one read per queue', async ()
   const names: string[] = [];
   for await (const name of client.queues()) names.push(name);
   expect(names.sort()).toEqual(['a/b', 'mails', 'reports']);
-  expect(world.calls(client).length - before).toBe(4);
+  expect(world.calls(client).length - before).toBe(1);
 });
 
 it('a job is found even if the revision being read is compacted concurrently', async () => {

@@ -28,10 +28,13 @@ const nouns: Readonly<Record<string, readonly [string, string]>> = {
 export async function namespaceHint({ namespace, store }: Conclave): Promise<string> {
   const here = `in namespace ${namespace} at ${store.endpoints.join(', ')}`;
   const { discoverNamespaces } = await import('../../dashboard/overview/discover.js');
-  const discovered = await discoverNamespaces(store, { own: namespace }).catch(() => undefined);
+  const discovered = await discoverNamespaces(store, [namespace]).catch(() => undefined);
   const others = discovered?.found;
   if (!others || others.size === 0) return here;
-  const named = [...others].slice(0, maxListed).map(([name, resources]) => `${name}${describe(resources)}`);
+  const named = [...others]
+    .sort(([a], [b]) => (a < b ? -1 : 1))
+    .slice(0, maxListed)
+    .map(([name, resources]) => `${name}${describe(resources)}`);
   const more = others.size > maxListed ? ` and ${others.size - maxListed} more` : '';
   return `${here}. Other namespaces with data: ${named.join(', ')}${more}. Select one with --namespace`;
 }
@@ -49,7 +52,8 @@ function describe(resources: ResourceNames): string {
     const names = resources.get(folder);
     if (!names) return [];
     const isMore = names.delete('+');
-    return `${names.size}${isMore ? ' or more' : ''} ${names.size === 1 && !isMore ? one : several}`;
+    const { size } = new Set([...names].map((name) => name.replace(/\/$/, '')));
+    return `${size}${isMore ? ' or more' : ''} ${size === 1 && !isMore ? one : several}`;
   });
   return counts.length === 0 ? '' : ` (${counts.join(', ')})`;
 }

@@ -1,11 +1,11 @@
 import { didYouMean } from '../../base/did-you-mean.js';
 import { decodeName } from '../../base/keys.js';
-import { type Conclave, prefix, toText } from '../../index.js';
+import type { Conclave } from '../../index.js';
+import { scanNames } from '../../store/read/skip-scan.js';
 import { warn } from '../io/printing.js';
 
-/** Listing the names under a prefix costs at most this many reads of this many keys, without values. */
-const maxReads = 32;
-const keysPerRead = 200;
+/** The search for the names under a prefix stops after this many requests. */
+const maxRequests = 16;
 
 /**
  * Finds names that look identical but refer to different locks. For example, `é` can be one character, or an
@@ -58,16 +58,8 @@ export async function similarNameHint(
 }
 
 async function namesUnder({ store }: Conclave, start: string): Promise<readonly string[]> {
-  const names = new Set<string>();
-  let rest = prefix(start);
-  for (let reads = 0; reads < maxReads; reads++) {
-    const { kvs, more } = await store.get(rest, { limit: keysPerRead, keysOnly: true });
-    const page = kvs.map(({ key }) => toText(key).slice(start.length).split('/', 1)[0] ?? '');
-    for (const name of page) names.add(decodeName(name));
-    if (!more) break;
-    rest = { ...rest, key: Buffer.from(`${start}${page.at(-1)}0`) }; // skips the other keys of the last name
-  }
-  return [...names];
+  const names = await scanNames(store, start, { maxRequests });
+  return names.map((name) => decodeName(name.replace(/\/$/, '')));
 }
 
 /** Quotes a name with `\u` escapes, as in JSON and most languages, to make the difference visible. */

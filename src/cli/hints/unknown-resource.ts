@@ -14,7 +14,7 @@ export type Resource =
 /** How to find out whether a resource exists, and what to report if it does not. */
 interface Lookup {
   readonly place: NameOrPath;
-  /** The resource exists if there is a key in any of these. */
+  /** The resource exists if there is a key in any of these. etcd visits a whole range, so the small ones come first. */
   readonly ranges: readonly (string | KeyRange)[];
   /** The prefix under which resources of this kind are stored by name. */
   readonly siblings: string;
@@ -94,6 +94,7 @@ function queueLookup(namespace: string, layout: QueueLayout): Lookup {
   return {
     place: name,
     ranges: [
+      prefix(layout.ready.floors),
       range(layout.prefix, groupLimits),
       range(endOf(prefix(groupLimits)), controls.key),
       range(endOf(controls), endOf(prefix(layout.prefix))),
@@ -108,7 +109,7 @@ function groupLookup(layout: QueueLayout, group: string): Lookup {
   const lanes = layout.group(group);
   return {
     place: group,
-    ranges: [layout.slotsOf(group), lanes.prefix, lanes.floors, layout.limitsOf(group)].map((start) =>
+    ranges: [layout.slotsOf(group), lanes.floors, lanes.prefix, layout.limitsOf(group)].map((start) =>
       prefix(start),
     ),
     siblings: layout.groups,

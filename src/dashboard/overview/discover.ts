@@ -1,11 +1,8 @@
-import { type Bytes, toBytes, toText } from '../../base/bytes.js';
-import { keyText } from '../../store/model/key-text.js';
-import { range } from '../../store/model/operations.js';
+import { type KeyRange, prefix, range } from '../../store/model/operations.js';
+import { SkipScan } from '../../store/read/skip-scan.js';
 import type { Store } from '../../store/store.js';
 
-/** One scan costs at most this many reads of this many keys, without values, however large etcd is. */
-const maxReads = 16;
-const keysPerRead = 200;
+const pageSize = 200;
 
 /** The key prefixes of a namespace, in key order. */
 const folders = [
@@ -33,75 +30,102 @@ const folders = [
 ];
 
 /** Matches the start of `<ns>/<folder>/<name>`. A namespace does not start or end with a slash. */
-const conclaveKey = new RegExp(`^([^/].*?)(?<!/)/(${folders.join('|')})/([^/]+)`, 's');
+const conclaveKey = new RegExp(`^([^/].*?)(?<!/)/(${folders.join('|')})/([^/]+/?)`, 's');
 
-/** The names of resources, by folder. The name `+` means that the folder has more. */
+/**
+ * The encoded names of resources, by folder. A name ends with a slash if it has keys below it. The name `+` means
+ * that the folder has more.
+ */
 export type ResourceNames = Map<string, Set<string>>;
 
-export interface DiscoverOptions {
-  /** A namespace to skip. */
-  readonly own?: string | undefined;
-  /** The `next` of the previous scan. @default the first key */
-  readonly from?: Bytes | undefined;
-  readonly signal?: AbortSignal;
+export interface SearchOptions {
+  /** The namespaces whose folders are not read. */
+  readonly known: readonly string[];
+  /** The `foreign` ranges of earlier searches, which are not read either. Undefined for the first search. */
+  readonly foreign?: readonly KeyRange[] | undefined;
 }
 
-/** The namespaces that one scan found. `next` is undefined if it reached the last key. */
-export interface Discovered {
-  readonly found: ReadonlyMap<string, ResourceNames>;
-  readonly next: Bytes | undefined;
+export interface SearchLimits {
+  readonly maxKeys: number;
+  readonly maxRequests?: number;
 }
 
-/**
- * Finds the namespaces in etcd with short reads of keys, which skip the rest of each folder.
- *
- * @throws AuthError for a user who may not read all keys; UnavailableError, ClosedError
- */
-export async function discoverNamespaces(
-  store: Store,
-  { own, from = '\0', signal }: DiscoverOptions = {},
-): Promise<Discovered> {
-  const found = new Map<string, ResourceNames>();
-  for (let reads = 0; reads < maxReads; reads++) {
-    const { kvs, more } = await store.get(range(from, '\0'), { limit: keysPerRead, keysOnly: true, signal });
-    const keys = kvs.map(({ key }) => toText(key));
+/** One search for the namespaces in etcd, with short reads of keys that skip the rest of each folder. */
+export class NamespaceSearch {
+  readonly known: readonly string[];
+  readonly found: Map<string, ResourceNames> = new Map();
+  /** The ranges that were skipped because they have the keys of other applications. */
+  readonly foreign: KeyRange[];
+  readonly #scan: SkipScan;
+
+  constructor(store: Store, { known, foreign }: SearchOptions) {
+    this.known = known;
+    this.foreign = [...(foreign ?? [])];
+    this.#scan = new SkipScan(store, '', {
+      pageSize,
+      known: [prefix('/'), ...this.foreign, ...known.flatMap(foldersOf)],
+      isRepeated: foreign !== undefined,
+    });
+  }
+
+  get isDone(): boolean {
+    return this.#scan.isDone;
+  }
+
+  /**
+   * Continues until the search is done, or this call has reached one of the limits.
+   *
+   * @throws AuthError for a user who may not read all keys; UnavailableError, ClosedError
+   */
+  async advance({ maxKeys, maxRequests = Infinity }: SearchLimits, signal?: AbortSignal): Promise<void> {
+    for (let keys = 0, sent = 0; keys < maxKeys && sent < maxRequests && !this.isDone; sent++)
+      keys += await this.#scan.step((page, options) => this.#onPage(page, options), signal);
+  }
+
+  #onPage(keys: readonly string[], { more }: { readonly more: boolean }): readonly KeyRange[] {
     for (const key of keys) {
       const [, namespace, folder = '', name = ''] = conclaveKey.exec(key) ?? [];
-      if (namespace === undefined || namespace === own) continue;
-      const names = found.get(namespace) ?? (new Map() as ResourceNames);
-      found.set(namespace, names.set(folder, (names.get(folder) ?? new Set()).add(name)));
+      if (namespace === undefined) continue;
+      const names = this.found.get(namespace) ?? (new Map() as ResourceNames);
+      this.found.set(namespace, names.set(folder, (names.get(folder) ?? new Set()).add(name)));
     }
-    const last = kvs.at(-1)?.key;
-    if (!more || last === undefined) return { found, next: undefined };
-    from = toBytes(nextKey(keys, own, found));
-    if (keyText(from) <= keyText(last)) from = new Uint8Array([...last, 0]); // the key is not valid UTF-8
+    if (!more) return [];
+    const [, namespace, folder = ''] = conclaveKey.exec(keys.at(-1) ?? '') ?? [];
+    if (namespace !== undefined) {
+      this.found.get(namespace)?.get(folder)?.add('+');
+      return [prefix(`${namespace}/${folder}/`)];
+    }
+    const skipped = foreignAfter(keys);
+    this.foreign.push(...skipped);
+    return skipped;
   }
-  return { found, next: from };
 }
 
-/** Returns the next key to read: after the current folder, the namespace `own`, or another application's keys. */
-function nextKey(
-  keys: readonly string[],
-  own: string | undefined,
-  found: ReadonlyMap<string, ResourceNames>,
-): string {
-  const last = keys.at(-1) ?? '';
-  const [, namespace, folder = ''] = conclaveKey.exec(last) ?? [];
-  if (namespace === undefined) return skipForeign(keys, last);
-  if (namespace === own) return endOf(`${own}/`);
-  found.get(namespace)?.get(folder)?.add('+');
-  return endOf(`${namespace}/${folder}/`);
+/** Searches briefly, however large etcd is. @throws the same errors as `NamespaceSearch.advance` */
+export async function discoverNamespaces(
+  store: Store,
+  known: readonly string[] = [],
+): Promise<NamespaceSearch> {
+  const search = new NamespaceSearch(store, { known });
+  await search.advance({ maxKeys: 3_200, maxRequests: 16 });
+  return search;
+}
+
+/** Another namespace can be nested between these prefixes. */
+function foldersOf(namespace: string): readonly KeyRange[] {
+  return folders.map((folder) => prefix(`${namespace}/${folder}/`));
 }
 
 /**
- * Skips a prefix only if another application's keys under it have filled a whole read. It may also be a
+ * Skips a prefix only if another application's keys under it have filled a whole page. It may also be a
  * namespace, so the folders that Conclave would use in it are not skipped.
  */
-function skipForeign(keys: readonly string[], last: string): string {
-  if (last.startsWith('/')) return endOf('/');
+function foreignAfter(keys: readonly string[]): readonly KeyRange[] {
+  const last = keys.at(-1) ?? '';
   const shared = keys.some((key) => conclaveKey.test(key)) ? '' : sharedFolder(keys[0] ?? '', last);
-  if (shared === '') return `${last}\0`;
-  return folders.map((folder) => `${shared}${folder}/`).find((start) => start > last) ?? endOf(shared);
+  if (shared === '') return [];
+  const next = folders.map((folder) => `${shared}${folder}/`).find((start) => start > last);
+  return [range(last, next ?? endOf(shared))];
 }
 
 /** Returns the longest common prefix that ends with a slash, or an empty string. */

@@ -202,8 +202,9 @@ describe('a queue', () => {
   });
 
   it('is a warning if its jobs cannot be counted although etcd is reachable', async () => {
+    await fixture.namespaces();
     const txn = vi.spyOn(fixture.viewer.store, 'txn').mockRejectedValue(new UnavailableError('too slow'));
-    expect(await fixture.problems()).toEqual([problem('warning', 'conclave', 'too slow')]);
+    expect(await problemsAfter(6)).toEqual([problem('warning', 'conclave', 'too slow')]);
     txn.mockRestore();
     expect(await problemsAfter(6)).toEqual([]);
   });

@@ -3,6 +3,7 @@ import {
   compare,
   type Conclave,
   fromKey,
+  get,
   isConclaveError,
   UnavailableError,
   type WatchNotice,
@@ -298,9 +299,10 @@ async function watchUntil(
   }
 }
 
+/** etcd checks the permissions of both branches. Running the read would visit every key, and delay all writes. */
 async function mayReadEverything({ store }: Conclave): Promise<boolean> {
   try {
-    await store.get(fromKey('\0'), { limit: 1, keysOnly: true });
+    await store.txn({ else: [get(fromKey('\0'), { countOnly: true })] });
     return true;
   } catch (error) {
     if (isConclaveError(error, 'AUTH')) return false;

@@ -1,15 +1,17 @@
-import type { Bytes } from '../../../base/bytes.js';
 import { whenAborted } from '../../../base/cancellation.js';
+import { type KeyRange, prefix } from '../../../store/model/operations.js';
 import { isDenied } from '../../../store/request/rejections.js';
 import type { Store } from '../../../store/store.js';
 import type { Unread } from '../diagnosis/etcd.js';
-import { discoverNamespaces } from '../discover.js';
+import { NamespaceSearch, type ResourceNames } from '../discover.js';
 import { NamespaceQueues } from '../queues/namespace-queues.js';
 import type { NamespaceState } from '../snapshot.js';
 import { folders, NamespaceCache, type WatchContext } from './namespace-cache.js';
 
-/** If this many scans do not cover etcd, the next discovery continues where they stopped. */
-const scansPerDiscovery = 8;
+/** If this many keys do not cover etcd, the next discovery continues the search. */
+const keysPerDiscovery = 25_600;
+/** The keys of other applications are visited this often, because a namespace may have replaced them. */
+const recheckForeignMs = 3_600_000;
 /** Other applications have keys such as `app/config/x` too, so a namespace must have one of these folders. */
 const shownFolders: readonly string[] = [...folders, 'queue'];
 
@@ -32,9 +34,9 @@ export class Namespaces {
   readonly #scope: NamespaceScope;
   readonly #context: WatchContext;
   readonly #watched = new Map<string, Watched>();
-  /** The key at which the current search continues, and the namespaces that it has found. */
-  #from: Bytes | undefined;
-  readonly #found = new Set<string>();
+  /** The search that an earlier discovery did not finish. */
+  #unfinished: NamespaceSearch | undefined;
+  #foreign: { readonly ranges: readonly KeyRange[]; readonly until: number } | undefined;
   #hasSearched: boolean;
 
   constructor(store: Store, scope: NamespaceScope, context: WatchContext) {
@@ -97,29 +99,34 @@ export class Namespaces {
   }
 
   async #search(): Promise<void> {
-    const { signal } = this.#context;
-    for (let scans = 0; scans < scansPerDiscovery; scans++) {
-      const { found, next } = await discoverNamespaces(this.#store, { from: this.#from, signal });
-      this.#from = next;
-      for (const [name, resources] of found) {
-        if (!shownFolders.some((folder) => resources.has(folder))) continue;
-        this.#found.add(name);
-        this.#watch(name);
-      }
-      if (next === undefined) {
-        this.#finishSearch();
-        return;
-      }
+    const now = this.#store.runtime.now();
+    if (this.#foreign && now >= this.#foreign.until) this.#foreign = undefined;
+    // Only a search can tell whether a namespace that looks empty still has keys.
+    const known = [...this.#watched].filter(([name, each]) => this.#mustStay(name, each));
+    this.#unfinished ??= new NamespaceSearch(this.#store, {
+      known: known.map(([name]) => name),
+      foreign: this.#foreign?.ranges,
+    });
+    const search = this.#unfinished;
+    await search.advance({ maxKeys: keysPerDiscovery }, this.#context.signal);
+    for (const [name, resources] of search.found) {
+      if (isShown(resources)) this.#watch(name);
+      this.#watched.get(name)?.queues.add(resources.get('queue') ?? []);
+      resources.get('queue')?.clear(); // a queue may be deleted before the search continues
     }
+    if (!search.isDone) return;
+    for (const [name, each] of this.#watched) {
+      const isMissing = !search.known.includes(name) && !isShown(search.found.get(name));
+      if (isMissing && !this.#mustStay(name, each)) each.stop();
+    }
+    this.#unfinished = undefined;
+    const ranges = [...search.foreign, ...largeHiddenFolders(search)];
+    this.#foreign = { ranges, until: this.#foreign?.until ?? now + recheckForeignMs };
+    this.#hasSearched = true;
   }
 
-  #finishSearch(): void {
-    for (const [name, { cache, queues, stop }] of this.#watched) {
-      const isGone = !this.#found.has(name) && cache.isEmpty && queues.states.length === 0;
-      if (isGone && name !== this.#scope.own) stop();
-    }
-    this.#found.clear();
-    this.#hasSearched = true;
+  #mustStay(name: string, { cache, queues }: Watched): boolean {
+    return name === this.#scope.own || !cache.isEmpty || !queues.isEmpty;
   }
 
   #watch(name: string): void {
@@ -135,6 +142,18 @@ export class Namespaces {
     const cache = new NamespaceCache(this.#store, name, { onChange, signal: stopping.signal });
     this.#watched.set(name, { cache, queues: new NamespaceQueues(this.#store, name, stopping.signal), stop });
   }
+}
+
+function isShown(resources: ResourceNames | undefined): boolean {
+  return shownFolders.some((folder) => resources?.has(folder));
+}
+
+function largeHiddenFolders({ found }: NamespaceSearch): readonly KeyRange[] {
+  return [...found].flatMap(([namespace, resources]) =>
+    [...resources]
+      .filter(([folder, names]) => names.has('+') && !shownFolders.includes(folder))
+      .map(([folder]) => prefix(`${namespace}/${folder}/`)),
+  );
 }
 
 function isFullyDenied({ cache, queues }: Watched): boolean {

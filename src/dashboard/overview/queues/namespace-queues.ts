@@ -1,9 +1,10 @@
-import { toBytes, toText } from '../../../base/bytes.js';
 import { whenAborted } from '../../../base/cancellation.js';
 import { decodeName } from '../../../base/keys.js';
+import type { QueueLayout } from '../../../queue/model/keys.js';
 import { readQueues } from '../../../queue/read/slicer.js';
-import { get, type KeyRange, prefix, prefixEnd, range } from '../../../store/model/operations.js';
+import { get, prefix } from '../../../store/model/operations.js';
 import { readInBatches } from '../../../store/read/read-together.js';
+import { scanNames } from '../../../store/read/skip-scan.js';
 import { isDenied } from '../../../store/request/rejections.js';
 import type { Store } from '../../../store/store.js';
 import type { Watch } from '../../../store/watch/watch.js';
@@ -14,8 +15,6 @@ import { Rates } from './rates.js';
 
 /** The number of queues that share a read of their floors, which fits the lowest supported `--max-txn-ops`. */
 const queuesPerRead = 32;
-/** The number of keys that the search for queues reads at a time. */
-const keysPerRead = 200;
 /** The maximum number of queues whose finishing jobs are watched. Further queues have no rates. */
 const maxWatched = 200;
 
@@ -31,6 +30,7 @@ export class NamespaceQueues {
   readonly #queues = new Map<string, ObservedQueue>();
   readonly #watches = new Map<ObservedQueue, Watch>();
   readonly #failures = new Map<Task, unknown>();
+  #hasSearched = false;
 
   /** @param signal stops all reads and watches */
   constructor(store: Store, namespace: string, signal: AbortSignal) {
@@ -45,19 +45,39 @@ export class NamespaceQueues {
     return [...this.#queues.values()].flatMap(({ state }) => state ?? []);
   }
 
+  get isEmpty(): boolean {
+    return this.#queues.size === 0;
+  }
+
   /** The reason why `states` is incomplete or outdated, if it is. */
   get failure(): unknown {
     return this.#failures.get('discover') ?? this.#failures.get('count') ?? this.#failures.get('index');
   }
 
+  /** Starts observing queues. @param folders each `<encoded name>/`. Anything else is another application's key */
+  add(folders: Iterable<string>): void {
+    for (const folder of folders) {
+      const start = this.#start + folder;
+      const name = folder.slice(0, -1);
+      if (folder.endsWith('/') && isValidName(name) && !this.#queues.has(start))
+        this.#queues.set(start, new ObservedQueue(this.#store, this.#namespace, decodeName(name)));
+    }
+  }
+
   /** Finds new queues in the gaps between the known ones, and forgets deleted queues. Never rejects. */
   discover(): Promise<void> {
     return this.#attempt('discover', async () => {
-      for (let gaps = this.#gaps(); gaps.length > 0;) gaps = await this.#search(gaps);
-      const empty = [...this.#queues.values()].filter(({ state }) => state && isEmpty(state));
-      const reads = empty.map(({ layout }) => get(prefix(layout.prefix), { countOnly: true }));
-      const left = await readInBatches(this.#store, reads, this.#signal);
-      this.#forget(empty.filter((_, i) => left[i]?.count === 0));
+      const names = await scanNames(this.#store, this.#start, {
+        known: [...this.#queues.keys()].map((start) => prefix(start)),
+        isRepeated: this.#hasSearched,
+        signal: this.#signal,
+      });
+      this.#hasSearched = true;
+      this.add(names);
+      const idle = [...this.#queues.values()].filter(({ state }) => state && isEmpty(state));
+      // A queue that has had jobs keeps its floors, so the keys of its finished jobs are not visited.
+      const unused = await this.#withoutKeys(idle, (layout) => layout.ready.floors);
+      this.#forget(await this.#withoutKeys(unused, (layout) => layout.prefix));
     });
   }
 
@@ -96,35 +116,13 @@ export class NamespaceQueues {
     for (const count of pending) count.finish(second.splice(0, count.reads.length));
   }
 
-  /** Returns the gaps in key order, which differs from name order: `mails-eu/` sorts before `mails/`. */
-  #gaps(): readonly KeyRange[] {
-    const known = [...this.#queues.keys()].sort();
-    return [this.#start, ...known.map(endOf)].map((from, i) => range(from, known[i] ?? endOf(this.#start)));
-  }
-
-  /** @returns the parts of the gaps that are left to search */
-  async #search(gaps: readonly KeyRange[]): Promise<readonly KeyRange[]> {
-    const reads = gaps.map((gap) => get(gap, { limit: keysPerRead, keysOnly: true }));
+  async #withoutKeys(
+    queues: readonly ObservedQueue[],
+    prefixOf: (layout: QueueLayout) => string,
+  ): Promise<readonly ObservedQueue[]> {
+    const reads = queues.map(({ layout }) => get(prefix(prefixOf(layout)), { countOnly: true }));
     const results = await readInBatches(this.#store, reads, this.#signal);
-    this.#signal.throwIfAborted();
-    return gaps.flatMap((gap, i) => {
-      let rest = gap.key;
-      for (const { key } of results[i]?.kvs ?? []) {
-        const found = this.#add(toText(key));
-        rest = found === undefined ? new Uint8Array([...key, 0]) : endOf(found);
-      }
-      return results[i]?.more ? [{ ...gap, key: rest }] : [];
-    });
-  }
-
-  /** @returns the prefix of the queue that the key belongs to, if any */
-  #add(key: string): string | undefined {
-    const [name = '', below] = key.slice(this.#start.length).split('/', 2);
-    if (below === undefined || !isValidName(name)) return undefined;
-    const start = `${this.#start}${name}/`;
-    if (!this.#queues.has(start))
-      this.#queues.set(start, new ObservedQueue(this.#store, this.#namespace, decodeName(name)));
-    return start;
+    return queues.filter((_, i) => results[i]?.count === 0);
   }
 
   #forget(queues: Iterable<ObservedQueue>): void {
@@ -154,10 +152,6 @@ export class NamespaceQueues {
     );
     this.#watches.set(queue, watch);
   }
-}
-
-function endOf(start: string): Uint8Array {
-  return prefixEnd(toBytes(start));
 }
 
 function isEmpty({ jobs, idleWorkers, maintainers, schedules, paused }: PolledQueue): boolean {
