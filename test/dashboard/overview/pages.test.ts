@@ -1,9 +1,9 @@
 import { describe, expect, it, vi } from 'vitest';
 import { FailJob, toText, UnavailableError } from '../../../src/index.js';
 import { patternOf } from '../../../src/dashboard/overview/queues/error-groups.js';
-import { maxScannedKeys } from '../../../src/dashboard/overview/queues/newest-keys.js';
+import { maxScannedKeys } from '../../../src/dashboard/overview/queues/job-keys.js';
 import type { ViewRequest } from '../../../src/dashboard/overview/views.js';
-import type { GetOp } from '../../../src/store/model/operations.js';
+import type { Op, TxnOp } from '../../../src/store/model/operations.js';
 import type { GetResult } from '../../../src/store/model/results.js';
 import { hang, mails, fixtureForEach, times } from './fixture.js';
 
@@ -175,8 +175,13 @@ describe('the page of a queue', () => {
   it('lists dead letters by id until they have been ordered by time', async () => {
     await deadLetter(3, () => 'declined');
     // Ordering them takes a scan of all keys, whose pages are larger than those of a list.
-    const isScan = ({ range, limit }: GetOp) => toText(range.key).endsWith('/mails/dead/') && limit >= 1_000;
-    for (let i = 0; i < 100; i++) fixture.world.dropRequest(fixture.viewer, { method: 'get', where: isScan });
+    const isScan = (op: Op) =>
+      op.kind === 'get' && toText(op.range.key).endsWith('/mails/dead/') && op.limit >= 100;
+    for (let i = 0; i < 100; i++)
+      fixture.world.dropRequest(fixture.viewer, {
+        method: 'txn',
+        where: (txn: TxnOp) => txn.then.some(isScan),
+      });
     const dead = { ...queuePage, state: 'dead', order: 'newest' } as const;
     expect(await allIds(dead)).toEqual([0, 1, 2]);
     expect(await fixture.read(dead)).not.toHaveProperty('order');

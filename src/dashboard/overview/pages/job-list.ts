@@ -7,10 +7,10 @@ import { letterIn } from '../../../queue/read/dead-letter.js';
 import { checkJob } from '../../../queue/read/job-search.js';
 import { type JobValues, type ListedJob, listJobs, readsOf, readValues } from '../../../queue/read/jobs.js';
 import type { Schedule } from '../../../queue/schedule/schedule.js';
-import { get, type GetOp, prefix } from '../../../store/model/operations.js';
+import { get, type GetOp } from '../../../store/model/operations.js';
 import type { KeyValue } from '../../../store/model/results.js';
 import { readInBatches } from '../../../store/read/read-together.js';
-import { type DatedKey, maxScannedKeys, newestFirst, newestKeys } from '../queues/newest-keys.js';
+import { countKeys, type DatedKey, maxScannedKeys, newestFirst, newestKeys } from '../queues/job-keys.js';
 import type { PolledQueue } from '../queues/queue-state.js';
 import { versionId } from '../queues/version-cache.js';
 import type { JobScope, JobView, Page, QueueRequest, ScheduleView } from '../views.js';
@@ -66,15 +66,15 @@ export class JobListReader implements PageReader<JobListRequest, JobListData> {
     const { namespace, name } = request.queue;
     const layout = new QueueLayout(namespace, name);
     await using client = this.#conclave.inNamespace(namespace);
-    const [schedules, jobs, { count }] = await Promise.all([
+    const [schedules, jobs, completedCount] = await Promise.all([
       client.queue(name).schedules().catch(unlessNewerVersion),
       this.#jobs(layout, request).catch(unlessNewerVersion),
-      client.store.get(prefix(layout.results), { countOnly: true }),
+      countKeys(client.store, layout.results),
     ]);
     return {
       schedules: schedules?.map(scheduleView),
       jobs,
-      completedCount: count,
+      completedCount,
       ...(!request.found && listsDeadLettersByTime(request) && { order: 'newest' }),
     };
   }

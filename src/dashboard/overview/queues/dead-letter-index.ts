@@ -7,7 +7,7 @@ import type { Store } from '../../../store/store.js';
 import type { ErrorGroup } from '../views.js';
 import { type BlockedJobs, blockedJobsIn, HeldJobs } from './held-jobs.js';
 import { groupByPattern, patternOf, shortError } from './error-groups.js';
-import { type DatedKey, newestKeys } from './newest-keys.js';
+import { type DatedKey, newestKeys } from './job-keys.js';
 import { VersionCache } from './version-cache.js';
 
 /** The number of dead letters that are read, once each, and grouped by error: the newest of those listed. */

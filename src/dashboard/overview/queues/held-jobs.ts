@@ -2,10 +2,9 @@ import { toText } from '../../../base/bytes.js';
 import type { QueueLayout } from '../../../queue/model/keys.js';
 import { idIn } from '../../../queue/model/lane.js';
 import { waitingAt } from '../../../queue/model/location.js';
-import { prefix } from '../../../store/model/operations.js';
 import type { KeyValue } from '../../../store/model/results.js';
 import type { Store } from '../../../store/store.js';
-import type { DatedKey } from './newest-keys.js';
+import { type DatedKey, firstKeys } from './job-keys.js';
 import { VersionCache } from './version-cache.js';
 
 /** The number of held jobs per queue whose dependencies are read. */
@@ -38,8 +37,7 @@ export class HeldJobs {
 
   /** @throws the same errors as `Store.get` */
   async read(signal?: AbortSignal): Promise<readonly HeldJob[]> {
-    const options = { limit: maxHeldJobs, keysOnly: true, signal };
-    const { kvs } = await this.#store.get(prefix(this.#layout.held), options);
+    const kvs = await firstKeys(this.#store, this.#layout.held, { limit: maxHeldJobs, signal });
     await this.#jobs.load(this.#store, kvs, signal);
     return kvs.flatMap((kv) => this.#jobs.get(kv) ?? []);
   }

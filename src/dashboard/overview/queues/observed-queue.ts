@@ -78,7 +78,7 @@ export class ObservedQueue {
   /** Returns the reads of the first phase of a count. */
   reads(): readonly GetOp[] {
     const { layout } = this;
-    const counted = [layout.jobs, layout.maintenance, layout.legacyMaintenance, layout.schedules];
+    const counted = [layout.maintenance, layout.legacyMaintenance, layout.schedules];
     return [
       ...counted.map((start) => get(prefix(start), { countOnly: true })),
       get(layout.controls),
@@ -91,7 +91,7 @@ export class ObservedQueue {
   prepare(results: readonly GetResult[], revision: bigint): PendingCount {
     const { layout } = this;
     const now = this.#store.runtime.wallNow();
-    const [all, maintainers, legacyMaintainers, schedules, controls, ...rest] = results;
+    const [maintainers, legacyMaintainers, schedules, controls, ...rest] = results;
     const counts = countsIn(layout, rest.splice(0, countReads(layout).length));
     const activity = this.#activity.prepare(rest, revision, now);
     const [oldest] = counts.firstReady.toSorted((a, b) =>
@@ -106,6 +106,7 @@ export class ObservedQueue {
       else if (oldest === undefined) this.#oldest = undefined;
       const current = activity.finish(responses.slice(bodyReads.length));
       const { ready, grouped, delayed, held, dead } = counts.jobs;
+      const unfinished = ready + grouped + delayed + held + current.runningCount;
       const [paused, limits] = [layout.paused, layout.limits].map((key) =>
         controls?.kvs.find((kv) => toText(kv.key) === key),
       );
@@ -126,7 +127,7 @@ export class ObservedQueue {
         oldestSince: this.#oldest?.since,
         oldestEnqueuedAt: this.#oldest?.enqueuedAt,
         due: counts.due,
-        perMinute: this.rates?.sample(this.#store.runtime.now(), all?.count ?? 0),
+        perMinute: this.rates?.sample(this.#store.runtime.now(), unfinished),
         unattendedMs: now - (this.#unattendedSince ?? now),
         activity: current,
         durations: this.#statistics.durations,
