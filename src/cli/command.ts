@@ -51,8 +51,8 @@ interface Definition<Operands extends readonly string[], Own extends Options, Re
 export interface Command extends Description {
   /** Parses and validates the arguments without running the command. @throws Failure if they are invalid */
   readonly prepare: (args: readonly string[]) => Promise<unknown>;
-  /** Runs the command and resolves to its exit status. */
-  readonly run: (args: readonly string[]) => Promise<number>;
+  /** Runs the command and resolves to its exit status. @param withClient lets a test supply the client */
+  readonly run: (args: readonly string[], withClient?: typeof withConclave) => Promise<number>;
 }
 
 export function command<
@@ -74,7 +74,7 @@ export function command<
   return {
     ...description,
     prepare: async (args) => requestOf(parseArguments(definition, args)),
-    run: async (args) => {
+    run: async (args, withClient = withConclave) => {
       const parsed = parseArguments(definition, args);
       const { common } = parsed;
       const request = await requestOf(parsed);
@@ -94,7 +94,7 @@ export function command<
         if (isJson) printJson(json);
         else lines.forEach(printLine);
       };
-      const status = await withConclave<unknown>(common, settings, (conclave, signals, login) => {
+      const status = await withClient<unknown>(common, settings, (conclave, signals, login) => {
         const { username, tls } = login.options;
         const reportEmpty = async (nothing: string): Promise<void> =>
           warn(`${nothing} ${await namespaceHint(conclave)}`);

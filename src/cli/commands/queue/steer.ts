@@ -37,11 +37,11 @@ export const queueDrain: Command = {
   name: 'queue drain',
   description: 'Deprecated name of "queue clear".',
   examples: ['conclave queue drain mails'],
-  run(args) {
+  run(...args) {
     warn(
       'queue drain is deprecated, because it deletes the waiting jobs instead of processing them. Use conclave queue clear to delete them, or conclave queue work --until-empty to process them',
     );
-    return queueClear.run(args);
+    return queueClear.run(...args);
   },
 };
 

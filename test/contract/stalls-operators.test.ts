@@ -1,0 +1,258 @@
+// What the dashboard and the CLI make etcd visit, in two queues whose sizes are ten times apart.
+import { createHash } from 'node:crypto';
+import { expect, it, vi } from 'vitest';
+import { commands, findCommand } from '../../src/cli/commands.js';
+import { Failure } from '../../src/cli/failure.js';
+import type { Signals } from '../../src/cli/signals.js';
+import type { ViewRequest } from '../../src/dashboard/overview/views.js';
+import { Routes } from '../../src/dashboard/ui/ui.js';
+import type { Conclave } from '../../src/index.js';
+import type { World } from '../../src/testing/index.js';
+import { isFullSize } from '../support/full-size.js';
+import { type Visit, type VisitingRequest, visitsDuring } from '../support/visits.js';
+import { type Backlog, backlogStates, fill, openWorld, queueName, sizes } from './backlogs.js';
+
+const queuePrefix = `conclave/queue/${queueName}/`;
+const thing = { namespace: 'conclave', kind: 'queue', name: queueName } as const;
+const states = ['ready', 'grouped', 'delayed', 'held', 'running', 'dead', 'completed'] as const;
+
+/** These find a name, which takes one range over the whole queue. Nothing else may send such a range. */
+const searches = [
+  'dashboard start',
+  'status',
+  'queue list',
+  'queue stat missing --namespace elsewhere',
+  'queue resume missing',
+];
+
+/** The largest range of an operation in one folder of the queue, or its largest `write`. */
+interface Stall extends Omit<Backlog, 'size'> {
+  readonly operation: string;
+  readonly area: string;
+  readonly keys: number;
+}
+
+const keyedById = ['active', 'held', 'dead', 'result', 'cancelled'];
+
+/** The stalls that may grow with the queue, by reason. */
+const exemptions: Readonly<Record<string, (stall: Stall) => boolean>> = {
+  'an unknown name can only be found by a range over its keys': ({ area, operation }) =>
+    area === 'queue' && searches.includes(operation),
+  'a count has a fixed number of slices, each with a part of the jobs': ({ area, keys }) =>
+    [...keyedById, 'ready'].includes(area) && keys <= sizes[1] / 2,
+  'ids that callers choose fall into one slice, and the jobs of a flow have such ids': ({ area, ids }) =>
+    keyedById.includes(area) && (ids === 'named' || area === 'held'),
+  'the jobs that wait for a slot are stored by the name of their group': ({ area }) => area === 'group',
+  'jobs that are due at about the same time fall into one slice': ({ area }) => area === 'delayed',
+  'jobs that became due together are ready at about the same revision': ({ area, state }) =>
+    area === 'ready' && state === 'completed after a delay',
+  'a scan of all waiting or dead jobs starts with one range': ({ area, operation }) =>
+    ['ready', 'dead'].includes(area) && /^queue (dead|clear|drain) |--all|\* all/.test(operation),
+  'an enqueue into an idle group compares the deleted keys of its lane': ({ area, operation, state }) =>
+    area === 'write' && state === 'completed in one group' && operation === onQueue('push value --group g'),
+};
+
+/** `ID` stands for the id of a job. The commands that remove jobs come last. */
+const readingCommands = [
+  ...searches.slice(1),
+  'ls',
+  ...[
+    'stat',
+    'stat --group g',
+    'stat --watch',
+    'show ID',
+    'dead',
+    'limits',
+    'limits --group g',
+    'schedules',
+  ].map(onQueue),
+  ...[...states, 'waiting', 'cancelled'].map((state) => onQueue(`jobs --state ${state}`)),
+  ...['jobs --group g', 'jobs --search 7'].map(onQueue),
+];
+const changingCommands = [
+  ...['push value', 'push value --group g', 'push value --delay 1h', 'push value --id new'],
+  ...['pause', 'resume', 'pause --group g', 'resume --group g', 'set-limits --concurrency 5'],
+  ...['unschedule missing', 'retry ID', 'cancel ID', 'drop ID'],
+].map(onQueue);
+const bulkCommands = ['drop --all --group g', 'retry --all', 'clear --group g', 'clear', 'drain'].map(
+  onQueue,
+);
+
+function onQueue(line: string): string {
+  const [verb, ...rest] = line.split(' ');
+  return ['queue', verb, queueName, ...rest].join(' ');
+}
+
+function viewsOf(id: string): readonly ViewRequest[] {
+  const lists = [
+    'locks',
+    'elections',
+    'queues',
+    'groups',
+    'gates',
+    'barriers',
+    'rateLimiters',
+    'processes',
+  ] as const;
+  return [
+    { view: 'home', history: true },
+    { view: 'home', search: id },
+    ...lists.map((view) => ({ view })),
+    ...states.map((state) => ({ view: 'queue', thing, state }) as const),
+    { view: 'queue', thing, state: 'dead', order: 'newest' },
+    { view: 'queue', thing, state: 'all', search: '7' },
+    { view: 'queue', thing, state: 'auto', group: 'g' },
+    { view: 'job', thing, id },
+    { view: 'line', thing: { ...thing, kind: 'mutex' } },
+    { view: 'group', thing: { ...thing, kind: 'group' } },
+    { view: 'barrier', thing: { ...thing, kind: 'latch' } },
+    { view: 'rateLimiter', thing: { ...thing, kind: 'rateLimiter' } },
+    { view: 'process', process: { name: 'worker', host: 'host', pid: 1 } },
+  ];
+}
+
+function actionsOf(id: string): readonly object[] {
+  return [
+    ...['pause', 'resume'].map((verb) => ({ do: verb })),
+    ...['run', 'retry', 'cancel', 'drop'].map((verb) => ({ do: verb, id })),
+    ...['retry', 'drop', 'cancel'].map((verb) => ({ do: verb, id: '*', scope: 'all', group: 'other' })),
+  ];
+}
+
+async function runCommand(world: World, client: Conclave, line: string): Promise<void> {
+  const { command, args } = findCommand(line.split(' '));
+  const stop = new AbortController();
+  const signals = {
+    interruption: () => stop.signal,
+    untilStopped: (work: (signal: AbortSignal) => Promise<void>) => work(stop.signal).catch(() => {}),
+  };
+  const running = command!.run(args, async ({ namespace = 'conclave' }, _, use) => {
+    await using own = client.inNamespace(namespace);
+    return await use(own, signals as unknown as Signals, { options: {} });
+  });
+  if (line.includes('--watch')) await world.advance(5_000).then(() => stop.abort());
+  await world.run(running, { limitMs: 600_000 }).catch((error: unknown) => {
+    if (!(error instanceof Failure && error.status === 66)) throw error; // 66 means "not found"
+  });
+}
+
+/** The ids of a `World` are consecutive, whereas slices rely on generated ids being random. */
+async function fillWithRandomIds(world: World, backlog: Backlog): Promise<readonly string[]> {
+  const client = await world.client();
+  let count = 0;
+  client.store.runtime.id = () => createHash('md5').update(`${count++}`).digest().readBigUInt64BE() >> 1n;
+  using _ = vi.spyOn(world, 'client').mockResolvedValue(client);
+  return await fill(world, backlog);
+}
+
+/** Fills a queue and runs every operation on it. Returns the requests of each. */
+async function measure(backlog: Backlog): Promise<ReadonlyMap<string, readonly VisitingRequest[]>> {
+  await using world = await openWorld();
+  const ids = await fillWithRandomIds(world, backlog);
+  const [id = '', otherId = ''] = ids.slice(ids.length / 2);
+  const client = await world.client();
+  const measured = new Map<string, readonly VisitingRequest[]>();
+  const record = async (name: string, work: () => Promise<unknown>): Promise<void> => {
+    measured.set(name, await visitsDuring(world, work));
+  };
+  const recordCommands = async (lines: readonly string[]): Promise<void> => {
+    using _out = vi.spyOn(process.stdout, 'write').mockReturnValue(true);
+    using _error = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
+    for (const line of lines) await record(line, () => runCommand(world, client, line.replace('ID', id)));
+  };
+
+  await recordCommands(readingCommands);
+  {
+    await using ui = new Routes(client, { allowChanges: true });
+    const send = (path: string, init?: RequestInit): Promise<Response> =>
+      world.run(ui.fetch(new Request(`http://localhost/${path}`, init)));
+    const scrape = async (): Promise<void> => expect((await send('metrics')).status).toBe(200);
+    await record('dashboard start', scrape);
+    await record('dashboard metrics', () => world.advance(31_000).then(scrape));
+    for (const view of viewsOf(otherId)) {
+      const request = JSON.stringify(view);
+      const name = Object.values({ ...view, thing: [], process: [] })
+        .flat()
+        .join(' ')
+        .replace(otherId, 'ID');
+      await record(`dashboard ${name}`, async () => {
+        const events = (await send(`live?request=${encodeURIComponent(request)}`)).body!.getReader();
+        let text = '';
+        while (!text.includes('data:'))
+          text = Buffer.from((await world.run(events.read())).value as Uint8Array).toString();
+        expect(text).toMatch(/^data:/);
+        await events.cancel();
+      });
+    }
+    for (const action of actionsOf(otherId)) {
+      const init = {
+        method: 'POST',
+        headers: { 'x-conclave': '1' },
+        body: JSON.stringify({ ...action, thing }),
+      };
+      await record(`dashboard do ${Object.values(action).join(' ').replace(otherId, 'ID')}`, async () => {
+        expect([200, 409]).toContain((await send('do', init)).status);
+      });
+    }
+  }
+  await recordCommands([...changingCommands, ...bulkCommands]);
+  return measured;
+}
+
+/** Returns the folder of the queue that a range is in, or `queue` if it spans several. */
+function areaOf({ from, to = from }: Visit): string {
+  const [area = ''] = from.slice(queuePrefix.length).split('/');
+  return from.startsWith(queuePrefix) && to.startsWith(queuePrefix + area) ? area : 'queue';
+}
+
+/** Returns the most keys that a write visits, and that a single range visits in each area. */
+function stallsOf(requests: readonly VisitingRequest[]): ReadonlyMap<string, number> {
+  const stalls = new Map<string, number>();
+  const add = (area: string, keys: number): unknown =>
+    stalls.set(area, Math.max(stalls.get(area) ?? 0, keys));
+  for (const { isWrite, keys, visits } of requests) {
+    if (isWrite) add('write', keys);
+    else for (const visit of visits) add(areaOf(visit), visit.keys);
+  }
+  return stalls;
+}
+
+const cases = backlogStates.flatMap((state) =>
+  (['generated', 'named'] as const).map((ids) => ({ state, ids })),
+);
+
+const sample: typeof cases = [
+  ...['ready', 'delayed', 'dead', 'completed with results', 'cancelled'].map(
+    (state) => ({ state, ids: 'generated' }) as const,
+  ),
+  ...['ready', 'in one group', 'held'].map((state) => ({ state, ids: 'named' }) as const),
+];
+
+it.each(isFullSize ? cases : sample)(
+  'ten times as many jobs at most double each stall: $state, $ids ids',
+  async ({ state, ids }) => {
+    const small = await measure({ state, ids, size: sizes[0] });
+    const large = await measure({ state, ids, size: sizes[1] });
+
+    const grown = [...large].flatMap(([operation, requests]) => {
+      const before = stallsOf(small.get(operation) ?? []);
+      return [...stallsOf(requests)]
+        .filter(([area, keys]) => keys > 2 * (before.get(area) ?? 0) + 100)
+        .map(([area, keys]) => ({ state, ids, operation, area, keys }));
+    });
+    expect(grown.filter((stall) => !Object.values(exemptions).some((covers) => covers(stall)))).toEqual([]);
+
+    for (const operation of searches) {
+      const visits = large.get(operation)!.flatMap((request) => request.visits);
+      const whole = visits.filter((visit) => areaOf(visit) === 'queue' && visit.keys > sizes[0]);
+      expect(whole, operation).toHaveLength(1);
+    }
+  },
+);
+
+it('covers every queue command except the worker, which starts child processes', () => {
+  const lines = [...readingCommands, ...changingCommands, ...bulkCommands];
+  const used = new Set(lines.map((line) => findCommand(line.split(' ')).command));
+  const missing = commands.filter((command) => command.name.startsWith('queue ') && !used.has(command));
+  expect(missing.map(({ name }) => name)).toEqual(['queue work']);
+});
