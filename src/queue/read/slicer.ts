@@ -11,8 +11,6 @@ import { floorIn, hex16, type Lane, revisionIn } from '../model/lane.js';
 
 /** A range that never had more keys than this is small: etcd visits them in about 0.2 ms. */
 const maxSmall = 1_000;
-/** Generated ids start with 0 to 7, evenly. */
-const idCuts = ['1', '2', '3', '4', '5', '6', '7'];
 const dayMs = 86_400_000;
 
 /** How the slices of an axis widen with their distance from a point. */
@@ -22,7 +20,7 @@ interface Scale {
   readonly minWidth: number;
 }
 
-const revisions: Scale = { even: 256, minWidth: 4 };
+const revisions: Scale = { even: 64, minWidth: 4 };
 const milliseconds: Scale = { even: 10_000, minWidth: 1_000 };
 
 /** The floors of a queue or group, and the moment at which they were read. */
@@ -82,8 +80,9 @@ export class Slicer {
         [...past, ...future].map((due) => layout.delayedBefore(due)),
       );
     }
-    // Every job leaves deleted keys in these two, even if the queue is always short.
-    if (start === layout.jobs || start === layout.active) return slicesById(start);
+    // Every job leaves deleted keys here, even if the queue is always short: two in `active`, and one in `jobs`.
+    if (start === layout.active) return slicesById(start, 16);
+    if (start === layout.jobs) return slicesById(start);
     const isById = [layout.held, layout.dead, layout.results, layout.cancelled].includes(start);
     return isById && !isSmall ? slicesById(start) : [keys];
   }
@@ -119,10 +118,12 @@ export class Slicer {
 }
 
 /** Slices a prefix whose keys continue with a job's id. Named ids usually fall into one slice. */
-export function slicesById(start: string): readonly KeyRange[] {
+export function slicesById(start: string, count = 8): readonly KeyRange[] {
+  // The first byte of a generated id is uniform from 00 to 7f.
+  const bytes = Array.from({ length: count - 1 }, (_, i) => ((i + 1) * 0x80) / count);
   return cutAt(
     prefix(start),
-    idCuts.map((cut) => start + cut),
+    bytes.map((byte) => start + byte.toString(16).padStart(2, '0')),
   );
 }
 
