@@ -13,11 +13,11 @@ import { checkDuration } from '../../base/numbers.js';
 import { checkOptions, checkSignal } from '../../base/wait.js';
 import { commitExactlyOnceAcrossSessions, removeAllExactlyOnce } from '../../core/commit/exactly-once.js';
 import { withStoreTimeout } from '../../core/context/with-store-timeout.js';
-import { get, prefix } from '../../store/model/operations.js';
+import { get } from '../../store/model/operations.js';
 import type { KeyValue } from '../../store/model/results.js';
 import { ReadPacer } from '../../store/read/read-pacer.js';
+import { scanSlices } from '../../store/read/read-sliced.js';
 import { readTogether } from '../../store/read/read-together.js';
-import { scan } from '../../store/read/scan.js';
 import { hasTooManyOps } from '../../store/request/rejections.js';
 import { combineMoves, splitForTransactions } from '../model/batch.js';
 import type { QueueContext } from '../model/context.js';
@@ -33,6 +33,7 @@ import { type Dependency, freshRecord, satisfiedAtDeath } from '../model/records
 import type { JobTarget } from '../model/target.js';
 import { transition } from '../model/transition.js';
 import { type DeadLetter, type DeadLetterOf, letterIn } from '../read/dead-letter.js';
+import { slicesById } from '../read/slicer.js';
 import { BulkScan, reportCount } from './bulk-scan.js';
 import type { GroupScope } from './limits.js';
 
@@ -88,8 +89,9 @@ export class DeadLetters<Input = unknown> {
     const { client, layout } = this.#context;
     const { group, signal } = checkGroupFilter(options, this.#title('list'));
     client.closing.throwIfAborted();
-    for await (const page of scan(client.store, prefix(layout.dead), { pageSize, signal })) {
-      yield* page.filter((kv) => isInGroup(kv, group)).map(letterIn);
+    const slices = slicesById(layout.dead).map((keys) => ({ keys }));
+    for await (const { kvs } of scanSlices(client.store, slices, { pageSize, signal })) {
+      yield* kvs.filter((kv) => isInGroup(kv, group)).map(letterIn);
       client.closing.throwIfAborted();
     }
   }
