@@ -644,6 +644,20 @@ export const queueMutants: readonly Mutant[] = [
     test: 'queue-16',
   },
   {
+    name: 'queue: a count skips the jobs directly above the floor',
+    file: 'src/queue/read/slicer.ts',
+    find: 'toBytes(start + hex16(floor))',
+    replace: 'toBytes(start + hex16(floor + 2n))',
+    test: 'inspect-from-floor',
+  },
+  {
+    name: 'queue: a count trusts the floors from before a restore',
+    file: 'src/queue/read/slicer.ts',
+    find: 'if (store.generation !== generation) continue;',
+    replace: '',
+    test: 'inspect-after-restore',
+  },
+  {
     name: 'queue: a dead-letter job is not stored',
     file: 'src/queue/model/target.ts',
     find: 'return [put(layout.deadOf(this.#id), encodeDead({ ...letter, keepDeadMs }), { lease }), ...tombstone];',
