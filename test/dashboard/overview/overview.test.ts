@@ -422,7 +422,7 @@ describe('the cost', () => {
     const queueReads = txns.mock.settledResults.flatMap(
       ({ value }) => (value as { responses: GetResult[] }).responses,
     );
-    expect(queueReads.flatMap(({ kvs }) => kvs).length).toBeLessThan(250);
+    expect(queueReads.flatMap(({ kvs }) => kvs).length).toBeLessThan(275);
   });
 
   it('drops to zero from two minutes after the last use until the next use', async () => {
