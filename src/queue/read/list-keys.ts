@@ -79,7 +79,8 @@ export async function listGroupKeys(
   const { ranges, position } = cursor;
   const within = (...starts: string[]): readonly KeyRange[] =>
     ranges.filter(({ key }) => starts.some((start) => toText(key).startsWith(start)));
-  const [withSlot, lanes] = [within(layout.ready.prefix, layout.active), within(layout.grouped)];
+  const withSlot = within(layout.ready.prefix, layout.active);
+  const lanes = within(layout.grouped);
   const others = ranges.slice(withSlot.length + lanes.length);
   const keys: string[] = [];
   if (withSlot.length > 0) {
