@@ -8,9 +8,10 @@ import { readInBatches } from '../../store/read/read-together.js';
 import { maxBatchOps } from '../../store/request/txn-limit.js';
 import { jobsPerTransaction, mergeBatches, type Move, packed, type Sized } from '../model/batch.js';
 import { DeadRetention } from '../model/dead-retention.js';
-import { floorsIn, lanesOf, type LanePosition, pinFloors, readFloors } from '../model/floors.js';
+import { type Floors, lanesOf, type LanePosition, pinFloors, readFloors } from '../model/floors.js';
 import { ifReadable } from '../model/if-readable.js';
 import type { QueueLayout } from '../model/keys.js';
+import type { Lane } from '../model/lane.js';
 import { type RunningLocation, type WaitingLocation, withBody } from '../model/location.js';
 import type { Routing } from '../model/records.js';
 import type { DeadExpiry } from '../model/target.js';
@@ -33,8 +34,8 @@ export interface PlannedMove extends Sized {
 /** The number of bodies per read. Each can be 1.5 MB. */
 export const bodiesPerRead = 10;
 /**
- * Each transaction takes two round trips, so its size limits the jobs per second of the whole queue if this process
- * is busy or far from etcd.
+ * Each further transaction takes two round trips, so its size limits the jobs per second of the whole queue if this
+ * process is busy or far from etcd.
  */
 const smallMovesPerTransaction = 500;
 /** Ten keys of this length fit in the fixed part of `bytesOf`. */
@@ -49,17 +50,20 @@ export function isSmall({ key, routing }: WaitingLocation): boolean {
  * Commits moves in order, in batches. Each move succeeds or fails independently. A move that cannot be built,
  * or that etcd rejects as invalid, is reported and skipped.
  *
+ * @param foundAt the revision at which the jobs were just read, if no move needs `floorOf`. The first batch then
+ *   takes one round trip instead of two.
  * @returns the ids of the moves whose comparisons failed
  */
 export async function moveJobs(
   context: MaintenanceContext,
   moves: Iterable<PlannedMove>,
+  foundAt?: bigint,
 ): Promise<ReadonlySet<string>> {
   const conflicts = new Set<string>();
-  const commitOrSplit = async (batch: readonly PlannedMove[]): Promise<void> => {
+  const commitOrSplit = async (batch: readonly PlannedMove[], revision?: bigint): Promise<void> => {
     const suspect = batch.length === 1 ? `job ${JSON.stringify(batch[0]?.id)}` : 'a batch of jobs';
     const outcomes = await context.client.store.txnLimit
-      .adapt(() => commit(context, batch))
+      .adapt(() => commit(context, batch, revision))
       .catch(skipBadJob(context, suspect));
     if (outcomes?.length !== batch.length && batch.length > 1) {
       for (const half of chunks(batch, Math.ceil(batch.length / 2))) await commitOrSplit(half);
@@ -74,7 +78,11 @@ export async function moveJobs(
   const capacityFor = ([move]: readonly PlannedMove[]): number =>
     move?.isSmall ? smallMovesPerTransaction : jobsPerTransaction;
   const singles = mapLazily(moves, (move) => [move]);
-  for (const batch of mergeBatches(singles, undefined, capacityFor)) await commitOrSplit(batch);
+  let unused = foundAt;
+  for (const batch of mergeBatches(singles, undefined, capacityFor)) {
+    await commitOrSplit(batch, unused);
+    unused = undefined; // two batches at one revision would interleave
+  }
   return conflicts;
 }
 
@@ -82,6 +90,7 @@ export async function moveJobs(
 async function commit(
   context: MaintenanceContext,
   batch: readonly PlannedMove[],
+  revision?: bigint,
 ): Promise<readonly boolean[]> {
   const { client, layout, signal } = context;
   const { store } = client;
@@ -91,7 +100,8 @@ async function commit(
     layout,
     batch.flatMap(({ routing }) => routing ?? []),
   );
-  const floors = lanes.length > 0 ? await readFloors(store, lanes, { signal }) : floorsIn([], [], 0n);
+  const needsRead = revision === undefined && lanes.length > 0;
+  const floors = needsRead ? await readFloors(store, lanes, { signal }) : floorsBelow(lanes, revision ?? 0n);
   const moves = batch.map(({ build }, i) => txn(build(floors.at(i), expiries[i])));
   const ops = packed(moves, jobsPerTransaction);
   const { succeeded, responses } = await store
@@ -104,11 +114,21 @@ async function commit(
       throw error;
     });
   if (!succeeded) pinFloors(client, floors.if);
+  if (!succeeded && revision !== undefined) return commit(context, batch); // a floor may have to be created
   await Promise.all(batch.map(async ({ id }, i) => retentions[i]?.afterWrite(id)));
   const results = txnsIn(responses);
   return (ops === moves ? results : results.flatMap((pack) => txnsIn(pack.responses))).map(
     (each) => each.succeeded,
   );
+}
+
+/** Assumes that the lanes have floors, as they do from the enqueue of a job on. */
+function floorsBelow(lanes: readonly Lane[], revision: bigint): Floors {
+  return {
+    if: lanes.map((lane) => lane.isAbove(revision)),
+    then: [],
+    at: (index) => ({ revision, index, isFloorChecked: true }),
+  };
 }
 
 function txnsIn(responses: readonly OpResult[]): readonly TxnResult[] {

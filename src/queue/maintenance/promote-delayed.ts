@@ -23,6 +23,7 @@ import { StallDetector } from './stall-detector.js';
 import { WriteOrder } from './write-order.js';
 
 type Page = readonly KeyValue[];
+type Plan = (from: WaitingLocation) => Pick<PlannedMove, 'routing' | 'build'>;
 
 /** How far ahead to search for the next due job. While there is none, the distance grows up to `resyncMs`. */
 const aheadMs = 10_000;
@@ -103,12 +104,13 @@ class DelayedPromotion {
     const due = range(layout.delayedBefore(start), layout.delayedBefore(now + 1));
     const soon = range(layout.delayedBefore(now + 1), layout.delayedBefore(now + this.#aheadMs));
     const reads = [get(due, { limit: pageSize }), get(soon, { limit: 1, keysOnly: true })] as const;
-    const [first, next] = (await readTogether(store, reads, { signal })).results;
+    const { revision, results } = await readTogether(store, reads, { signal });
+    const [first, next] = results;
     this.#aheadMs = next.kvs.length > 0 ? aheadMs : Math.min(8 * this.#aheadMs, resyncMs);
     for (const { key } of next.kvs) this.#loop.wakeAt(layout.dueIn(toText(key)));
     const pages = first.more ? scan(store, due, { pageSize, signal }) : [first.kvs];
     for await (const jobs of this.#inDueOrder(pages)) {
-      if (await this.#promote(jobs)) continue;
+      if (await this.#promote(jobs, first.more ? undefined : revision)) continue;
       this.#from = Math.min(this.#from, start);
       this.#loop.retry();
     }
@@ -154,16 +156,22 @@ class DelayedPromotion {
     return start;
   }
 
-  /** @returns false if some of the jobs remain */
-  async #promote(jobs: readonly WaitingLocation[]): Promise<boolean> {
+  /**
+   * @param foundAt the revision of the read, if these are all the jobs of the pass
+   * @returns false if some of the jobs remain
+   */
+  async #promote(jobs: readonly WaitingLocation[], foundAt: bigint | undefined): Promise<boolean> {
     const { client, layout } = this.#loop.context;
     // A read can overtake the watch. A job that the watch has not reported yet has just arrived.
     for (const job of jobs) if (job.modRevision > (this.#watchedTo ?? Infinity)) this.#detectSkew(job);
     const due = jobs.filter(({ id }) => !this.#skewed.has(id));
-    const areMoved = await this.#move(due, (from) => ({
+    const plan: Plan = (from) => ({
       routing: from.routing,
       build: (position) => transition(layout, { cause: 'becomeDue', from, to: { kind: 'lane', position } }),
-    }));
+    });
+    // A job that has lost its worker returns to the front of its lane, which takes the value of the floor.
+    const needsFloors = due.some(({ record }) => record.losses?.at !== undefined);
+    const areMoved = await this.#move(due, plan, needsFloors ? undefined : foundAt);
     if (due.length > 0) client.runtime.probe('queue.promoted');
     return areMoved && due.length === jobs.length;
   }
@@ -212,10 +220,7 @@ class DelayedPromotion {
   }
 
   /** Reads bodies only if a record lacks the priority, as in older releases. @returns false after a conflict */
-  async #move(
-    jobs: readonly WaitingLocation[],
-    plan: (from: WaitingLocation) => Pick<PlannedMove, 'routing' | 'build'>,
-  ): Promise<boolean> {
+  async #move(jobs: readonly WaitingLocation[], plan: Plan, foundAt?: bigint): Promise<boolean> {
     const { context } = this.#loop;
     const needsBodies = jobs.some(({ record }) => record.delay?.priority === undefined);
     let conflicts = 0;
@@ -226,7 +231,7 @@ class DelayedPromotion {
         isSmall: isSmall(from),
         ...(needsBodies && !from.body ? { build: () => discard(context.layout, from) } : plan(from)),
       }));
-      conflicts += (await moveJobs(context, moves)).size;
+      conflicts += (await moveJobs(context, moves, needsBodies ? undefined : foundAt)).size;
     }
     return conflicts === 0;
   }
