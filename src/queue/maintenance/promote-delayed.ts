@@ -1,13 +1,15 @@
 import { toText } from '../../base/bytes.js';
 import { chunks } from '../../base/collections.js';
-import { get, range } from '../../store/model/operations.js';
-import type { KeyValue } from '../../store/model/results.js';
-import { readTogether } from '../../store/read/read-together.js';
+import { get, type KeyRange, range } from '../../store/model/operations.js';
+import type { GetResult, KeyValue } from '../../store/model/results.js';
+import { readInBatches, readTogether } from '../../store/read/read-together.js';
 import { scan } from '../../store/read/scan.js';
 import { isUnavailableOrUnknown, retry } from '../../store/request/retry.js';
+import { maxBatchOps } from '../../store/request/txn-limit.js';
 import { ifReadable } from '../model/if-readable.js';
 import { waitingAt, type WaitingLocation } from '../model/location.js';
 import { transition } from '../model/transition.js';
+import { DelayedSlices, keysPerSlice } from './delayed-slices.js';
 import {
   bodiesPerRead,
   bytesOf,
@@ -16,6 +18,7 @@ import {
   moveJobs,
   type PlannedMove,
   readEach,
+  whereFound,
   withBodies,
 } from './move-jobs.js';
 import type { TaskLoop, TaskPass } from './reconcile.js';
@@ -25,12 +28,14 @@ import { WriteOrder } from './write-order.js';
 type Page = readonly KeyValue[];
 type Plan = (from: WaitingLocation) => Pick<PlannedMove, 'routing' | 'build'>;
 
-/** How far ahead to search for the next due job. While there is none, the distance grows up to `resyncMs`. */
+/** How far ahead to search for the next due job. The distance grows while there is none, and shrinks for many. */
 const aheadMs = 10_000;
 /** How far back to search every `aheadMs`, for jobs whose watch events were lost. */
 const behindMs = 60_000;
 /** How often to search from the beginning. */
 const resyncMs = 600_000;
+/** How long etcd is expected to keep a deleted key before a compaction removes it. */
+const historyMs = 3_600_000;
 const pageSize = 1_000;
 /** The clock skew that is not corrected. */
 const toleranceMs = 1_000;
@@ -73,6 +78,9 @@ class DelayedPromotion {
   #aheadMs = aheadMs;
   #searchedBackAt = -Infinity;
   #resyncedAt = -Infinity;
+  readonly #slices = new DelayedSlices();
+  /** The revision after which the watch reports jobs. */
+  #watchedFrom: bigint | undefined;
   /** The revision up to which the watch has reported all jobs. */
   #watchedTo: bigint | undefined;
   /** The jobs whose due time must be corrected, by id, with the corrected time in `runAt`. */
@@ -85,9 +93,11 @@ class DelayedPromotion {
 
   /** @param kvs empty when the watch starts: jobs may have been added before that */
   onPuts(kvs: readonly KeyValue[], revision: bigint): void {
+    this.#watchedFrom ??= revision;
     this.#watchedTo = revision;
     if (kvs.length === 0) this.#expect(0);
     for (const job of this.#decode(kvs)) {
+      this.#slices.sample(job.key);
       this.#expect(job.runAt ?? 0);
       this.#detectSkew(job);
     }
@@ -95,24 +105,56 @@ class DelayedPromotion {
 
   async run(): Promise<void> {
     const { client, layout, signal, dueBy } = this.#loop.context;
-    const { store } = client;
     await this.#correctSkew();
     const now = dueBy();
     const start = this.#startOfSearch(now);
     this.#from = now;
-    this.#loop.wakeAt(now + this.#aheadMs);
-    const due = range(layout.delayedBefore(start), layout.delayedBefore(now + 1));
-    const soon = range(layout.delayedBefore(now + 1), layout.delayedBefore(now + this.#aheadMs));
-    const reads = [get(due, { limit: pageSize }), get(soon, { limit: 1, keysOnly: true })] as const;
-    const { revision, results } = await readTogether(store, reads, { signal });
-    const [first, next] = results;
-    this.#aheadMs = next.kvs.length > 0 ? aheadMs : Math.min(8 * this.#aheadMs, resyncMs);
-    for (const { key } of next.kvs) this.#loop.wakeAt(layout.dueIn(toText(key)));
-    const pages = first.more ? scan(store, due, { pageSize, signal }) : [first.kvs];
+    const end = layout.delayedBefore(now + 1);
+    const ahead = layout.delayedBefore(now + this.#aheadMs);
+    const horizon = this.#slices.endOfFirst(end, ahead);
+    this.#loop.wakeAt(layout.dueIn(horizon));
+    const slices = this.#slices.of(layout.delayedBefore(start), end);
+    const first = slices.slice(0, maxBatchOps);
+    const reads = [
+      get(range(end, horizon), { limit: 1, keysOnly: true }),
+      ...first.map((slice) => get(slice, { limit: Math.floor(pageSize / first.length) })),
+    ] as const;
+    const { revision, results } = await readTogether(client.store, reads, { signal });
+    const [soon, ...due] = results;
+    if (soon.kvs[0]) this.#expectNext(toText(soon.kvs[0].key), soon.count);
+    else if (horizon === ahead) this.#aheadMs = Math.min(8 * this.#aheadMs, resyncMs);
+    const isOnePage = first.length === slices.length && !due.some(({ more }) => more);
+    const pages = isOnePage ? [due.flatMap(({ kvs }) => kvs)] : this.#pagesOf(slices, due);
     for await (const jobs of this.#inDueOrder(pages)) {
-      if (await this.#promote(jobs, first.more ? undefined : revision)) continue;
+      if (await this.#promote(jobs, isOnePage ? revision : undefined)) continue;
       this.#from = Math.min(this.#from, start);
       this.#loop.retry();
+    }
+  }
+
+  /** Wakes up for the first of the jobs that a search ahead counted, and sizes the next search. */
+  #expectNext(key: string, count: number): void {
+    this.#loop.wakeAt(this.#loop.context.layout.dueIn(key));
+    // Jobs from before the watch have no slices yet. Later searches stop at this job, and then take shorter steps.
+    if (count > 2 * keysPerSlice) this.#slices.splitAt(key);
+    this.#aheadMs = Math.min(aheadMs, 1 + Math.ceil((this.#aheadMs * keysPerSlice) / count));
+  }
+
+  /** @param counted the results of reads of the first slices */
+  async *#pagesOf(slices: readonly KeyRange[], counted: readonly GetResult[]): AsyncIterable<Page> {
+    const { context } = this.#loop;
+    const { client, signal } = context;
+    const occupied = [
+      ...slices.filter((_, i) => counted[i]?.count),
+      ...(await whereFound(context, slices.slice(counted.length), (slice) =>
+        get(slice, { limit: 1, keysOnly: true }),
+      )),
+    ];
+    for (const chunk of chunks(occupied, Math.floor(pageSize / keysPerSlice))) {
+      const reads = chunk.length > 1 ? chunk.map((slice) => get(slice, { limit: pageSize })) : [];
+      const results = await readInBatches(client.store, reads, signal);
+      if (results.length > 0 && !results.some(({ more }) => more)) yield results.flatMap(({ kvs }) => kvs);
+      else for (const slice of chunk) yield* scan(client.store, slice, { pageSize, signal });
     }
   }
 
@@ -129,6 +171,7 @@ class DelayedPromotion {
       for (const kv of page) {
         const [job] = this.#decode([kv]);
         if (!job) continue;
+        if (job.modRevision <= (this.#watchedFrom ?? Infinity)) this.#slices.sample(job.key);
         if (job.runAt !== dueAt) for (const each of tied.drain()) ordered.push(each);
         dueAt = job.runAt;
         tied.add(job, kv.createRevision, job.record.delay?.index);
@@ -146,6 +189,7 @@ class DelayedPromotion {
   /** Most passes start where the last one ended, because etcd also visits the keys of promoted jobs. */
   #startOfSearch(now: number): number {
     if (now - this.#resyncedAt >= resyncMs || now < this.#searchedBackAt) {
+      this.#slices.forgetUpTo(this.#loop.context.layout.delayedBefore(now - historyMs));
       this.#resyncedAt = now;
       this.#searchedBackAt = now;
       return 0;
