@@ -1,9 +1,11 @@
 import { toText } from '../../base/bytes.js';
+import { chunks, weakMemo } from '../../base/collections.js';
+import { raceSignal } from '../../base/wait.js';
+import type { ClientContext } from '../../core/context/client-context.js';
 import { compare, get, prefix, txn } from '../../store/model/operations.js';
 import type { KeyValue } from '../../store/model/results.js';
-import { readInBatches, readTogether } from '../../store/read/read-together.js';
+import { ReadBatcher } from '../../store/read/read-batcher.js';
 import { maxBatchOps } from '../../store/request/txn-limit.js';
-import type { Store } from '../../store/store.js';
 import {
   type GroupLimitState,
   groupLimitStateIn,
@@ -28,13 +30,19 @@ import type { QueueContext } from '../model/context.js';
 import { readFloors } from '../model/floors.js';
 import { ifReadable } from '../model/if-readable.js';
 import { delayIn, runningAt, type WaitingLocation } from '../model/location.js';
-import { maxGroupFloorLag, Search, type WaitingJob } from '../model/search.js';
+import { maxGroupFloorLag, type Read, Search, type WaitingJob } from '../model/search.js';
 import { transition } from '../model/transition.js';
 
 /** The maximum number of jobs that one transaction moves. */
 const maxMoved = 16;
 /** The number of consecutive conflicts after which the rest is left to the next fill. */
 const maxConflicts = 5;
+
+/** The reads of concurrent fills share requests, because one enqueue or settlement can start a fill for each job. */
+export const sharedRead: (client: ClientContext) => Read = weakMemo(({ store, runtime }: ClientContext): Read => {
+  const batcher = new ReadBatcher(store, runtime);
+  return (ops, signal) => raceSignal(batcher.read(ops), signal);
+});
 
 export interface FillRequest {
   readonly group: string;
@@ -102,7 +110,7 @@ export class GroupFill {
     const { group, isWorker, recheck, search, signal } = this.#request;
     const also = [get(prefix(layout.slotsOf(group))), get(prefix(layout.limitsOf(group)))];
     const { reads, finish } = search.prepare(count, also);
-    const reading = await readTogether(client.store, reads, { signal });
+    const reading = await sharedRead(client)(reads, signal);
     const [floors = [], slotKeys = [], limitKeys = []] = reading.results.map(({ kvs }) => kvs);
     const slots = slotsIn(slotKeys);
     const state = groupLimitStateIn(layout, limitKeys);
@@ -150,10 +158,10 @@ export class GroupFill {
     const { client, layout } = this.#context;
     const { recheck = [], signal } = this.#request;
     const places = [...slots.values()].flatMap(({ id }) => ifReadable(() => layout.placeOf(id)) ?? []);
-    const pointers = await readKeys(client.store, places, { revision, signal });
+    const pointers = await readKeys(client, places, { revision, signal });
     const keys = new Set([...pointers.map(({ value }) => toText(value)), ...recheck]);
     const ready = [...keys].filter((key) => key.startsWith(layout.ready.prefix)).sort();
-    const kvs = await readKeys(client.store, ready, { revision, signal });
+    const kvs = await readKeys(client, ready, { revision, signal });
     const lanes = new Search(client.store, layout.ready);
     return kvs.map((kv) => lanes.decode(kv)).filter(({ record }) => record.slot !== undefined);
   }
@@ -255,7 +263,7 @@ export async function optionsOfWorkers(
   signal: AbortSignal,
 ): Promise<Omit<GroupDefaults, 'groupRate'> | undefined> {
   const keys = holders.flatMap((id) => ifReadable(() => [layout.activeOf(id), layout.placeOf(id)]) ?? []);
-  const kvs = await readKeys(client.store, keys, { signal });
+  const kvs = await readKeys(client, keys, { signal });
   const runs = kvs
     .filter(({ key }) => toText(key).startsWith(layout.active))
     .map((kv) => ifReadable(() => runningAt(kv, undefined))?.record);
@@ -265,7 +273,7 @@ export async function optionsOfWorkers(
 
   // A job keeps its slot while it is delayed after a crash.
   const delayedKeys = kvs.map(({ value }) => toText(value)).filter((key) => key.startsWith(layout.delayed));
-  const delayed = await readKeys(client.store, delayedKeys, { signal });
+  const delayed = await readKeys(client, delayedKeys, { signal });
   const ofDelayed = delayed.flatMap((kv) => delayIn(layout, kv)?.groupConcurrency ?? []);
   if (ofDelayed.length === 0) return undefined;
   return { groupConcurrency: Math.max(...ofDelayed), strictGroupOrder: false };
@@ -273,10 +281,13 @@ export async function optionsOfWorkers(
 
 /** Returns the keys that exist. */
 async function readKeys(
-  store: Store,
+  client: ClientContext,
   keys: readonly string[],
   { signal, ...options }: { readonly signal: AbortSignal; readonly revision?: bigint },
 ): Promise<readonly KeyValue[]> {
   const reads = keys.map((key) => get(key, options));
-  return (await readInBatches(store, reads, signal)).flatMap(({ kvs }) => kvs);
+  const found: KeyValue[] = [];
+  for (const batch of chunks(reads, maxBatchOps))
+    for (const { kvs } of (await sharedRead(client)(batch, signal)).results) found.push(...kvs);
+  return found;
 }

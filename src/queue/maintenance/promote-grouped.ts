@@ -13,9 +13,9 @@ import { countOf, type GroupLimitState, groupLimitStateIn } from '../limits/grou
 import { type GroupDefaults, groupLimitsOf } from '../limits/limits.js';
 import type { QueueContext } from '../model/context.js';
 import { Search } from '../model/search.js';
-import { type FillRequest, GroupFill, optionsOfWorkers } from './fill-group.js';
+import { type FillRequest, GroupFill, optionsOfWorkers, sharedRead } from './fill-group.js';
 
-/** Each check sends its own requests. Thousands together block the event loop, time out, and are all resent. */
+/** Thousands of concurrent checks block the event loop, time out, and are all resent. */
 const maxRunning = 100;
 
 /** The groups of one queue that a client is filling. `Queue` objects that count the same slots share a key. */
@@ -105,7 +105,7 @@ export class GroupPromotion {
   /** Checks a group and its ready jobs once, including the jobs at these keys. */
   recheck(group: string, keys: readonly string[], signal: AbortSignal): Promise<void> {
     const { client, layout } = this.#context;
-    const search = new Search(client.store, layout.group(group));
+    const search = new Search(client.store, layout.group(group), sharedRead(client));
     const filling = this.#fill({ group, recheck: keys, search, signal });
     // An interrupted check may have returned jobs to their group, where no worker would find them.
     const finishing = filling.catch(() => {
@@ -160,7 +160,7 @@ export class GroupPromotion {
     fills.due.delete(key);
     const recheck = fills.rechecks.delete(key) ? [] : undefined;
     const fill = async (): Promise<void> => {
-      search ??= new Search(store, layout.group(group));
+      search ??= new Search(store, layout.group(group), sharedRead(client));
       return this.#fill({ group, recheck, search, signal });
     };
     const shouldRetry = (error: unknown): boolean => {
