@@ -112,6 +112,7 @@ export class GroupFill {
     const { reads, finish } = search.prepare(count, also);
     const reading = await sharedRead(client)(reads, signal);
     const [floors = [], slotKeys = [], limitKeys = []] = reading.results.map(({ kvs }) => kvs);
+    search.forgetRemovedLanes(floors);
     const slots = slotsIn(slotKeys);
     const state = groupLimitStateIn(layout, limitKeys);
     const { keeper } = QueueLimits.of(this.#context);

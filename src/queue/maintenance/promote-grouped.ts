@@ -17,6 +17,8 @@ import { type FillRequest, GroupFill, optionsOfWorkers, sharedRead } from './fil
 
 /** Thousands of concurrent checks block the event loop, time out, and are all resent. */
 const maxRunning = 100;
+/** The number of groups whose search a worker keeps. Each takes about 1 kB. */
+const maxSearches = 1_000;
 
 /** The groups of one queue that a client is filling. `Queue` objects that count the same slots share a key. */
 interface PendingFills {
@@ -53,6 +55,8 @@ export class GroupPromotion {
   readonly defaults: GroupDefaults;
   readonly #context: QueueContext;
   readonly #queues: Map<string, PendingFills>;
+  /** The searches that no check is using, by group, with the least recently used first. */
+  readonly #searches = new Map<string, Search>();
 
   constructor(context: QueueContext, { groupConcurrency, groupRate, strictGroupOrder }: GroupDefaults) {
     this.#context = context;
@@ -151,7 +155,7 @@ export class GroupPromotion {
     const { client, layout } = this.#context;
     const { runtime, store, closed: signal } = client;
     const previous = fills.latest.get(key);
-    let search = previous && (await previous);
+    let search = previous ? await previous : this.#takeSearch(group);
     if (fills.running < maxRunning) fills.running++;
     else {
       fills.allStarted = new Promise((start) => fills.waiting.add(start));
@@ -177,9 +181,25 @@ export class GroupPromotion {
     }
     if (fills.waiting.isEmpty) fills.running--;
     else fills.waiting.shift()?.();
-    if (!fills.due.has(key)) fills.latest.delete(key);
+    if (!fills.due.has(key)) {
+      fills.latest.delete(key);
+      // A producer mostly finds the group full, and then needs no search.
+      if (search && this.isWorker) this.#keepSearch(group, search);
+    }
     if (fills.latest.size === 0) this.#queues.delete(layout.prefix);
     return search;
+  }
+
+  #takeSearch(group: string): Search | undefined {
+    const search = this.#searches.get(group);
+    this.#searches.delete(group);
+    return search;
+  }
+
+  #keepSearch(group: string, search: Search): void {
+    this.#searches.set(group, search);
+    const [oldest = group] = this.#searches.keys();
+    if (this.#searches.size > maxSearches) this.#searches.delete(oldest);
   }
 
   #fill(request: Omit<FillRequest, 'defaults' | 'isWorker'>): Promise<void> {
