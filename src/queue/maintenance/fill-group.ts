@@ -39,10 +39,12 @@ const maxMoved = 16;
 const maxConflicts = 5;
 
 /** The reads of concurrent fills share requests, because one enqueue or settlement can start a fill for each job. */
-export const sharedRead: (client: ClientContext) => Read = weakMemo(({ store, runtime }: ClientContext): Read => {
-  const batcher = new ReadBatcher(store, runtime);
-  return (ops, signal) => raceSignal(batcher.read(ops), signal);
-});
+export const sharedRead: (client: ClientContext) => Read = weakMemo(
+  ({ store, runtime }: ClientContext): Read => {
+    const batcher = new ReadBatcher(store, runtime);
+    return (ops, signal) => raceSignal(batcher.read(ops), signal);
+  },
+);
 
 export interface FillRequest {
   readonly group: string;
@@ -112,7 +114,7 @@ export class GroupFill {
     const { reads, finish } = search.prepare(count, also);
     const reading = await sharedRead(client)(reads, signal);
     const [floors = [], slotKeys = [], limitKeys = []] = reading.results.map(({ kvs }) => kvs);
-    search.forgetRemovedLanes(floors);
+    search.forgetOutdatedLanes(floors);
     const slots = slotsIn(slotKeys);
     const state = groupLimitStateIn(layout, limitKeys);
     const { keeper } = QueueLimits.of(this.#context);

@@ -17,7 +17,7 @@ import { type FillRequest, GroupFill, optionsOfWorkers, sharedRead } from './fil
 
 /** Thousands of concurrent checks block the event loop, time out, and are all resent. */
 const maxRunning = 100;
-/** The number of groups whose search a worker keeps. Each takes about 1 kB. */
+/** The number of groups whose search a worker keeps. */
 const maxSearches = 1_000;
 
 /** The groups of one queue that a client is filling. `Queue` objects that count the same slots share a key. */
@@ -193,6 +193,7 @@ export class GroupPromotion {
   #takeSearch(group: string): Search | undefined {
     const search = this.#searches.get(group);
     this.#searches.delete(group);
+    search?.narrow();
     return search;
   }
 
