@@ -1,6 +1,7 @@
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import type { Queue } from '../../../src/index.js';
+import { hex16 } from '../../../src/queue/model/lane.js';
 import { World } from '../../../src/testing/index.js';
 import { completeAll } from '../pair.js';
 import { isCorrection, isPromotion } from '../requests.js';
@@ -257,3 +258,38 @@ it.each([128, 32])(
     expect(errors).toEqual([]);
   },
 );
+
+it('jobs that one read finds keep their order across transactions #due-batches', async () => {
+  await using world = await World.open({ trace: false });
+  const queue = (await world.client()).queue('q');
+  const values = Array.from({ length: 100 }, (_, i) => i);
+  await queue.enqueueAll(values.map((value) => ({ value, group: 'g', delayMs: 1_000 })));
+
+  expect(await world.run(completeAll(queue, 100))).toEqual(values);
+});
+
+it('a due job is not inserted below a floor that moves during its promotion #due-below-floor', async () => {
+  await using world = await World.open({ trace: false });
+  const maintainer = await world.client();
+  await maintainer.queue('q').schedule('s', { everyMs: 86_400_000 }, 'x'); // runs the queue's maintenance
+  await world.advance(1_000);
+  const queue = (await world.client()).queue('q');
+  await queue.enqueue('due', { delayMs: 1_000 });
+  world.delayRequest(maintainer, { method: 'txn', where: isPromotion, ms: 500, isSilent: true });
+  await world.advance(1_100);
+
+  await queue.enqueue('advances the revision', { delayMs: 60_000 });
+  await world.store.put('conclave/queue/q/floor/ready/0', hex16(world.revision));
+  await world.advance(1_000);
+
+  expect(await world.run(completeAll(queue, 1))).toEqual(['due']);
+});
+
+it('a due job is promoted on time if its floor is missing', async () => {
+  await using world = await World.open();
+  const queue = (await world.client()).queue('q');
+  await queue.enqueue('x', { group: 'g', delayMs: 1_000 });
+  await world.store.remove('conclave/queue/q/floor/group/g/0');
+
+  expect(await world.run(queue.receive({ timeoutMs: 1_010 }))).toMatchObject({ value: 'x' });
+});
