@@ -92,10 +92,10 @@ function shapesOf(args, mode) {
     names.length === 0 ? [['', {}]] : names.flatMap((name) => known[name].map((base) => [name, base]));
   const variants = combinationsOf(args.filter((arg) => arg.includes('=')));
   return new Map(
-    bases.flatMap(([name, base]) =>
+    bases.flatMap(([name, { label, ...base }]) =>
       variants.map((variant) => {
         const shape = shapeOf({ ...mode.parameters, ...base, ...variant });
-        return [labelOf(name, shape, variant), shape];
+        return [labelOf(label ? `${name}, ${label}` : name, shape, variant), shape];
       }),
     ),
   );

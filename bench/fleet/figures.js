@@ -16,6 +16,9 @@ export function figuresOf(shape, history) {
     percentOfIdeal: 100 * fractionOfIdeal(shape, history, measured.length),
     p50Ms: waits[Math.floor(0.5 * waits.length)] ?? NaN,
     p99Ms: waits[Math.floor(0.99 * waits.length)] ?? NaN,
+    roundTrips: isBacklog
+      ? NaN
+      : medianDelayMsOf(shape, history, measured) / ((shape.nearMs + shape.farMs) / 2),
     ...fairnessOf(shape, starts),
     leastPercent: 100 * leastShareOf(shape, history),
     faults: faultsOf(shape, history),
@@ -25,6 +28,20 @@ export function figuresOf(shape, history) {
 /** Divides the increase of each counter by the number of started jobs. */
 export function costsPerJob(before, after, started) {
   return Object.fromEntries(Object.keys(after).map((name) => [name, (after[name] - before[name]) / started]));
+}
+
+/** Measures from the time at which a job could have started. */
+function medianDelayMsOf({ groupConcurrency }, history, measured) {
+  const freeAtByGroup = new Map();
+  const delayByStart = new Map();
+  for (const start of history.starts) {
+    const { dueAt, retryAt = dueAt, queue, options } = start.job;
+    const group = `${queue} ${options?.group}`;
+    delayByStart.set(start, start.at - Math.max(retryAt, freeAtByGroup.get(group) ?? 0));
+    if (options?.group && groupConcurrency === 1) freeAtByGroup.set(group, start.at + start.ms);
+  }
+  const delays = measured.map((start) => delayByStart.get(start)).sort((a, b) => a - b);
+  return delays[Math.floor(0.5 * delays.length)] ?? NaN;
 }
 
 /** Compares with the arrivals and durations that were actually drawn, which removes their sampling noise. */

@@ -22,6 +22,7 @@ import { concurrencyOf, planOf, roundTripMsOf } from './shape.js';
  * @property {number} queue
  * @property {{ group?: string, priority?: number, delayMs?: number }} options
  * @property {number} dueAt
+ * @property {number} [retryAt] the end of the latest backoff
  * @property {'throttled' | 'paused'} [limit] what holds back the job's group
  * @property {number} [precedes] the value of the first job that FIFO order puts behind this job
  */
@@ -177,10 +178,14 @@ export class Fleet {
           token: fencingToken,
         })),
       );
+    const retry = (delivery) => {
+      this.#jobs[Number(delivery.value)].retryAt = this.#environment.now() + failure.delayMs;
+      return delivery.retry(failure);
+    };
     return batch
       ? queue.workBatches(handle, { ...options, maxBatchSize: batch })
       : queue.work(
-          (delivery) => (delivery.attempt > failures ? handle([delivery]) : delivery.retry(failure)),
+          (delivery) => (delivery.attempt > failures ? handle([delivery]) : retry(delivery)),
           options,
         );
   }

@@ -13,8 +13,10 @@ const withTokens = { rate: 0.1, jobs: 200, minMs: 4_000, warmUpMs: 2_000 };
 const withPermits = { maxRunning: 0.1, jobs: 200 };
 const withTenants = { load: 0.5, tenants: 900, groupConcurrency: 4, jobs: 1_000 };
 const withLimits = { throttled: 50, paused: 50 };
+const unhurried = { workers: 1, concurrency: 5, producers: 1, handlerMs: 20, nearMs: 10, farMs: 10 };
+const singleJobs = { ...unhurried, load: 0.004, jobs: 40 };
 
-/** @type {Record<string, Partial<import('./shape.js').Shape>[]>} */
+/** @type {Record<string, (Partial<import('./shape.js').Shape> & { label?: string })[]>} */
 export const suites = {
   quiet: [10, 50].map((workers) => ({
     workers,
@@ -24,6 +26,14 @@ export const suites = {
     jobs: 60,
     warmUpMs: 12_000,
   })),
+  start: [
+    { label: 'plain', ...singleJobs },
+    { label: 'delayed', ...singleJobs, delayMs: 500 },
+    { label: 'retried', ...singleJobs, failures: 1 },
+    { label: 'new group', ...singleJobs, tenants: 1_000_000 },
+    { label: 'idle group', ...singleJobs, tenants: 1 },
+    { label: 'next of group', ...unhurried, burst: 30, tenants: 1 },
+  ],
   backlog: allSizes({}),
   steady: allSizes({ load: 0.7 }),
   large: [

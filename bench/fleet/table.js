@@ -10,6 +10,10 @@ const columns = {
   ],
   p50Ms: ['p50 ms', 'from the call or the due time to the start; it keeps growing if the fleet falls behind'],
   p99Ms: ['p99 ms', 'the 99th percentile of that time'],
+  roundTrips: [
+    'trips',
+    "the median delay in round trips, once a job's backoff and the previous job of its group are over",
+  ],
   nearPercent: ['near %', 'the jobs of the nearest fifth of the workers, in percent of an equal share'],
   farPercent: ['far %', 'the jobs of the farthest fifth'],
   leastPercent: [

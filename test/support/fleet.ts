@@ -52,6 +52,7 @@ export interface FleetFigures {
   readonly percentOfIdeal: number;
   readonly p50Ms: number;
   readonly p99Ms: number;
+  readonly roundTrips: number;
   readonly nearPercent: number;
   readonly farPercent: number;
   readonly leastPercent: number;
@@ -72,7 +73,15 @@ const { measureVirtual, countRevisions } = load('./virtual.js') as {
   measureVirtual: (shape: object, peer: string) => Promise<FleetFigures>;
   countRevisions: (shape: object) => Promise<number>;
 };
-const { historyShapes } = load('./suites.js') as { historyShapes: Record<string, FleetParameters> };
+const { historyShapes, suites } = load('./suites.js') as {
+  historyShapes: Record<string, FleetParameters>;
+  suites: { start: readonly (FleetParameters & { readonly label: string })[] };
+};
+
+/** The shapes of `npm run bench -- fleet start`, by their label. */
+export const startShapes: ReadonlyMap<string, FleetParameters> = new Map(
+  suites.start.map(({ label, ...shape }) => [label, shape]),
+);
 
 /**
  * Runs a shape of `npm run bench -- fleet` in virtual time. The same arguments always return the same figures.
