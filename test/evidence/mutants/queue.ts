@@ -453,9 +453,30 @@ export const queueMutants: readonly Mutant[] = [
   {
     name: 'queue: a delayed job is delivered early',
     file: 'src/queue/maintenance/promote-delayed.ts',
-    find: 'range(layout.delayedBefore(start), layout.delayedBefore(now + 1))',
-    replace: 'range(layout.delayedBefore(start), layout.delayedBefore(now + aheadMs))',
+    find: 'this.#slices.of(layout.delayedBefore(start), end)',
+    replace: 'this.#slices.of(layout.delayedBefore(start), layout.delayedBefore(now + aheadMs))',
     simulation: { workload: 'retry-queue', size: 'micro', rule: 'I5 delay' },
+  },
+  {
+    name: 'queue: a due job is inserted below the floor',
+    file: 'src/queue/maintenance/move-jobs.ts',
+    find: 'if: lanes.map((lane) => lane.isAbove(revision))',
+    replace: 'if: []',
+    test: 'due-below-floor',
+  },
+  {
+    name: 'queue: two batches of due jobs share a revision',
+    file: 'src/queue/maintenance/move-jobs.ts',
+    find: 'unused = undefined;',
+    replace: '',
+    test: 'due-batches',
+  },
+  {
+    name: 'queue: a search keeps its floor after a restore',
+    file: 'src/queue/model/search.ts',
+    find: '!known || floor < known.floor',
+    replace: '!known',
+    test: 'restored-floor',
   },
   {
     name: 'queue: progress: a closing process fills no slot',
