@@ -4,7 +4,6 @@ import { mapInTurns } from '../../base/in-turns.js';
 import { compare, get, prefix, put, remove } from '../../store/model/operations.js';
 import type { KeyValue } from '../../store/model/results.js';
 import { ReadPacer } from '../../store/read/read-pacer.js';
-import { readTogether } from '../../store/read/read-together.js';
 import { scan } from '../../store/read/scan.js';
 import { combineMoves, type Move } from '../model/batch.js';
 import { isFinished } from '../model/dependencies.js';
@@ -17,6 +16,7 @@ import { whenDue } from '../model/target.js';
 import { transition } from '../model/transition.js';
 import { DependencyCheck, type DependencyFailure } from './check-dependencies.js';
 import { deadPerPass, DependencyGraph, type DependentJob, type Pending } from './dependency-graph.js';
+import { readById } from './id-slices.js';
 import {
   bodiesPerRead,
   bytesOf,
@@ -61,8 +61,8 @@ export async function resolveDependencies(loop: TaskLoop): Promise<TaskPass> {
       for (const { kv } of events) if (graph.applyDeletion(idIn(toText(kv.key)), deletion)) loop.wakeAt(0);
     });
   const readCounts = async (): Promise<string> => {
-    const reads = [layout.jobs, layout.dead].map((start) => get(prefix(start), { countOnly: true }));
-    return (await readTogether(client.store, reads, { signal })).results.map(({ count }) => count).join();
+    const { results } = await readById(client.store, [layout.jobs, layout.dead], { countOnly: true, signal });
+    return results.map(({ count }) => count).join();
   };
 
   const updateWatches = (): void => {

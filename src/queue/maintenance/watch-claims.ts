@@ -1,8 +1,8 @@
 import { toText } from '../../base/bytes.js';
 import { messageKey, sessionPrefix } from '../../base/keys.js';
-import { prefix } from '../../store/model/operations.js';
 import type { KeyValue, StoreEvent } from '../../store/model/results.js';
 import type { QueueLayout } from '../model/keys.js';
+import { readById } from './id-slices.js';
 import type { TaskLoop, ResyncIntervals } from './reconcile.js';
 
 const intervals: ResyncIntervals = { everyMs: 60_000, whileEmptyMs: 600_000 };
@@ -35,13 +35,14 @@ export class ClaimWatch {
    */
   async scan(): Promise<void> {
     const { client, layout, signal } = this.#loop.context;
-    const { header, kvs } = await client.store.get(prefix(layout.active), { keysOnly: true, signal });
+    const { revision, results } = await readById(client.store, [layout.active], { keysOnly: true, signal });
+    const kvs = results.flatMap((slice) => slice.kvs);
     this.#report(kvs, 'running');
     this.#loop.resyncWithin(kvs.length > 0 ? intervals.everyMs : intervals.whileEmptyMs);
     // A quiet queue keeps its watch, because a new watch on an idle stream would need a new login.
     const keepsWatch = this.#cancel !== undefined && !this.#isBusy;
     this.#events = { jobs: 0, sessions: 0 };
-    if (!keepsWatch) this.#watchJobs(header.revision + 1n);
+    if (!keepsWatch) this.#watchJobs(revision + 1n);
   }
 
   get #isBusy(): boolean {

@@ -31,10 +31,10 @@ async function start(world: World): Promise<Fixture> {
       },
     }),
   );
-  const get = vi.spyOn(maintainer.store, 'get');
+  const txn = vi.spyOn(maintainer.store, 'txn');
   const scans = (): number =>
-    get.mock.calls.filter(
-      ([keys]) => typeof keys === 'object' && 'key' in keys && toText(keys.key) === active,
+    txn.mock.calls.filter(([{ then = [] }]) =>
+      then.some((op) => op.kind === 'get' && toText(op.range.key) === active),
     ).length;
   await maintainer.queue('q').schedule('s', { everyMs: 86_400_000 }, 'x');
   await world.advance(1_000);

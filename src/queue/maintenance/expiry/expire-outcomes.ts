@@ -4,9 +4,10 @@ import { compare, get, prefix, put, txn } from '../../../store/model/operations.
 import { type KeyValue, kvsOf } from '../../../store/model/results.js';
 import { readTogether } from '../../../store/read/read-together.js';
 import { decode, encode } from '../../model/records.js';
+import { slicesById } from '../id-slices.js';
 import { type MaintenanceContext, reportRetry } from '../reconcile.js';
 import { type Age, olderBy, thinned, withRevision } from './ages.js';
-import { RestartedLeases, runningMsOf, type Sweep } from './restarted-leases.js';
+import { type CountedRange, RestartedLeases, runningMsOf, type Sweep } from './restarted-leases.js';
 
 const hourMs = 3_600_000;
 /** The shortest interval at which the stored ages are updated. */
@@ -102,10 +103,19 @@ class Expiry {
   async check(): Promise<number> {
     const { client, layout, signal } = this.#context;
     const { runtime, store } = client;
-    const counts = layout.retained.map((start) => get(prefix(start), { countOnly: true }));
+    const outcomes = [layout.results, layout.cancelled];
+    const slices = layout.retained.flatMap((start) =>
+      (outcomes.includes(start) ? slicesById(store, start, outcomes.length) : [prefix(start)]).map(
+        (keys) => ({ start, keys }),
+      ),
+    );
+    const counts = slices.map(({ keys }) => get(keys, { countOnly: true }));
     const { revision, results } = await readTogether(store, [get(layout.ages), ...counts], { signal });
     const [kv] = results[0].kvs;
-    this.#hasDeadLeases = results[1 + layout.retained.indexOf(layout.deadLeases)]?.count !== 0;
+    const retained: readonly CountedRange[] = slices
+      .map((slice, i) => ({ ...slice, count: results[1 + i]?.count ?? 0 }))
+      .filter(({ count }) => count > 0);
+    this.#hasDeadLeases = retained.some(({ start }) => start === layout.deadLeases);
     const term = this.#term;
     let record: AgesRecord = {
       ages: this.#observed.ages,
@@ -113,7 +123,7 @@ class Expiry {
       sweepInMs: Infinity,
       longestMs: 0,
     };
-    if (results.slice(1).every(({ count }) => count === 0)) {
+    if (retained.length === 0) {
       if (kv) await this.#discard(kv.lease);
       this.#checkedTerm = term;
       return this.#delayAfter({ ...record, term });
@@ -131,7 +141,7 @@ class Expiry {
     try {
       // Before the write, which etcd rejects while it is over quota.
       if (term !== record.term || record.sweepInMs <= 0)
-        record = { ...record, term, ...(await this.#restarted.sweep(record.ages, term)) };
+        record = { ...record, term, ...(await this.#restarted.sweep(retained, record.ages, term)) };
     } finally {
       if (this.#isNeeded(record)) await this.#replace(kv, after(record, runtime.now() - at));
       else if (kv) await this.#discard(kv.lease);

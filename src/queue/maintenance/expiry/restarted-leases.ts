@@ -1,6 +1,6 @@
 import { isConclaveError } from '../../../base/errors.js';
 import type { LeaseStatus } from '../../../store/lease/lease.js';
-import { prefix } from '../../../store/model/operations.js';
+import type { KeyRange } from '../../../store/model/operations.js';
 import { scan } from '../../../store/read/scan.js';
 import { isDenied } from '../../../store/request/rejections.js';
 import { type MaintenanceContext, reportRetry } from '../reconcile.js';
@@ -10,6 +10,14 @@ import { type Age, ageOf } from './ages.js';
 const toleranceMs = 2_000;
 /** Limits the sweeps, because the first one of each process reads all outcomes. */
 const sweepsPerTtl = 20;
+const pageSize = 500;
+
+/** A part of one of the prefixes in `QueueLayout.retained`, and its number of keys. */
+export interface CountedRange {
+  readonly start: string;
+  readonly keys: KeyRange;
+  readonly count: number;
+}
 
 interface KnownLease {
   readonly ttlMs: number;
@@ -44,8 +52,9 @@ export class RestartedLeases {
     this.#context = context;
   }
 
-  async sweep(ages: readonly Age[], term: number): Promise<Sweep> {
-    if (term !== this.#term) this.#leases = await this.#list(ages);
+  /** @param retained the ranges that have keys */
+  async sweep(retained: readonly CountedRange[], ages: readonly Age[], term: number): Promise<Sweep> {
+    if (term !== this.#term) this.#leases = await this.#list(retained, ages);
     this.#term = term;
     let sweepInMs = Infinity;
     let longestMs = 0;
@@ -62,12 +71,12 @@ export class RestartedLeases {
     return { sweepInMs, longestMs };
   }
 
-  async #list(ages: readonly Age[]): Promise<Map<bigint, KnownLease>> {
-    const { client, layout, signal } = this.#context;
+  async #list(retained: readonly CountedRange[], ages: readonly Age[]): Promise<Map<bigint, KnownLease>> {
+    const { client, signal } = this.#context;
     const leases = new Map<bigint, KnownLease>();
-    for (const start of layout.retained) {
+    for (const { keys } of joined(retained)) {
       // With `keysOnly`, etcd 3.7 omits the lease.
-      for await (const page of scan(client.store, prefix(start), { pageSize: 500, signal })) {
+      for await (const page of scan(client.store, keys, { pageSize, signal })) {
         for (const { lease: id, modRevision } of page.filter(({ lease }) => lease !== 0n)) {
           const lease = leases.get(id) ?? (await this.#read(id, modRevision));
           if (modRevision < lease.revision) lease.revision = modRevision;
@@ -94,4 +103,20 @@ export class RestartedLeases {
       else if (!isConclaveError(error, 'NOT_FOUND')) throw error;
     });
   }
+}
+
+/** Joins consecutive ranges of a prefix while their keys fit in one page. */
+function joined(ranges: readonly CountedRange[]): readonly CountedRange[] {
+  const pages: CountedRange[] = [];
+  for (const next of ranges) {
+    const last = pages.at(-1);
+    if (last?.start !== next.start || last.count + next.count > pageSize) pages.push(next);
+    else
+      pages.splice(-1, 1, {
+        ...last,
+        keys: { ...next.keys, key: last.keys.key },
+        count: last.count + next.count,
+      });
+  }
+  return pages;
 }
