@@ -6,6 +6,7 @@ import {
   type KeyRange,
   prefix,
   put,
+  range,
   remove,
   txn,
   type TxnOp,
@@ -30,6 +31,11 @@ const perRequest = 100;
 const lanesWhileIdle = 10;
 /** The most delayed jobs that a transaction may compare. etcd loads them all, and blocks other writes. */
 const maxCompared = 1_000;
+/**
+ * How long ago the compared jobs may have been due. Earlier keys are mostly deleted, which etcd would visit too. A
+ * new job that is this overdue is promoted immediately, which re-creates its floor.
+ */
+const comparedPastMs = 60_000;
 /** The pause between two reads of all delayed jobs: 1 minute for 6,000 jobs, and at most 10 minutes. */
 const pauseAfterReading = (delayed: number): number => Math.min(10 * everyMs, 10 * delayed);
 
@@ -42,20 +48,31 @@ export function checkGroups(loop: TaskLoop): TaskPass {
   const { client, layout, signal } = context;
   const { runtime, store } = client;
   const floors = prefix(layout.groups);
-  const counted = [
-    layout.groups,
-    layout.delayed,
-    layout.slots,
-    layout.grouped,
-    layout.ready.prefix,
-    layout.active,
-  ];
   /** The key counts at the last full check, unless there is a reason for another one. */
   let checkedCounts: string | undefined;
   let isStarting = true;
   let rotation = floors;
   let removeAt = -Infinity;
   const changes = new GroupWatch(loop);
+  let departureWatches: readonly (() => void)[] = [];
+  const unwatchDepartures = (): void => {
+    for (const cancel of departureWatches) cancel();
+    departureWatches = [];
+  };
+  // A job that leaves its state may leave a slot or a floor behind. Counting the jobs would visit all of them.
+  const watchNextDeparture = (startRevision: bigint): void => {
+    if (departureWatches.length > 0) return;
+    departureWatches = [layout.delayed, layout.grouped, layout.ready.prefix, layout.active].map((start) =>
+      loop.watch(start, { startRevision, exclude: ['put'] }, () => {
+        checkedCounts = undefined;
+        unwatchDepartures();
+      }),
+    );
+  };
+  const stopWatching = (revision: bigint): void => {
+    changes.stop(revision);
+    unwatchDepartures();
+  };
 
   // The first job of a group writes its floor.
   loop.watch(layout.groups, { exclude: ['delete'] }, (events, revision) => {
@@ -76,31 +93,33 @@ export function checkGroups(loop: TaskLoop): TaskPass {
     const sample = await store.get(rotation, { limit: lanesWhileIdle, signal });
     const last = sample.kvs.at(-1);
     if (!last && rotation === floors) {
-      changes.stop(sample.header.revision);
+      stopWatching(sample.header.revision);
       return;
     }
     rotation = last && sample.more ? { ...floors, key: Buffer.concat([last.key, Buffer.of(0)]) } : floors;
-    const reads = counted.map((start) => get(prefix(start), { countOnly: true }));
+    const reads = [layout.groups, layout.slots].map((start) => get(prefix(start), { countOnly: true }));
     const { revision, results } = await readTogether(store, reads, { signal });
     const counts = results.map(({ count }) => count);
-    const [lanes = 0, delayed = 0] = counts;
+    const [lanes = 0] = counts;
     changes.start(revision);
     let removed = 0;
     if (counts.join() === checkedCounts) await checkSample(context, lanesIn(context, sample.kvs), revision);
     else {
       checkedCounts = counts.join();
+      watchNextDeparture(revision + 1n);
       const busy = await freeLostSlots(context, prefix(layout.slots), revision);
       const idle = (await promoteAllWaiting(context)).filter(({ group }) => !busy.has(group));
-      if (idle.length > 0 && runtime.now() < removeAt) checkedCounts = undefined;
+      const checkedAt = runtime.now();
+      if (idle.length > 0 && checkedAt < removeAt) checkedCounts = undefined;
       else if (idle.length > 0) {
-        removeAt = runtime.now() + pauseAfterReading(delayed);
-        const unused = await withoutDelayedJobs(context, idle, revision);
+        const { unused, delayed } = await withoutDelayedJobs(context, idle, revision);
+        removeAt = checkedAt + pauseAfterReading(delayed);
         removed = await removeFloors(context, unused, { revision, delayed });
         if (removed < unused.length) checkedCounts = undefined;
       }
     }
     if (removed < lanes) loop.resyncWithin(everyMs);
-    else changes.stop(revision);
+    else stopWatching(revision);
   };
 }
 
@@ -115,24 +134,30 @@ async function checkSample(
   await promoteWaiting(context, lanes);
 }
 
-/** Omits the groups that have delayed jobs: an older release cannot promote a job whose floor is missing. */
+/**
+ * Omits the groups that have delayed jobs: an older release cannot promote a job whose floor is missing.
+ *
+ * @returns the other lanes, and the number of delayed jobs that it has read
+ */
 async function withoutDelayedJobs(
   { client, layout, signal }: MaintenanceContext,
   lanes: readonly GroupLane[],
   revision: bigint,
-): Promise<readonly GroupLane[]> {
+): Promise<{ readonly unused: readonly GroupLane[]; readonly delayed: number }> {
   const groups = new Set<string | undefined>();
+  let delayed = 0;
   for await (const page of scan(client.store, prefix(layout.delayed), {
     pageSize: 1_000,
     revision,
     signal,
   })) {
+    delayed += page.length;
     for (const delay of page.map((kv) => delayIn(layout, kv))) {
-      if (!delay) return []; // The record was written by a release that does not store the group.
+      if (!delay) return { unused: [], delayed }; // The record was written by a release that does not store the group.
       groups.add(delay.group);
     }
   }
-  return lanes.filter(({ group }) => !groups.has(group));
+  return { unused: lanes.filter(({ group }) => !groups.has(group)), delayed };
 }
 
 /**
@@ -149,8 +174,9 @@ async function removeFloors(
   const { layout, signal } = context;
   const { runtime, store } = context.client;
   const isCompared = delayed <= maxCompared;
+  const upcoming = range(layout.delayedBefore(runtime.wallNow() - comparedPastMs), `${layout.delayed}g`);
   // By mod revision, because `replace` can move a delayed job to another group without changing its key.
-  const noNewDelayed = isCompared ? [compare.modRevision(prefix(layout.delayed), '<', revision + 1n)] : [];
+  const noNewDelayed = isCompared ? [compare.modRevision(upcoming, '<', revision + 1n)] : [];
   const removal = ({ group, lane, floor, floorRevision }: GroupLane): TxnOp =>
     txn({
       if: [

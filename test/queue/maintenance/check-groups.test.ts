@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { type Conclave, prefix, type Queue } from '../../../src/index.js';
 import { World } from '../../../src/testing/index.js';
+import { largestVisit, visitsDuring } from '../../support/visits.js';
 import { isForgetting } from '../requests.js';
 
 async function keysOf(world: World): Promise<readonly string[]> {
@@ -52,6 +53,34 @@ describe('a group without jobs', () => {
     expect((await keysOf(world)).filter((key) => key.includes('group/'))).toEqual([]);
   });
 
+  it('is removed once its last delayed job is canceled', async () => {
+    await using world = await World.open();
+    await startMaintainer(world);
+    const queue = (await world.client()).queue('q');
+    await queue.enqueue('x', { id: 'a', group: 'g', delayMs: 3_600_000 });
+    await world.advance(130_000);
+
+    await queue.cancel('a');
+    await world.advance(61_000);
+
+    expect((await keysOf(world)).filter((key) => key.includes('group/'))).toEqual([]);
+  });
+
+  it('is removed by a write that does not visit the delayed jobs that have run', async () => {
+    await using world = await World.open({ trace: false });
+    await startMaintainer(world);
+    const queue = (await world.client()).queue('q');
+    await queue.enqueueAll(Array.from({ length: 200 }, (_, value) => ({ value, delayMs: 10 })));
+    await world.advance(10_000);
+    await queue.enqueue('x', { group: 'g', priority: 1 });
+    await drain(world, queue, 1);
+
+    const requests = await visitsDuring(world, () => world.advance(130_000));
+
+    expect((await keysOf(world)).filter((key) => key.includes('group/'))).toEqual([]);
+    expect(largestVisit(requests.filter(({ isWrite }) => isWrite)).keys).toBeLessThan(10);
+  });
+
   it.each(['delayed', 'waiting'])(
     'is not removed if it gets a %s job just before the removal #queue-3',
     async (mode) => {
@@ -70,6 +99,35 @@ describe('a group without jobs', () => {
       expect(await world.run(queue.receive(), { limitMs: 70_000 })).toMatchObject({ value: 'next' });
     },
   );
+});
+
+it('a slot is freed within a minute if another application deletes its job, among many groups', async () => {
+  await using world = await World.open({ trace: false });
+  await startMaintainer(world);
+  const queue = (await world.client()).queue('q');
+  await queue.enqueueAll(Array.from({ length: 100 }, (_, value) => ({ value, group: `g${value}` })));
+  await queue.enqueue('x', { id: 'next', group: 'g99' });
+  await world.advance(130_000);
+
+  const { kvs } = await world.store.get(prefix('conclave/queue/q/ready/'));
+  await world.store.remove(kvs.at(-1)!.key);
+  await world.advance(61_000);
+
+  expect(await queue.get('next')).toMatchObject({ state: 'ready' });
+});
+
+it('a backlog that arrives far above the floor of a full group is not visited by every check', async () => {
+  await using world = await World.open({ trace: false });
+  await startMaintainer(world);
+  const queue = (await world.client()).queue('q');
+  await queue.enqueue('first', { group: 'g' });
+  for (let i = 0; i < 100; i++) await queue.enqueue(i);
+  for (let i = 0; i < 300; i++) await queue.enqueue(i, { group: 'g' });
+  await world.advance(5_000);
+
+  const requests = await visitsDuring(world, () => world.advance(180_000));
+
+  expect(largestVisit(requests).keys).toBeLessThan(100);
 });
 
 function textual(_: string, value: unknown): unknown {
