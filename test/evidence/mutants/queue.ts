@@ -306,8 +306,8 @@ export const queueMutants: readonly Mutant[] = [
   {
     name: 'queue: a group is removed even though a delayed job has just been moved into it',
     file: 'src/queue/maintenance/check-groups.ts',
-    find: 'compare.modRevision(prefix(layout.delayed)',
-    replace: 'compare.createRevision(prefix(layout.delayed)',
+    find: 'compare.modRevision(upcoming',
+    replace: 'compare.createRevision(upcoming',
     test: 'queue-floor-regrouped',
   },
   {
