@@ -18,6 +18,8 @@ interface ObserveQueueOptions {
   /** A group is polled, because events do not name their group. `ended` then stays 0. */
   readonly group?: string | undefined;
   readonly onRetry?: (error: unknown) => void;
+  /** Delays each read after the first. It must resolve when the signal aborts. */
+  readonly untilNeeded?: () => Promise<void>;
 }
 
 /** The minimum interval between reads, however many events arrive. */
@@ -33,7 +35,7 @@ const maxIntervalMs = 2_000;
  */
 export async function* observeQueue(
   context: QueueContext,
-  { signal, group, onRetry }: ObserveQueueOptions,
+  { signal, group, onRetry, untilNeeded }: ObserveQueueOptions,
 ): AsyncGenerator<QueueProgress, void, undefined> {
   const { client } = context;
   const slicer = new Slicer(context.layout);
@@ -58,6 +60,7 @@ export async function* observeQueue(
       const pauseMs = Math.min(maxIntervalMs, Math.max(minIntervalMs, state ? remaining(state) / 10 : 0));
       await sleep(client.runtime, pauseMs, { signal }).catch(() => {});
       await sleep(client.runtime, maxIntervalMs - pauseMs, { signal: woken }).catch(() => {});
+      await untilNeeded?.();
     }
   } finally {
     forget();
