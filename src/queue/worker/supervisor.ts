@@ -4,7 +4,7 @@ import { abortOn } from '../../base/cancellation.js';
 import { report } from '../../base/diagnostics.js';
 import { isConclaveError } from '../../base/errors.js';
 import { counted } from '../../base/format.js';
-import { keepProcessAlive } from '../../base/runtime.js';
+import { keepProcessAlive, sleep } from '../../base/runtime.js';
 import { raceSignal, Wait } from '../../base/wait.js';
 import { checkDrainOptions, CallbackDrain, type DrainOptions } from '../../core/context/drain.js';
 import { errorListener } from '../../core/context/error-listener.js';
@@ -24,6 +24,8 @@ import type { Delivery } from './delivery.js';
 import { WorkerStats } from './worker-stats.js';
 
 const warningIntervalMs = 60_000;
+/** How often a worker with `untilEmpty` checks whether it is still busy, which takes no request. */
+const busyCheckMs = 100;
 
 export type WorkerContext = QueueContext & { readonly maintenance: QueueMaintenance };
 
@@ -62,6 +64,8 @@ export class WorkerSupervisor {
   readonly #rate: Rate | undefined;
   #monitor: CallMonitor | undefined;
   #quotaReportedAt = -Infinity;
+  /** Whether the worker has had a job since `#untilIdle` last checked. */
+  #wasBusy = false;
 
   /** @throws TypeError, RangeError for an invalid option */
   constructor(context: WorkerContext, options: SupervisorOptions, title: string) {
@@ -126,7 +130,11 @@ export class WorkerSupervisor {
   }
 
   async #stopWhenEmpty(): Promise<void> {
-    const options = { signal: this.stop.signal, onRetry: (error: unknown) => this.report(error) };
+    const options = {
+      signal: this.stop.signal,
+      onRetry: (error: unknown) => this.report(error),
+      untilNeeded: () => this.#untilIdle(),
+    };
     await this.#fireDueSchedules(); // only once, or a frequent schedule would keep the worker running
     try {
       for await (const { state } of observeQueue(this.#context, options)) {
@@ -138,6 +146,16 @@ export class WorkerSupervisor {
       }
     } catch (error) {
       this.#draining.abort(error);
+    }
+  }
+
+  /** Delays the next count of the jobs, which visits all of them, while this worker has some. Never rejects. */
+  async #untilIdle(): Promise<void> {
+    const { runtime } = this.#context.client;
+    const { signal } = this.stop;
+    while (!signal.aborted && (this.drain.running > 0 || this.#wasBusy)) {
+      this.#wasBusy = this.drain.running > 0; // the next check may fall between two jobs
+      await sleep(runtime, busyCheckMs, { signal }).catch(() => {});
     }
   }
 
@@ -157,6 +175,7 @@ export class WorkerSupervisor {
 
   /** Records that a job was claimed, so etcd is not over quota. */
   claimed(): void {
+    this.#wasBusy = true;
     this.#quotaReportedAt = -Infinity;
     this.#monitor?.recovered();
   }

@@ -59,6 +59,7 @@ export class IdleWait {
   readonly #changes: PositionChange[] = [];
   #check: StallCheck | undefined;
   #stallMs = minStallMs;
+  #expectsJobs = false;
   /** Resolves `#untilNotified`. */
   #notify: () => void = () => {};
 
@@ -75,7 +76,7 @@ export class IdleWait {
       this.#changes.push(change);
       this.#notify();
     };
-    this.#watch.resume(ticket, { changed, ended: onFailure });
+    this.#watch.resume(ticket, { changed, ended: onFailure, expectsJobs: () => this.#expectsJobs });
   }
 
   /**
@@ -98,6 +99,7 @@ export class IdleWait {
       const position = known ?? (await this.#read(signal));
       known = undefined;
       this.#stallMs = stallMsAt(position);
+      this.#expectsJobs = position.jobs.length > 0 || position.pause !== undefined;
 
       if (isOwnTurn(position)) return position;
       if (baseline && isStalled(position, baseline)) {

@@ -26,6 +26,8 @@ export type PositionChange = { readonly revision: bigint } & (
 export interface PositionListener {
   readonly changed: (change: PositionChange) => void;
   readonly ended: (error: unknown) => void;
+  /** Whether the latest position had ready jobs, or a pause under which they may have accumulated. */
+  readonly expectsJobs: () => boolean;
 }
 
 /** The wait that receives the changes, between `resume` and `suspend`. */
@@ -131,16 +133,20 @@ export class PositionWatch implements Resyncable {
     for (const key of this.#watches.keys()) this.#unwatch(key);
   }
 
-  /** Also probes for jobs, because etcd may drop events, and all workers that watch the jobs may be stalled. */
+  /**
+   * Also probes for jobs, because etcd may drop events, and all workers that watch the jobs may be stalled. A probe
+   * visits all ready jobs, so a worker that expects some reads its position instead, unless the queue is paused.
+   */
   resyncRead(): ResyncRead {
     const { layout, search } = this.#context;
     const keysRead = this.#keysRead();
-    const reads = [...keysRead.reads, get(layout.controls), ...search.probeReads()];
+    const expectsJobs = this.#wait?.expectsJobs() ?? false;
+    const reads = [...keysRead.reads, get(layout.controls), ...(expectsJobs ? [] : search.probeReads())];
     const onResult = (revision: bigint, results: readonly GetResult[]): void => {
       const [controls, ...probe] = results.slice(keysRead.reads.length);
       const pause = QueueLimits.of(this.#context).observe(revision, controls?.kvs);
       // The added revision makes the wait react even if etcd has not changed since it read its position.
-      if (!pause && search.mayHaveJobs(probe))
+      if (!pause && (expectsJobs || search.mayHaveJobs(probe)))
         this.#wait?.changed({ kind: 'unreported job', revision: revision + 1n });
       keysRead.onResult(revision, results);
     };
