@@ -191,7 +191,9 @@ export class MaintenanceCatchUp {
     // Last, because the other steps, here or in another process, move jobs into their groups.
     const lanes = await store.get(prefix(layout.groups), { countOnly: true, signal });
     if (lanes.count === 0 || lanes.count > limit) return;
-    const grouped = await store.get(prefix(layout.grouped), { countOnly: true, signal });
-    if (grouped.count > 0) await promoteAllWaiting(context);
+    // The count visits every waiting job, so it is only worth its cost if it may save reading many lanes.
+    const grouped =
+      lanes.count > maxRechecked && (await store.get(prefix(layout.grouped), { countOnly: true, signal }));
+    if (!grouped || grouped.count > 0) await promoteAllWaiting(context);
   }
 }

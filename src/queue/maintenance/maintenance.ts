@@ -7,8 +7,6 @@ import type { ClientContext } from '../../core/context/client-context.js';
 import type { Rate } from '../../core/rate-tokens/rate.js';
 import { noOlderTicket } from '../../core/wait-queue/rules.js';
 import { exclusive, ticketSpec } from '../../core/wait-queue/ticket.js';
-import { get, prefix } from '../../store/model/operations.js';
-import { readTogether } from '../../store/read/read-together.js';
 import { isSameRate } from '../limits/limits.js';
 import { QueueLimits } from '../limits/queue-limits.js';
 import type { QueueContext } from '../model/context.js';
@@ -17,6 +15,7 @@ import { MaintenanceCatchUp } from './catch-up.js';
 import { checkGroups } from './check-groups.js';
 import { expireOutcomes } from './expiry/expire-outcomes.js';
 import { fireSchedules } from './fire-schedules.js';
+import { readById } from './id-slices.js';
 import { keepLimits } from './keep-limits.js';
 import { promoteDelayed } from './promote-delayed.js';
 import { type MaintenanceContext, type MaintenanceTask, reconcile, type TaskLoop } from './reconcile.js';
@@ -142,8 +141,8 @@ export class QueueMaintenance {
     const { closing, runtime, store } = client;
     const isEmpty = async (): Promise<boolean> => {
       const prefixes = [layout.jobs, layout.schedules, layout.held];
-      const reads = prefixes.map((start) => get(prefix(start), { limit: 1, keysOnly: true }));
-      return (await readTogether(store, reads)).results.every(({ kvs }) => kvs.length === 0);
+      const { results } = await readById(store, prefixes, { limit: 1, keysOnly: true, signal: closing });
+      return results.every(({ kvs }) => kvs.length === 0);
     };
     const pause = (ms: number): Promise<void> =>
       sleep(runtime, ms, { signal: closing, background: true }).catch(() => {});
