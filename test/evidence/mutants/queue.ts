@@ -765,8 +765,8 @@ export const queueMutants: readonly Mutant[] = [
   {
     name: 'queue: a settlement skips the fill of a group that has waiting jobs',
     file: 'src/queue/worker/settle.ts',
-    find: 'counts.length > 0 && isEmpty',
-    replace: 'counts.length > 0',
+    find: 'groupCheck?.isIdle(results)',
+    replace: 'groupCheck',
     test: 'idle-group-arrival',
   },
   {
