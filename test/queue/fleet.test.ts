@@ -96,7 +96,9 @@ it('throttled and paused tenants do not delay the others, and their jobs cost no
 
   expect([both.faults, throttled.faults]).toEqual([0, 0]);
   expect(both.percentOfIdeal).toBeGreaterThanOrEqual(97);
-  expect(both.p99Ms).toBeLessThanOrEqual(2 * ordinary.p99Ms);
+  expect(both.p50Ms).toBeLessThanOrEqual(1.5 * ordinary.p50Ms);
+  // With 150 jobs, the p99 is the second longest delay, and this ratio varies from 0.5 to 3.6 with the seed.
+  expect(both.p99Ms).toBeLessThanOrEqual(4 * ordinary.p99Ms);
   expect(throttled.percentOfIdeal).toBeGreaterThanOrEqual(95);
   expect(throttled.requests).toBeLessThanOrEqual(2 * ordinary.requests);
 });
