@@ -13,7 +13,7 @@ import { checkDuration } from '../../base/numbers.js';
 import { checkOptions, checkSignal } from '../../base/wait.js';
 import { commitExactlyOnceAcrossSessions, removeAllExactlyOnce } from '../../core/commit/exactly-once.js';
 import { withStoreTimeout } from '../../core/context/with-store-timeout.js';
-import { get } from '../../store/model/operations.js';
+import { get, prefix } from '../../store/model/operations.js';
 import type { KeyValue } from '../../store/model/results.js';
 import { ReadPacer } from '../../store/read/read-pacer.js';
 import { scanSlices } from '../../store/read/read-sliced.js';
