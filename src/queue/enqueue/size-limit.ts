@@ -1,11 +1,14 @@
 import { toText } from '../../base/bytes.js';
 import { ResourceExhaustedError } from '../../base/errors.js';
-import { compare, get, type GetOp, prefix, put } from '../../store/model/operations.js';
+import { compare, get, type GetOp, put } from '../../store/model/operations.js';
 import type { GetResult } from '../../store/model/results.js';
 import { jobsPerTransaction, type Move } from '../model/batch.js';
+import { slicesById } from '../model/id-slices.js';
 import type { QueueLayout } from '../model/keys.js';
 import { idIn } from '../model/lane.js';
 import { type JobBatch, jobsOf, type PreparedJob, withoutDuplicates } from '../model/prepare-job.js';
+
+const countSlices = 8;
 
 /** The size of a queue at one revision. */
 export interface QueueSize {
@@ -39,15 +42,16 @@ export class SizeLimit {
     const layout = this.#layout;
     const named = withoutDuplicates(jobs).filter(({ body }) => body.isNamed);
     return [
-      get(prefix(layout.jobs), { countOnly: true }),
       get(layout.puts, { keysOnly: true }),
+      ...slicesById(layout.jobs, countSlices).map((slice) => get(slice, { countOnly: true })),
       ...named.map(({ id }) => get(layout.job(id), { keysOnly: true })),
     ];
   }
 
   /** @param results the responses to `readsFor` */
-  sizeIn([count, puts, ...named]: readonly GetResult[]): QueueSize {
-    const jobs = count?.count ?? 0;
+  sizeIn([puts, ...rest]: readonly GetResult[]): QueueSize {
+    const jobs = rest.slice(0, countSlices).reduce((sum, { count }) => sum + count, 0);
+    const named = rest.slice(countSlices);
     return {
       jobs,
       free: Math.max(0, this.maxSize - jobs),

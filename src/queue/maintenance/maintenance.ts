@@ -15,7 +15,7 @@ import { MaintenanceCatchUp } from './catch-up.js';
 import { checkGroups } from './check-groups.js';
 import { expireOutcomes } from './expiry/expire-outcomes.js';
 import { fireSchedules } from './fire-schedules.js';
-import { readById } from './id-slices.js';
+import { readById } from './read-by-id.js';
 import { keepLimits } from './keep-limits.js';
 import { promoteDelayed } from './promote-delayed.js';
 import { type MaintenanceContext, type MaintenanceTask, reconcile, type TaskLoop } from './reconcile.js';

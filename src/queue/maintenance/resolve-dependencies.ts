@@ -16,7 +16,7 @@ import { whenDue } from '../model/target.js';
 import { transition } from '../model/transition.js';
 import { DependencyCheck, type DependencyFailure } from './check-dependencies.js';
 import { deadPerPass, DependencyGraph, type DependentJob, type Pending } from './dependency-graph.js';
-import { readById } from './id-slices.js';
+import { readById } from './read-by-id.js';
 import {
   bodiesPerRead,
   bytesOf,

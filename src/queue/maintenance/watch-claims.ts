@@ -2,7 +2,7 @@ import { toText } from '../../base/bytes.js';
 import { messageKey, sessionPrefix } from '../../base/keys.js';
 import type { KeyValue, StoreEvent } from '../../store/model/results.js';
 import type { QueueLayout } from '../model/keys.js';
-import { readById } from './id-slices.js';
+import { readById } from './read-by-id.js';
 import type { TaskLoop, ResyncIntervals } from './reconcile.js';
 
 const intervals: ResyncIntervals = { everyMs: 60_000, whileEmptyMs: 600_000 };

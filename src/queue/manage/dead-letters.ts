@@ -23,6 +23,7 @@ import { combineMoves, splitForTransactions } from '../model/batch.js';
 import type { QueueContext } from '../model/context.js';
 import { lanesOf, pinFloors, readFloors } from '../model/floors.js';
 import { checkGroupFilter, type GroupFilter, lenientScope } from '../model/group-filter.js';
+import { slicesById } from '../model/id-slices.js';
 import { ifReadable } from '../model/if-readable.js';
 import { type JobId, toJobId } from '../model/job-id.js';
 import { idIn } from '../model/lane.js';
@@ -33,7 +34,6 @@ import { type Dependency, freshRecord, satisfiedAtDeath } from '../model/records
 import type { JobTarget } from '../model/target.js';
 import { transition } from '../model/transition.js';
 import { type DeadLetter, type DeadLetterOf, letterIn } from '../read/dead-letter.js';
-import { slicesById } from '../read/slicer.js';
 import { BulkScan, reportCount } from './bulk-scan.js';
 import type { GroupScope } from './limits.js';
 

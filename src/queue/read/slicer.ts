@@ -6,6 +6,7 @@ import { readSliced, type Slice } from '../../store/read/read-sliced.js';
 import { readTogether } from '../../store/read/read-together.js';
 import type { Store } from '../../store/store.js';
 import { type Lanes, priorities, type QueueLayout } from '../model/keys.js';
+import { slicesById } from '../model/id-slices.js';
 import { ifReadable } from '../model/if-readable.js';
 import { floorIn, hex16, type Lane, revisionIn } from '../model/lane.js';
 
@@ -115,16 +116,6 @@ export class Slicer {
   #laneAt(start: string): Lane | undefined {
     return priorities.map((priority) => this.#lanes.lane(priority)).find((lane) => lane.prefix === start);
   }
-}
-
-/** Slices a prefix whose keys continue with a job's id. Named ids usually fall into one slice. */
-export function slicesById(start: string, count = 8): readonly KeyRange[] {
-  // The first byte of a generated id is uniform from 00 to 7f.
-  const bytes = Array.from({ length: count - 1 }, (_, i) => ((i + 1) * 0x80) / count);
-  return cutAt(
-    prefix(start),
-    bytes.map((byte) => start + byte.toString(16).padStart(2, '0')),
-  );
 }
 
 /**

@@ -1,5 +1,5 @@
 import { toText } from '../../../base/bytes.js';
-import { slicesById } from '../../../queue/read/slicer.js';
+import { slicesById } from '../../../queue/model/id-slices.js';
 import { get } from '../../../store/model/operations.js';
 import type { KeyValue } from '../../../store/model/results.js';
 import { readInBatches } from '../../../store/read/read-together.js';

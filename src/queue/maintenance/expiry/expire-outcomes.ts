@@ -4,7 +4,7 @@ import { compare, get, prefix, put, txn } from '../../../store/model/operations.
 import { type KeyValue, kvsOf } from '../../../store/model/results.js';
 import { readTogether } from '../../../store/read/read-together.js';
 import { decode, encode } from '../../model/records.js';
-import { slicesById } from '../id-slices.js';
+import { finestSlices } from '../read-by-id.js';
 import { type MaintenanceContext, reportRetry } from '../reconcile.js';
 import { type Age, olderBy, thinned, withRevision } from './ages.js';
 import { type CountedRange, RestartedLeases, runningMsOf, type Sweep } from './restarted-leases.js';
@@ -105,7 +105,7 @@ class Expiry {
     const { runtime, store } = client;
     const outcomes = [layout.results, layout.cancelled];
     const slices = layout.retained.flatMap((start) =>
-      (outcomes.includes(start) ? slicesById(store, start, outcomes.length) : [prefix(start)]).map(
+      (outcomes.includes(start) ? finestSlices(store, start, outcomes.length) : [prefix(start)]).map(
         (keys) => ({ start, keys }),
       ),
     );
