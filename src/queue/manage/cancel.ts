@@ -17,6 +17,7 @@ import {
   type WaitingLocation,
 } from '../model/location.js';
 import { transition } from '../model/transition.js';
+import { afterCancel } from './trailing-floors.js';
 
 interface CancelledJob {
   readonly state: 'waiting' | 'running';
@@ -43,6 +44,7 @@ export async function cancel(
           return false;
         });
         if (!isDone) return conflict;
+        if (isWaiting(location)) afterCancel(context, location);
         const group = isUnfinished(location) ? location.routing.group : undefined;
         return { state: location.state === 'running' ? 'running' : 'waiting', group };
       }),

@@ -5,10 +5,11 @@ import { chunks } from '../../base/collections.js';
 import { isConclaveError } from '../../base/errors.js';
 import { checkDuration } from '../../base/numbers.js';
 import { checkOptions, checkSignal, raceSignal } from '../../base/wait.js';
-import { compare, get, prefix, txn } from '../../store/model/operations.js';
+import { compare, get, prefix, txn, type TxnOp } from '../../store/model/operations.js';
 import type { GetResult, KeyValue } from '../../store/model/results.js';
 import { type ReadItem, ReadPacer } from '../../store/read/read-pacer.js';
 import { readInBatches } from '../../store/read/read-together.js';
+import { isSpaceExceeded } from '../../store/request/outcome.js';
 import { fastBackoff, isUnavailableOrUnknown, retry } from '../../store/request/retry.js';
 import { maxBatchOps } from '../../store/request/txn-limit.js';
 import { bytesPerTransaction, combineMoves, jobsPerTransaction, type Move } from '../model/batch.js';
@@ -32,6 +33,7 @@ import { bodyIn, decode, hasOwnFormat, type HeldRecord, type NewBody } from '../
 import { transition } from '../model/transition.js';
 import { GroupReader } from '../read/group-reader.js';
 import { BulkScan, reportCount } from './bulk-scan.js';
+import { TrailingFloor } from './trailing-floors.js';
 import type { GroupScope } from './limits.js';
 
 export interface ClearOptions extends GroupScope {
@@ -53,6 +55,8 @@ interface Removal {
   readonly isNextRun: boolean;
   readonly group: string | undefined;
   readonly move: Move;
+  /** Undefined for a pending next run. */
+  readonly from?: WaitingLocation;
 }
 
 /** The removal of a job whose body was not read. */
@@ -106,6 +110,8 @@ class Clearing {
   readonly #onGroup: (group: string) => void;
   /** A revision that etcd reached shortly before the next commit. */
   #recentRevision = 0n;
+  /** Undefined once etcd is over quota, because a move writes. */
+  #floor: TrailingFloor | undefined;
 
   constructor(context: QueueContext, options: CheckedOptions, onGroup: (group: string) => void) {
     const { group } = options;
@@ -116,6 +122,7 @@ class Clearing {
     this.#scan = new BulkScan(context.client.store, `${context.layout.title}: clear`);
     this.#options = options;
     this.#onGroup = onGroup;
+    this.#floor = new TrailingFloor(context);
   }
 
   /** Sends no write after the signal aborts. */
@@ -310,20 +317,26 @@ class Clearing {
     }
     if (!isWaiting(from) || (from.body?.enqueuedAt ?? 0) > this.#options.latest) return undefined;
     const move = transition(layout, { cause: 'clear', from, to: { kind: 'absent' } });
-    return { id, isNextRun, group: from.routing.group, move };
+    return { id, isNextRun, group: from.routing.group, move, from };
   }
 
   async #commit<Each extends Removal>(
     removals: readonly Each[],
   ): Promise<{ failed: readonly Each[]; isInDoubt: boolean }> {
     const { store, runtime, closing } = this.#context.client;
+    const first = removals[0]?.from;
+    // The ready jobs of one group are scattered among the jobs of other groups.
+    const isInOrder = first && !(this.#reader && first.state === 'ready');
+    const floorMove = isInOrder ? await this.#floor?.moveUpTo(first) : undefined;
     this.#options.signal?.throwIfAborted();
     this.hasSent = true;
     const then = removals.map(({ move }) => txn(move));
+    const withFloor = (): readonly TxnOp[] => (floorMove && this.#floor ? [...then, txn(floorMove)] : then);
     const request = { isRepeated: false };
-    const result = await retry(runtime, () => store.deduplicatedTxn({ then }), {
+    const result = await retry(runtime, () => store.deduplicatedTxn({ then: withFloor() }), {
       backoff: fastBackoff,
       shouldRetry: (error) => {
+        if (isSpaceExceeded(error)) this.#floor = undefined;
         request.isRepeated ||= isConclaveError(error, 'OUTCOME_UNKNOWN');
         return (
           request.isRepeated &&
