@@ -19,6 +19,7 @@ import { readFloors } from '../model/floors.js';
 import { ifReadable } from '../model/if-readable.js';
 import { hex16 } from '../model/lane.js';
 import { delayIn } from '../model/location.js';
+import { DelayedSlices } from './delayed-slices.js';
 import { type GroupLane, lanesIn, promoteAllWaiting, promoteWaiting } from './group-lanes.js';
 import { readEach } from './move-jobs.js';
 import type { TaskLoop, MaintenanceContext, TaskPass } from './reconcile.js';
@@ -54,6 +55,7 @@ export function checkGroups(loop: TaskLoop): TaskPass {
   let rotation = floors;
   let removeAt = -Infinity;
   const changes = new GroupWatch(loop);
+  const slices = new DelayedSlices(layout);
   let departureWatches: readonly (() => void)[] = [];
   const unwatchDepartures = (): void => {
     for (const cancel of departureWatches) cancel();
@@ -112,7 +114,7 @@ export function checkGroups(loop: TaskLoop): TaskPass {
       const checkedAt = runtime.now();
       if (idle.length > 0 && checkedAt < removeAt) checkedCounts = undefined;
       else if (idle.length > 0) {
-        const { unused, delayed } = await withoutDelayedJobs(context, idle, revision);
+        const { unused, delayed } = await withoutDelayedJobs(context, idle, { revision, slices });
         removeAt = checkedAt + pauseAfterReading(delayed);
         removed = await removeFloors(context, unused, { revision, delayed });
         if (removed < unused.length) checkedCounts = undefined;
@@ -137,24 +139,27 @@ async function checkSample(
 /**
  * Omits the groups that have delayed jobs: an older release cannot promote a job whose floor is missing.
  *
+ * @param slices the boundaries that earlier calls have left, so that only the first call visits all jobs at once
  * @returns the other lanes, and the number of delayed jobs that it has read
  */
 async function withoutDelayedJobs(
   { client, layout, signal }: MaintenanceContext,
   lanes: readonly GroupLane[],
-  revision: bigint,
+  { revision, slices }: { readonly revision: bigint; readonly slices: DelayedSlices },
 ): Promise<{ readonly unused: readonly GroupLane[]; readonly delayed: number }> {
   const groups = new Set<string | undefined>();
   let delayed = 0;
-  for await (const page of scan(client.store, prefix(layout.delayed), {
-    pageSize: 1_000,
-    revision,
-    signal,
-  })) {
-    delayed += page.length;
-    for (const delay of page.map((kv) => delayIn(layout, kv))) {
-      if (!delay) return { unused: [], delayed }; // The record was written by a release that does not store the group.
-      groups.add(delay.group);
+  const pageSize = 1_000;
+  slices.forgetCompacted(client.runtime.wallNow());
+  for (const slice of slices.of(layout.delayed, `${layout.delayed}g`)) {
+    for await (const page of scan(client.store, slice, { pageSize, revision, signal })) {
+      delayed += page.length;
+      const last = page[pageSize - 1];
+      if (last) slices.splitAt(toText(last.key));
+      for (const delay of page.map((kv) => delayIn(layout, kv))) {
+        if (!delay) return { unused: [], delayed }; // The record was written by a release that does not store the group.
+        groups.add(delay.group);
+      }
     }
   }
   return { unused: lanes.filter(({ group }) => !groups.has(group)), delayed };

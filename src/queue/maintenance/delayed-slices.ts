@@ -1,9 +1,12 @@
 import { type KeyRange, range } from '../../store/model/operations.js';
+import type { QueueLayout } from '../model/keys.js';
 
 /** The average number of keys in a slice. It is prime, so that jobs with alternating delays are all sampled. */
 export const keysPerSlice = 127;
 /** Enough for two million jobs, in about 2 MB. */
 const maxBoundaries = 16_384;
+/** How long etcd is expected to keep a deleted key before a compaction removes it. */
+const historyMs = 3_600_000;
 
 /**
  * Divides ranges of `delayed` into slices with few keys, because etcd applies no write while it visits one range.
@@ -13,7 +16,12 @@ const maxBoundaries = 16_384;
 export class DelayedSlices {
   /** In key order. */
   readonly #boundaries: string[] = [];
+  readonly #layout: QueueLayout;
   #sampled = 0;
+
+  constructor(layout: QueueLayout) {
+    this.#layout = layout;
+  }
 
   /** Must be called once for each key. */
   sample(key: string): void {
@@ -27,8 +35,8 @@ export class DelayedSlices {
     if (this.#boundaries.length > maxBoundaries) this.#boundaries.shift();
   }
 
-  forgetUpTo(key: string): void {
-    this.#boundaries.splice(0, this.#countUpTo(key));
+  forgetCompacted(now: number): void {
+    this.#boundaries.splice(0, this.#countUpTo(this.#layout.delayedBefore(now - historyMs)));
   }
 
   /** Returns consecutive ranges that cover the keys from `start` to `end`, which is excluded. */

@@ -34,8 +34,6 @@ const aheadMs = 10_000;
 const behindMs = 60_000;
 /** How often to search from the beginning. */
 const resyncMs = 600_000;
-/** How long etcd is expected to keep a deleted key before a compaction removes it. */
-const historyMs = 3_600_000;
 const pageSize = 1_000;
 /** The clock skew that is not corrected. */
 const toleranceMs = 1_000;
@@ -78,7 +76,7 @@ class DelayedPromotion {
   #aheadMs = aheadMs;
   #searchedBackAt = -Infinity;
   #resyncedAt = -Infinity;
-  readonly #slices = new DelayedSlices();
+  readonly #slices: DelayedSlices;
   /** The revision after which the watch reports jobs. */
   #watchedFrom: bigint | undefined;
   /** The revision up to which the watch has reported all jobs. */
@@ -88,6 +86,7 @@ class DelayedPromotion {
 
   constructor(loop: TaskLoop, stalls?: StallDetector) {
     this.#loop = loop;
+    this.#slices = new DelayedSlices(loop.context.layout);
     this.#stalls = stalls;
   }
 
@@ -189,7 +188,7 @@ class DelayedPromotion {
   /** Most passes start where the last one ended, because etcd also visits the keys of promoted jobs. */
   #startOfSearch(now: number): number {
     if (now - this.#resyncedAt >= resyncMs || now < this.#searchedBackAt) {
-      this.#slices.forgetUpTo(this.#loop.context.layout.delayedBefore(now - historyMs));
+      this.#slices.forgetCompacted(now);
       this.#resyncedAt = now;
       this.#searchedBackAt = now;
       return 0;
