@@ -51,3 +51,24 @@ export function weakMemo<Key extends object, Value>(create: (key: Key) => Value)
     return values.get(key) as Value;
   };
 }
+
+/** A cache that keeps the entries that were set most recently. */
+export class RecentMap<Value> {
+  readonly #capacity: number;
+  readonly #entries = new Map<string, Value>();
+
+  constructor(capacity: number) {
+    this.#capacity = capacity;
+  }
+
+  get(key: string): Value | undefined {
+    return this.#entries.get(key);
+  }
+
+  /** @param value undefined deletes the entry */
+  set(key: string, value: Value | undefined): void {
+    this.#entries.delete(key);
+    if (value !== undefined) this.#entries.set(key, value);
+    if (this.#entries.size > this.#capacity) this.#entries.delete(this.#entries.keys().next().value ?? key);
+  }
+}

@@ -4,7 +4,7 @@
  * compaction. The proof therefore starts at the floors, which the producer reads or remembers.
  */
 import { toText } from '../../base/bytes.js';
-import { weakMemo } from '../../base/collections.js';
+import { RecentMap, weakMemo } from '../../base/collections.js';
 import type { ClientContext } from '../../core/context/client-context.js';
 import { compare, type Compare, range } from '../../store/model/operations.js';
 import type { KeyValue } from '../../store/model/results.js';
@@ -19,7 +19,6 @@ export interface LaneFloor {
 
 /** The first job of a dense backlog is in the first step. The others find jobs that are further apart. */
 const backlogSteps = [1n, 16n, 256n].map((factor) => factor * (maxGroupFloorLag + 2n));
-const maxRememberedGroups = 1_000;
 
 /** Returns the floors of a group in key order. @param kvs may include other floors */
 export function floorsOfGroup(lanes: Lanes, kvs: readonly KeyValue[]): readonly LaneFloor[] {
@@ -61,21 +60,10 @@ export function noneWaiting(
   ];
 }
 
-/** The floors of the groups that a client last found idle, so that their next job needs no read. */
-export class IdleGroups {
-  static readonly of: (client: ClientContext) => IdleGroups = weakMemo(() => new IdleGroups());
-
-  /** By the key of the floor, and ordered by time. */
-  readonly #floors = new Map<string, bigint>();
-
-  floorOf({ floorKey }: Lane): bigint | undefined {
-    return this.#floors.get(floorKey);
-  }
-
-  /** @param floor undefined unless the group was idle, and this lane was its only one */
-  record({ floorKey }: Lane, floor: bigint | undefined): void {
-    this.#floors.delete(floorKey);
-    if (floor !== undefined) this.#floors.set(floorKey, floor);
-    if (this.#floors.size > maxRememberedGroups) this.#floors.delete(this.#floors.keys().next().value ?? '');
-  }
-}
+/**
+ * Returns the floors of the groups that a client last found idle and with a single lane, by the key of the floor. Their
+ * next job needs no read.
+ */
+export const idleFloorsOf: (client: ClientContext) => RecentMap<bigint> = weakMemo(
+  () => new RecentMap(1_000),
+);

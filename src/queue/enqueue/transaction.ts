@@ -25,7 +25,7 @@ import { type KnownJobState, knownStateIn, knownStateReads } from '../model/loca
 import { type JobBatch, jobsOf, type PreparedJob, withoutDuplicates } from '../model/prepare-job.js';
 import { type JobTarget, whenDue } from '../model/target.js';
 import { transition } from '../model/transition.js';
-import { floorsOfGroup, IdleGroups, type LaneFloor, noneWaiting } from './idle-groups.js';
+import { floorsOfGroup, idleFloorsOf, type LaneFloor, noneWaiting } from './idle-groups.js';
 import { type EnqueueStrategy, isPlain, type RevisionSource } from './strategy.js';
 
 /** What happened to one job. */
@@ -209,7 +209,7 @@ export class EnqueueTransaction<Batch extends JobBatch> {
     const { client, layout } = this.#context;
     if (this.#seen) return floorsOfGroup(layout.group(group), this.#seen.kvs);
     const lane = firstLaneOf(layout, body);
-    const floor = IdleGroups.of(client).floorOf(lane);
+    const floor = idleFloorsOf(client).get(lane.floorKey);
     return floor === undefined ? undefined : [{ lane, floor }];
   }
 
@@ -228,7 +228,7 @@ export class EnqueueTransaction<Batch extends JobBatch> {
       entered.push(lane);
       if (targets[i]?.kind !== 'lane' || !targets[i].ifNoneWaiting) return;
       entered.push(layout.ready.lane(body.priority));
-      const floor = IdleGroups.of(client).floorOf(lane) ?? revision;
+      const floor = idleFloorsOf(client).get(lane.floorKey) ?? revision;
       if (floor < revision) bounds.set(lane.prefix, floor + 1n);
     });
     const lanes = distinctLanes(entered);
@@ -327,12 +327,12 @@ export class EnqueueTransaction<Batch extends JobBatch> {
     const isOnlyLane = floors.every((each) => each.lane.priority === lane.priority);
     // The transaction has created a missing floor.
     const floor = floors[0]?.floor ?? this.#seen.revision - 1n;
-    IdleGroups.of(client).record(lane, isOnlyLane ? floor : undefined);
+    idleFloorsOf(client).set(lane.floorKey, isOnlyLane ? floor : undefined);
   }
 
   #recordBusy({ body }: PreparedJob, group: string): void {
     const { client, layout } = this.#context;
-    IdleGroups.of(client).record(firstLaneOf(layout, body), undefined);
+    idleFloorsOf(client).set(firstLaneOf(layout, body).floorKey, undefined);
     this.#strategy.onBusy(group);
   }
 }

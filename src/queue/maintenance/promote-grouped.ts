@@ -1,5 +1,5 @@
 import { toText } from '../../base/bytes.js';
-import { chunks, weakMemo } from '../../base/collections.js';
+import { RecentMap, chunks, weakMemo } from '../../base/collections.js';
 import { isConclaveError } from '../../base/errors.js';
 import { LinkedList } from '../../base/linked-list.js';
 import { raceSignal } from '../../base/wait.js';
@@ -55,8 +55,8 @@ export class GroupPromotion {
   readonly defaults: GroupDefaults;
   readonly #context: QueueContext;
   readonly #queues: Map<string, PendingFills>;
-  /** The searches that no check is using, by group, with the least recently used first. */
-  readonly #searches = new Map<string, Search>();
+  /** The searches that no check is using, by group. */
+  readonly #searches = new RecentMap<Search>(maxSearches);
 
   constructor(context: QueueContext, { groupConcurrency, groupRate, strictGroupOrder }: GroupDefaults) {
     this.#context = context;
@@ -184,7 +184,7 @@ export class GroupPromotion {
     if (!fills.due.has(key)) {
       fills.latest.delete(key);
       // A producer mostly finds the group full, and then needs no search.
-      if (search && this.isWorker) this.#keepSearch(group, search);
+      if (search && this.isWorker) this.#searches.set(group, search);
     }
     if (fills.latest.size === 0) this.#queues.delete(layout.prefix);
     return search;
@@ -192,15 +192,9 @@ export class GroupPromotion {
 
   #takeSearch(group: string): Search | undefined {
     const search = this.#searches.get(group);
-    this.#searches.delete(group);
+    this.#searches.set(group, undefined);
     search?.narrow();
     return search;
-  }
-
-  #keepSearch(group: string, search: Search): void {
-    this.#searches.set(group, search);
-    const [oldest = group] = this.#searches.keys();
-    if (this.#searches.size > maxSearches) this.#searches.delete(oldest);
   }
 
   #fill(request: Omit<FillRequest, 'defaults' | 'isWorker'>): Promise<void> {

@@ -1,56 +1,56 @@
-import { toBytes } from '../../base/bytes.js';
-import { weakMemo } from '../../base/collections.js';
+import { toText } from '../../base/bytes.js';
+import { RecentMap, weakMemo } from '../../base/collections.js';
 import type { ClientContext } from '../../core/context/client-context.js';
-import { get, type GetOp, prefix } from '../../store/model/operations.js';
-import type { GetResult } from '../../store/model/results.js';
+import { compare, get, type Op, prefix, txn } from '../../store/model/operations.js';
+import type { GetResult, OpResult, TxnResult } from '../../store/model/results.js';
 import type { QueueContext } from '../model/context.js';
 import { ifReadable } from '../model/if-readable.js';
-import { floorIn, hex16 } from '../model/lane.js';
+import { floorIn, hex16, revisionIn } from '../model/lane.js';
 
-/** The floors that the latest checks have read, by key, with the least recently read first. */
-const floorsOf = weakMemo<ClientContext, Map<string, bigint>>(() => new Map());
-const maxFloors = 1_000;
+/** The floors that the latest checks have read, by key. */
+const floorsOf = weakMemo<ClientContext, RecentMap<bigint>>(() => new RecentMap(1_000));
+/** A burst usually starts with the job that found its group idle. These distances from that job are compared. */
+const burstSteps = [4n, 32n] as const;
 
 export interface IdleGroupCheck {
-  readonly reads: readonly GetOp[];
-  /** Decides from the results of `reads`. False if they leave a doubt. */
-  readonly isIdle: (results: readonly GetResult[]) => boolean;
+  readonly ops: readonly Op[];
+  /** Decides from the results of `ops`. False if they leave a doubt. */
+  readonly isIdle: (results: readonly OpResult[]) => boolean;
 }
 
 /**
  * Prepares the reads with which a settlement finds that its group has no waiting job or limit key, and so needs no
- * fill. They skip the job's lane up to its last known floor, because etcd would visit the deleted key of every job
- * that has waited there.
+ * fill. etcd applies no other write meanwhile, so the job's lane is counted only from its floor, and only if no burst
+ * has followed the job. An unknown floor is assumed to have been created with the job.
  */
 export function idleGroupCheck(
   { client, layout }: QueueContext,
-  group: string,
-  priority: number,
-): IdleGroupCheck {
-  const floors = floorsOf(client);
+  {
+    group,
+    priority,
+    readyKey,
+  }: { readonly group: string; readonly priority: number; readonly readyKey: string },
+): IdleGroupCheck | undefined {
   const lanes = layout.group(group);
   const lane = lanes.lane(priority);
-  const all = prefix(lanes.prefix);
-  const assumed = floors.get(lane.floorKey);
-  const jobs =
-    assumed === undefined
-      ? [all]
-      : [
-          { ...all, end: toBytes(lane.prefix) },
-          { ...all, key: toBytes(lane.prefix + hex16(assumed)) },
-        ];
-  const counts = [...jobs, prefix(layout.limitsOf(group))].map((keys) => get(keys, { countOnly: true }));
+  const enqueuedAt = ifReadable(() => revisionIn(layout.ready.lane(priority), readyKey));
+  if (!enqueuedAt) return undefined;
+  const floor = floorsOf(client).get(lane.floorKey) ?? enqueuedAt - 1n;
+  const start = floor > enqueuedAt ? floor : enqueuedAt;
+  const [near, far] = [start + burstSteps[0], start + burstSteps[1]];
+  // Unlike a comparison, a count also sees a job that the settlement itself returns to the lane.
+  const count = txn({
+    if: [compare.value(lane.floorKey, '=', hex16(floor)), lane.isEmpty(floor, near), lane.isEmpty(near, far)],
+    then: [lane.readAny(floor), get(prefix(layout.limitsOf(group)), { countOnly: true })],
+  });
   return {
-    reads: [get(lane.floorKey), ...counts],
-    isIdle: ([stored, ...counted]) => {
-      const kv = stored?.kvs[0];
-      const floor = (kv && ifReadable(() => floorIn(kv))) ?? 0n;
-      floors.delete(lane.floorKey);
-      floors.set(lane.floorKey, floor);
-      const [oldest = lane.floorKey] = floors.keys();
-      if (floors.size > maxFloors) floors.delete(oldest);
-      // A floor that was restored or created again can be lower.
-      return floor >= (assumed ?? 0n) && counted.every(({ count }) => count === 0);
+    ops: [get(prefix(lanes.floors)), count],
+    isIdle: (results) => {
+      const [{ kvs: floors }, { succeeded, responses }] = results as [GetResult, TxnResult];
+      const own = floors.find(({ key }) => toText(key) === lane.floorKey);
+      floorsOf(client).set(lane.floorKey, own && ifReadable(() => floorIn(own)));
+      const isEmpty = (responses as readonly GetResult[]).every((each) => each.count === 0);
+      return floors.length === 1 && succeeded && isEmpty;
     },
   };
 }

@@ -181,3 +181,33 @@ it.each([0, 5])('a job of priority %i does not visit the finished jobs of its gr
   expect(largestVisit(requests).keys).toBeLessThanOrEqual(34 * 2);
   expect(await queue.inspect()).toMatchObject({ ready: 1, grouped: 0 });
 });
+
+it.each([
+  { where: 'below the assumed floor', priority: 5 },
+  { where: 'in another lane', priority: 4 },
+])('a settlement fills its slot with a job that waits $where #idle-check-waiting', async ({ priority }) => {
+  await using world = await World.open();
+  const [queue, stale] = [(await world.client()).queue('q'), (await world.client()).queue('q')];
+  if (priority === 5) await findIdle(stale, 5);
+  for (let i = 0; i < 3; i++) await queue.enqueue('advances the revision', { delayMs: 60_000 });
+  await queue.enqueue('first', { group: 'ann', priority: 5 });
+  const delivery = await (await world.client()).queue('q').receive();
+  await stale.enqueue('second', { group: 'ann', priority });
+  await world.settle();
+
+  await delivery.ack();
+  await world.settle();
+
+  expect(await queue.inspect()).toMatchObject({ ready: 1, grouped: 0 });
+});
+
+it('the settlement of the first job of a burst visits only the start of the burst', async () => {
+  await using world = await World.open({ trace: false });
+  const queue = (await world.client()).queue('q');
+  for (let i = 0; i < 100; i++) await queue.enqueueAll(jobsOfAnn(10));
+  const delivery = await queue.receive();
+
+  const requests = await visitsDuring(world, () => delivery.ack());
+
+  expect(largestVisit(requests.filter(({ isWrite }) => isWrite)).keys).toBeLessThanOrEqual(4 * 10);
+});
