@@ -2,10 +2,16 @@
 import { createHash } from 'node:crypto';
 import type { Queue } from '../../src/index.js';
 import { World } from '../../src/testing/index.js';
+import { isFullSize } from '../support/full-size.js';
 
 export const queueName = 'large';
 /** The two sizes that are compared. */
-export const sizes = [300, 3_000] as const;
+export const sizes: readonly [number, number] = isFullSize ? [1_000, 10_000] : [300, 3_000];
+/**
+ * The most keys of a lane that a search covers in one step, or that lie between the floor and the first job. They
+ * can exceed the smaller queue, but do not depend on the size, as the full size shows.
+ */
+export const maxKeysAtHead = 3_000;
 /** Small batches give the keys many revisions, as in production. */
 const jobsPerBatch = 20;
 const day = 86_400_000;
@@ -63,6 +69,16 @@ const backlogs: Readonly<Record<string, (filling: Filling) => Promise<readonly s
     await Promise.all(ids.map((id) => queue.cancel(id)));
     return ids;
   },
+  cleared: async ({ queue, enqueue }) => {
+    const ids = await enqueue();
+    await queue.clear();
+    return ids;
+  },
+  'cleared from one group': async ({ queue, enqueue }) => {
+    const ids = await enqueue(() => ({ group: 'g' }));
+    await queue.clear();
+    return ids;
+  },
 };
 
 export const backlogStates: readonly string[] = Object.keys(backlogs);
@@ -97,4 +113,15 @@ export async function fill(world: World, { state, ids, size }: Backlog): Promise
   return filled;
 }
 
-export const openWorld = (): Promise<World> => World.open({ members: 1, trace: false });
+/** Opens a world whose generated ids are evenly spread, as in production, instead of consecutive. */
+export async function openWorld(): Promise<World> {
+  const world = await World.open({ members: 1, trace: false });
+  const peer = world.peer.bind(world);
+  world.peer = (settings) => {
+    const created = peer(settings);
+    const id = created.runtime.id.bind(created.runtime);
+    created.runtime.id = () => createHash('md5').update(`${id()}`).digest().readBigUInt64BE() >> 1n;
+    return created;
+  };
+  return world;
+}

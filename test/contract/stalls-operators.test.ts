@@ -1,5 +1,4 @@
 // What the dashboard and the CLI make etcd visit, in two queues whose sizes are ten times apart.
-import { createHash } from 'node:crypto';
 import { expect, it, vi } from 'vitest';
 import { commands, findCommand } from '../../src/cli/commands.js';
 import { Failure } from '../../src/cli/failure.js';
@@ -10,7 +9,7 @@ import type { Conclave } from '../../src/index.js';
 import type { World } from '../../src/testing/index.js';
 import { isFullSize } from '../support/full-size.js';
 import { type Visit, type VisitingRequest, visitsDuring } from '../support/visits.js';
-import { type Backlog, backlogStates, fill, openWorld, queueName, sizes } from './backlogs.js';
+import { type Backlog, backlogStates, fill, maxKeysAtHead, openWorld, queueName, sizes } from './backlogs.js';
 
 const queuePrefix = `conclave/queue/${queueName}/`;
 const thing = { namespace: 'conclave', kind: 'queue', name: queueName } as const;
@@ -44,12 +43,11 @@ const exemptions: Readonly<Record<string, (stall: Stall) => boolean>> = {
     keyedById.includes(area) && (ids === 'named' || area === 'held'),
   'the jobs that wait for a slot are stored by the name of their group': ({ area }) => area === 'group',
   'jobs that are due at about the same time fall into one slice': ({ area }) => area === 'delayed',
-  'jobs that became due together are ready at about the same revision': ({ area, state }) =>
-    area === 'ready' && state === 'completed after a delay',
-  'a scan of all waiting or dead jobs starts with one range': ({ area, operation }) =>
-    ['ready', 'dead'].includes(area) && /^queue (dead|clear|drain) |--all|\* all/.test(operation),
-  'an enqueue into an idle group compares the deleted keys of its lane': ({ area, operation, state }) =>
-    area === 'write' && state === 'completed in one group' && operation === onQueue('push value --group g'),
+  'a lane is read from its floor, which lags by a few claims or cancellations': ({ area, keys, state }) =>
+    area === 'ready' ? keys <= maxKeysAtHead : area === 'write' && state === 'cancelled' && keys <= 300,
+  'retryAll and dropAll start with one range': ({ area, operation }) =>
+    area === 'dead' && /--all|\* all/.test(operation),
+  'retryAll adds its jobs at a few revisions': ({ area, state }) => area === 'ready' && state === 'dead',
 };
 
 /** `ID` stands for the id of a job. The commands that remove jobs come last. */
@@ -136,19 +134,10 @@ async function runCommand(world: World, client: Conclave, line: string): Promise
   });
 }
 
-/** The ids of a `World` are consecutive, whereas slices rely on generated ids being random. */
-async function fillWithRandomIds(world: World, backlog: Backlog): Promise<readonly string[]> {
-  const client = await world.client();
-  let count = 0;
-  client.store.runtime.id = () => createHash('md5').update(`${count++}`).digest().readBigUInt64BE() >> 1n;
-  using _ = vi.spyOn(world, 'client').mockResolvedValue(client);
-  return await fill(world, backlog);
-}
-
 /** Fills a queue and runs every operation on it. Returns the requests of each. */
 async function measure(backlog: Backlog): Promise<ReadonlyMap<string, readonly VisitingRequest[]>> {
   await using world = await openWorld();
-  const ids = await fillWithRandomIds(world, backlog);
+  const ids = await fill(world, backlog);
   const [id = '', otherId = ''] = ids.slice(ids.length / 2);
   const client = await world.client();
   const measured = new Map<string, readonly VisitingRequest[]>();

@@ -1,15 +1,11 @@
 // Runs workers and maintenance beside a backlog of two sizes. In the larger queue, a write or one range of a read may
 // visit twice as many keys, plus 100.
-//
-// The reads of `active`, `job`, `dead`, `result` and `cancelled` meet that bound only at these sizes. They have 40 to
-// 120 slices, however many keys there are, because etcd does not report how many deleted keys it visits.
-import { createHash } from 'node:crypto';
 import { expect, it } from 'vitest';
 import type { Conclave, Queue, QueueOptions, WorkOptions } from '../../src/index.js';
 import type { World } from '../../src/testing/index.js';
 import { isFullSize } from '../support/full-size.js';
 import { largestVisit, type Visit, visitsDuring } from '../support/visits.js';
-import { type Backlog, backlogStates, fill, openWorld, queueName, sizes } from './backlogs.js';
+import { type Backlog, backlogStates, fill, maxKeysAtHead, openWorld, queueName, sizes } from './backlogs.js';
 
 const minute = 60_000;
 const day = 86_400_000;
@@ -33,21 +29,21 @@ const exemptions: readonly Exemption[] = [
     reason: 'Callers choose the names of groups.',
   },
   {
+    stalls: /: read (active|job|dead|result|cancelled)$/,
+    upTo: sizes[1] / 25,
+    reason:
+      'Generated ids have a fixed number of slices, because etcd does not report the deleted keys that it visits.',
+  },
+  {
     stalls: /^(ready|in a group each), .*: read ready$|^in one group, .*: read group$/,
     upTo: 1_400,
     reason: 'A first search covers 64 revisions of a lane, which is more than the smaller backlog has.',
   },
   {
     stalls: /moving the floor: (read|write) ready$/,
+    upTo: maxKeysAtHead,
     reason:
-      'Searches and claims visit the deleted keys above the floor until a claim moves it, as one in 128 does. ' +
-      'Those are the latest claimed jobs, and all jobs that were canceled or cleared since.',
-  },
-  {
-    stalls: /^in one group, .*moving the floor: write group$|^completed in one group, .*groups: write group$/,
-    reason:
-      'The settlement of a job that found its group idle counts the jobs that have arrived since, to save two ' +
-      'reads. The first one of a process in a group does not know the floor, and also visits the deleted keys.',
+      'Searches and claims visit the jobs that were claimed since the floor last moved, which it does at random.',
   },
   {
     stalls: /untilEmpty: read /,
@@ -55,7 +51,7 @@ const exemptions: readonly Exemption[] = [
   },
   {
     stalls: /removing an idle group: read delayed$/,
-    reason: 'A group keeps its floor while it has a delayed job, and only the records name their groups.',
+    reason: 'Only the records of delayed jobs name their groups, and the first read of them knows no slices.',
   },
   {
     stalls: /^completed after a delay, .*(starting maintenance|polling|resyncs): read delayed$/,
@@ -219,21 +215,9 @@ function areaOf({ from }: Visit): string {
   return from.replace(`conclave/queue/${queueName}/`, '').split('/')[0]!;
 }
 
-/** Generated ids are consecutive in a `World`, and evenly spread in production. */
-function spreadIds(world: World): void {
-  const peer = world.peer.bind(world);
-  world.peer = (settings) => {
-    const created = peer(settings);
-    const id = created.runtime.id.bind(created.runtime);
-    created.runtime.id = () => createHash('md5').update(`${id()}`).digest().readBigUInt64BE() >> 1n;
-    return created;
-  };
-}
-
 /** Returns the most keys that one write, or one range of a read, has visited, by `activity: read|write area`. */
 async function measure(backlog: Backlog): Promise<ReadonlyMap<string, number>> {
   await using world = await openWorld();
-  spreadIds(world);
   await fill(world, backlog);
   await world.advance(2 * minute);
   const operator = await world.client();
