@@ -34,7 +34,7 @@ describe('jobs for 40 busy groups', () => {
     ['in one call', all, false],
     ['in concurrent calls', each, false],
     ['that are paused', all, true],
-  ])('take three requests: %s', async (_, enqueue, arePaused) => {
+  ])('take four requests, with the read of their floors: %s', async (_, enqueue, arePaused) => {
     await using world = await World.open();
     const { client, queue, requests } = open(world);
     for (const { group } of arePaused ? jobs(0) : []) await world.run(queue.pause({ group }));
@@ -45,7 +45,7 @@ describe('jobs for 40 busy groups', () => {
     await world.run<unknown>(enqueue(queue));
     await world.advance(100);
 
-    expect(requests() - before).toBe(3);
+    expect(requests() - before).toBe(4);
     await world.run(client.close());
   });
 
