@@ -194,12 +194,13 @@ export class EnqueueTransaction<Batch extends JobBatch> {
       groups.add(group);
       const floors = this.#floorsOf(job, group);
       if (!floors) return undefined;
-      if (floors.length > client.store.txnLimit.scale(maxLanesOfIdleGroup)) targets.push(to);
-      else
-        targets.push({
-          ...to,
-          ifNoneWaiting: noneWaiting(layout.group(group), floors, { wasIdle: !this.#seen }),
-        });
+      if (floors.length > client.store.txnLimit.scale(maxLanesOfIdleGroup)) {
+        this.#strategy.onBusy(group); // so that its next jobs need no read
+        targets.push(to);
+        continue;
+      }
+      const ifNoneWaiting = noneWaiting(layout.group(group), floors, { wasIdle: !this.#seen });
+      targets.push({ ...to, ifNoneWaiting });
     }
     return targets;
   }

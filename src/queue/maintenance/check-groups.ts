@@ -22,6 +22,7 @@ import { delayIn } from '../model/location.js';
 import { DelayedSlices } from './delayed-slices.js';
 import { type GroupLane, lanesIn, promoteAllWaiting, promoteWaiting } from './group-lanes.js';
 import { readEach } from './move-jobs.js';
+import { finestSlices } from './read-by-id.js';
 import type { TaskLoop, MaintenanceContext, TaskPass } from './reconcile.js';
 import { GroupWatch } from './watch-groups.js';
 
@@ -61,7 +62,7 @@ export function checkGroups(loop: TaskLoop): TaskPass {
     for (const cancel of departureWatches) cancel();
     departureWatches = [];
   };
-  // A job that leaves its state may leave a slot or a floor behind. Counting the jobs would visit all of them.
+  // A job that leaves its state may leave a slot or a floor behind. Counting each state would visit its jobs at once.
   const watchNextDeparture = (startRevision: bigint): void => {
     if (departureWatches.length > 0) return;
     departureWatches = [layout.delayed, layout.grouped, layout.ready.prefix, layout.active].map((start) =>
@@ -99,7 +100,9 @@ export function checkGroups(loop: TaskLoop): TaskPass {
       return;
     }
     rotation = last && sample.more ? { ...floors, key: Buffer.concat([last.key, Buffer.of(0)]) } : floors;
-    const reads = [layout.groups, layout.slots].map((start) => get(prefix(start), { countOnly: true }));
+    // The bodies show an arrival whose watch event was lost.
+    const counted = [prefix(layout.groups), prefix(layout.slots), ...finestSlices(store, layout.jobs, 2)];
+    const reads = counted.map((keys) => get(keys, { countOnly: true }));
     const { revision, results } = await readTogether(store, reads, { signal });
     const counts = results.map(({ count }) => count);
     const [lanes = 0] = counts;

@@ -113,7 +113,7 @@ class DelayedPromotion {
     const horizon = this.#slices.endOfFirst(end, ahead);
     this.#loop.wakeAt(layout.dueIn(horizon));
     const slices = this.#slices.of(layout.delayedBefore(start), end);
-    const first = slices.slice(0, maxBatchOps);
+    const first = slices.slice(0, client.store.txnLimit.scale(maxBatchOps)); // a nested read would block writes
     const reads = [
       get(range(end, horizon), { limit: 1, keysOnly: true }),
       ...first.map((slice) => get(slice, { limit: Math.floor(pageSize / first.length) })),

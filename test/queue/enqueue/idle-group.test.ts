@@ -211,3 +211,15 @@ it('the settlement of the first job of a burst visits only the start of the burs
 
   expect(largestVisit(requests.filter(({ isWrite }) => isWrite)).keys).toBeLessThanOrEqual(4 * 10);
 });
+
+it('a busy group with many priorities needs no read before each job', async () => {
+  await using world = await World.open();
+  const queue = (await world.client()).queue('q');
+  await queue.enqueueAll([0, 1, 2, 3, 4].map((priority) => ({ value: 1, group: 'ann', priority })));
+  await queue.enqueue('reads the floors', { group: 'ann' });
+  await world.settle();
+
+  const [first] = await visitsDuring(world, () => queue.enqueue('next', { group: 'ann' }));
+
+  expect(first).toMatchObject({ isWrite: true });
+});

@@ -134,3 +134,31 @@ function textual(_: string, value: unknown): unknown {
   if (value instanceof Uint8Array) return Buffer.from(value).toString();
   return typeof value === 'bigint' ? String(value) : value;
 }
+
+it('a job whose producer crashed gets a free slot within a minute, even if its watch event is lost', async () => {
+  await using world = await World.open({ trace: false });
+  const worker = await world.client();
+  const listen = worker.store.listen.bind(worker.store);
+  let losesEvents = false;
+  worker.store.listen = (target, options, listener) =>
+    listen(target, options, {
+      ...listener,
+      events: (...args) => (losesEvents ? undefined : listener.events(...args)),
+    });
+  const producer = await world.client();
+  const queue = producer.queue('q');
+  for (let i = 0; i < 100; i++) await queue.enqueue(i, { group: `g${i}`, delayMs: 86_400_000 });
+  await queue.enqueue('running', { group: 'last' });
+  await world.run(worker.queue('q', { groupConcurrency: 2 }).receive());
+  await world.advance(185_000);
+
+  losesEvents = true;
+  world.latency(producer, { requestMs: 5, replyMs: 5 });
+  await world.run(queue.enqueue('waiting', { group: 'last', id: 'waiting' }));
+  world.crash(producer);
+  await world.advance(100);
+  losesEvents = false;
+  await world.advance(61_000);
+
+  expect(await worker.queue('q').get('waiting')).toMatchObject({ state: 'ready' });
+});
