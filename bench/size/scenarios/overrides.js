@@ -4,7 +4,7 @@ import { listOf, repeat, startWorker } from '../scenario.js';
 const limits = { concurrency: 2, rate: { max: 5, perMs: 60_000 } };
 
 /** Each tenant has its own limits and one job. */
-export async function run({ connect, phase, until }, size) {
+export async function run({ connect, phase, sleep, until }, size) {
   const queue = (await connect()).queue('q');
 
   await phase('set', () => repeat(size, (i) => queue.setLimits({ group: `tenant-${i}`, ...limits })));
@@ -22,6 +22,7 @@ export async function run({ connect, phase, until }, size) {
     await until(() => started.handled === size + 3);
     return started;
   });
+  await sleep(1_000); // The first pass of maintenance may still be removing the floors of idle groups.
   await phase('change one', async () => {
     await queue.setLimits({ group: 'slow', ...limits });
     await until(() => worker.handled === size + 4);
