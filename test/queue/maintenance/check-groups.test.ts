@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { type Conclave, prefix, type Queue } from '../../../src/index.js';
 import { World } from '../../../src/testing/index.js';
+import { openWorld } from '../../contract/backlogs.js';
 import { largestVisit, visitsDuring } from '../../support/visits.js';
 import { isForgetting } from '../requests.js';
 
@@ -117,7 +118,7 @@ it('a slot is freed within a minute if another application deletes its job, amon
 });
 
 it('a backlog that arrives far above the floor of a full group is not visited by every check', async () => {
-  await using world = await World.open({ trace: false });
+  await using world = await openWorld();
   await startMaintainer(world);
   const queue = (await world.client()).queue('q');
   await queue.enqueue('first', { group: 'g' });
