@@ -20,7 +20,9 @@ const cancelsOf = weakMemo<ClientContext, { count: number }>(() => ({ count: 0 }
 /** Occasionally moves the floors of a canceled job's queue or group, in the background. */
 export function afterCancel({ client, layout }: QueueContext, { state, routing }: WaitingLocation): void {
   if (state !== 'ready' && state !== 'grouped') return;
-  if (++cancelsOf(client).count % cancelsPerMove !== 0) return;
+  const cancels = cancelsOf(client);
+  cancels.count++;
+  if (cancels.count % cancelsPerMove !== 0) return;
   const lanes = state === 'ready' ? layout.ready : layout.group(routing.group ?? '');
   const search = new Search(client.store, lanes);
   const moving = search.first(1, client.closing).then(() => search.moveFloors());

@@ -10,7 +10,7 @@ import { floorIn, hex16, revisionIn } from '../model/lane.js';
 /** The floors that the latest checks have read, by key. */
 const floorsOf = weakMemo<ClientContext, RecentMap<bigint>>(() => new RecentMap(1_000));
 /** A burst usually starts with the job that found its group idle. These distances from that job are compared. */
-const burstSteps = [4n, 32n] as const;
+const burstSteps = { near: 4n, far: 32n };
 
 export interface IdleGroupCheck {
   readonly ops: readonly Op[];
@@ -37,7 +37,8 @@ export function idleGroupCheck(
   if (!enqueuedAt) return undefined;
   const floor = floorsOf(client).get(lane.floorKey) ?? enqueuedAt - 1n;
   const start = floor > enqueuedAt ? floor : enqueuedAt;
-  const [near, far] = [start + burstSteps[0], start + burstSteps[1]];
+  const near = start + burstSteps.near;
+  const far = start + burstSteps.far;
   // Unlike a comparison, a count also sees a job that the settlement itself returns to the lane.
   const count = txn({
     if: [compare.value(lane.floorKey, '=', hex16(floor)), lane.isEmpty(floor, near), lane.isEmpty(near, far)],
