@@ -1,12 +1,14 @@
-import { chunks } from '../../base/collections.js';
 import { includesKey } from '../model/key-text.js';
 import { get, type GetOp, type KeyRange } from '../model/operations.js';
 import type { GetResult } from '../model/results.js';
 import type { CallOptions } from '../request/caller.js';
 import type { Store } from '../store.js';
 import { ReadPacer } from './read-pacer.js';
-import { readTogether } from './read-together.js';
+import { readLeading } from './read-together.js';
 import { positionIn, type ScanOptions, type ScanPage, scanPage, type ScanPosition } from './scan.js';
+
+/** Up to this limit, every slice gets all of it, which saves a second request and visit. */
+const maxUndividedLimit = 100;
 
 /** A read, and the ascending parts of its range that contain all of its keys. */
 export interface SlicedRead {
@@ -16,7 +18,8 @@ export interface SlicedRead {
 
 /**
  * Runs reads slice by slice, and returns the results that the whole reads would have at this revision. etcd applies
- * no write while it visits a range, but it does between the ranges of a read-only transaction.
+ * no write while it visits a range, but it does between the ranges of a read-only transaction. A large limit is
+ * divided among the slices, and a slice whose share was too small is read again.
  *
  * @throws the same errors as `Store.get`
  */
@@ -25,12 +28,20 @@ export async function readSliced(
   reads: readonly SlicedRead[],
   { revision, ...options }: CallOptions & { readonly revision: bigint },
 ): Promise<readonly GetResult[]> {
-  const ops = reads.flatMap(({ read, slices }) => slices.map((range) => ({ ...read, range, revision })));
-  const results: GetResult[] = [];
-  // A longer list would be nested, and etcd runs a nested transaction like a write, which blocks all others.
-  for (const batch of chunks(ops, store.txnLimit.maxOps))
-    results.push(...(await readTogether(store, batch, options)).results);
-  return reads.map(({ read, slices }) => merge(read, results.splice(0, slices.length)));
+  const readAll = async (ops: readonly GetOp[]): Promise<GetResult[]> => {
+    const results: GetResult[] = [];
+    while (results.length < ops.length)
+      results.push(...(await readLeading(store, ops.slice(results.length), options)).results);
+    return results;
+  };
+  const sliced = reads.map(({ read, slices }) => slices.map((range) => ({ ...read, range, revision })));
+  const first = await readAll(sliced.flatMap((ops) => ops.map((op) => withShareOfLimit(op, ops.length))));
+  const parts = sliced.map((ops) => first.splice(0, ops.length));
+  const repeats = sliced.map((ops, i) => repeatsOf(ops, parts[i] ?? []));
+  const second = await readAll(repeats.flatMap((ops) => [...ops.values()]));
+  return reads.map(({ read }, i) =>
+    merge(read, parts[i]?.map((part, slice) => (repeats[i]?.has(slice) && second.shift()) || part) ?? []),
+  );
 }
 
 /** A part of a scan. */
@@ -66,10 +77,9 @@ export async function* scanSlices(
   const probe = keysOnly ? { keysOnly, limit: pageSize, revision } : { countOnly: true, revision };
   for (let wanted = 2; rest.length > 0; wanted *= 8) {
     const last = rest.filter(({ isLikelyEmpty }) => !isLikelyEmpty)[wanted - 1];
-    const batch = rest.splice(0, Math.min(last ? rest.indexOf(last) + 1 : Infinity, store.txnLimit.maxOps));
-    const reads = batch.map(({ keys }) => get(keys, probe));
-    const reading = await readTogether(store, reads, { signal });
-    for (const [i, { keys }] of batch.entries()) {
+    const reads = rest.slice(0, last ? rest.indexOf(last) + 1 : Infinity).map(({ keys }) => get(keys, probe));
+    const reading = await readLeading(store, reads, { signal });
+    for (const [i, { keys }] of rest.splice(0, reading.results.length).entries()) {
       const result = reading.results[i];
       if (!result?.count) continue;
       const next = keysOnly ? positionIn(keys, result) : { from: keys.key };
@@ -77,6 +87,23 @@ export async function* scanSlices(
       yield* pagesFrom(keys, next);
     }
   }
+}
+
+function withShareOfLimit(op: GetOp, slices: number): GetOp {
+  return op.limit && op.limit > maxUndividedLimit ? { ...op, limit: Math.ceil(op.limit / slices) } : op;
+}
+
+/** Returns, by index, the slices whose share of the limit cut off keys that the whole read would return. */
+function repeatsOf(ops: readonly GetOp[], parts: readonly GetResult[]): ReadonlyMap<number, GetOp> {
+  const repeats = new Map<number, GetOp>();
+  let before = 0;
+  for (const [i, { count, kvs, more }] of parts.entries()) {
+    const op = ops[i];
+    if (op?.limit && more && before + kvs.length < op.limit)
+      repeats.set(i, { ...op, limit: op.limit - before });
+    before += count;
+  }
+  return repeats;
 }
 
 function merge({ limit, countOnly }: GetOp, parts: readonly GetResult[]): GetResult {

@@ -18,6 +18,19 @@ export async function readTogether<const Ops extends readonly GetOp[]>(
   return { revision: header.revision, results: responses as unknown as { [I in keyof Ops]: GetResult } };
 }
 
+/**
+ * Like `readTogether`, but runs only as many leading reads as etcd accepts in a flat list, so `results` can be
+ * shorter than `ops`. etcd runs a nested transaction like a write, which blocks all others.
+ */
+export function readLeading(
+  store: Store,
+  ops: readonly GetOp[],
+  options?: CallOptions,
+): Promise<{ readonly revision: bigint; readonly results: readonly GetResult[] }> {
+  const { txnLimit } = store;
+  return txnLimit.adapt(() => readTogether(store, txnLimit.flatBatchOf(ops), options));
+}
+
 /** Runs any number of reads in sequential transactions, and therefore at different revisions. */
 export async function readInBatches(
   store: Store,

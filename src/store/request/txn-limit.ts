@@ -23,6 +23,7 @@ const fixedOps = 16;
 export class TxnLimit {
   readonly #transport: Transport;
   readonly #permissions: NestedPermissions;
+  readonly #flat = new WeakSet<readonly Op[]>();
   #maxOps = defaultMaxOps;
 
   constructor(transport: Transport, permissions: NestedPermissions) {
@@ -50,6 +51,13 @@ export class TxnLimit {
         if (!hasTooManyOps(error) || this.#maxOps === assumed) throw error;
       }
     }
+  }
+
+  /** Returns as many leading operations as fit, as a `then` branch that is never nested. Call it within `adapt`. */
+  flatBatchOf<O extends Op>(ops: readonly O[]): readonly O[] {
+    const batch = ops.slice(0, this.#maxOps);
+    this.#flat.add(batch);
+    return batch;
   }
 
   /** Sends a transaction like `Transport.unary`, with more nesting if it exceeds the estimated limit. */
@@ -96,7 +104,7 @@ export class TxnLimit {
   /** A transaction that exceeds even the default limit is sent as it is, so that etcd decides. */
   #needsNesting(op: TxnOp): boolean {
     const depth = depthOf(op);
-    return depth > this.#maxOps && depth <= defaultMaxOps;
+    return depth > this.#maxOps && depth <= defaultMaxOps && !this.#flat.has(op.then);
   }
 
   #lowerBelow(rejected: TxnOp): void {

@@ -1,9 +1,10 @@
-import { describe, expect, it } from 'vitest';
-import { Conclave, type JobsOptions, type Queue } from '../../../src/index.js';
+import { describe, expect, it, vi } from 'vitest';
+import { Conclave, get, type JobsOptions, prefix, put, type Queue } from '../../../src/index.js';
 import { QueueLayout } from '../../../src/queue/model/keys.js';
 import { hex16 } from '../../../src/queue/model/lane.js';
 import { countReads, countsIn } from '../../../src/queue/read/counts.js';
 import { readQueues, Slicer } from '../../../src/queue/read/slicer.js';
+import type { TxnResult } from '../../../src/store/model/results.js';
 import { World } from '../../../src/testing/index.js';
 import { fill, openWorld, queueName } from '../../contract/backlogs.js';
 import { largestVisit, visitsDuring } from '../../support/visits.js';
@@ -118,13 +119,18 @@ describe('no range covers a whole backlog', () => {
     await using world = await openWorld();
     await fill(world, { state: 'ready', ids: 'named', size });
     world.engine.maxTxnOps = 32;
-    const queue = await queueIn(world);
-    // Each rejection halves the estimated limit.
-    for (let i = 0; i < 2; i++) expect(await queue.inspect()).toMatchObject({ ready: size });
+    // Neither client knows the limit yet.
+    const [counted, listed] = [await queueIn(world), await queueIn(world)];
 
-    const requests = await visitsDuring(world, () => queue.inspect());
+    const requests = await visitsDuring(world, async () => {
+      expect(await counted.inspect()).toMatchObject({ ready: size });
+      expect(await idsIn(listed, {})).toHaveLength(size);
+    });
 
-    const ops = requests.flatMap(({ request }) => (request.kind === 'txn' ? request.then : []));
+    const sliced = requests.filter(({ visits }) =>
+      visits.some(({ from, to }) => to && from.startsWith(lane.prefix)),
+    );
+    const ops = sliced.flatMap(({ request }) => (request.kind === 'txn' ? request.then : []));
     expect(new Set(ops.map(({ kind }) => kind))).toEqual(new Set(['get']));
   });
 });
@@ -159,6 +165,30 @@ it('a slicer spends few slices on a queue that it knows to be small', async () =
   const requests = await visitsDuring(world, () => readQueues(world.store, request));
 
   expect(requests.flatMap(({ visits }) => visits).length).toBeLessThan(2 * countReads(layout).length);
+});
+
+it.each([
+  ['generated', spreadId],
+  ['named', (index: number) => `order-${index}`],
+  ['mixed', (index: number) => (index % 10 ? `order-${index}` : spreadId(index))],
+])('a read with a limit fetches at most twice as many keys: %s ids', async (_, idOf) => {
+  await using world = await openWorld();
+  world.allowKeys(layout.active);
+  for (let first = 0; first < size; first += 100)
+    await world.store.txn({
+      then: Array.from({ length: 100 }, (_, i) => put(layout.active + idOf(first + i), '')),
+    });
+  const read = get(prefix(layout.active), { limit: 160 });
+  const { kvs } = await world.store.do(read);
+  const txn = vi.spyOn(world.store, 'txn');
+
+  const { results } = await readQueues(world.store, [{ slicer: new Slicer(layout), reads: [read] }]);
+
+  expect(results.flat()).toMatchObject([{ count: size, more: true, kvs: kvs.map(({ key }) => ({ key })) }]);
+  const responses = txn.mock.settledResults.flatMap(({ value }) => (value as TxnResult).responses);
+  expect(responses.flatMap((each) => (each.kind === 'get' ? each.kvs : [])).length).toBeLessThanOrEqual(
+    2 * 160,
+  );
 });
 
 describe('inspect is exact', () => {
