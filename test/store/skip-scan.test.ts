@@ -1,10 +1,14 @@
+import { createHash } from 'node:crypto';
 import { expect, it } from 'vitest';
+import { similarNameHint } from '../../src/cli/hints/similar-names.js';
+import { discoverNamespaces } from '../../src/dashboard/overview/discover.js';
 import { put } from '../../src/index.js';
 import { scanNames } from '../../src/store/read/skip-scan.js';
 import { World } from '../../src/testing/index.js';
 import { visitsDuring } from '../support/visits.js';
 
 const times = (length: number): number[] => Array.from({ length }, (_, i) => i);
+const tenant = (i: number): string => `tenant-${createHash('md5').update(`${i}`).digest('hex')}`;
 
 async function worldWith(keys: readonly (string | Uint8Array)[]): Promise<World> {
   const world = await World.open({ members: 1, trace: false });
@@ -42,4 +46,37 @@ it.each([
   const requests = await visitsDuring(world, () => world.run(scanNames(world.store, 'p/')));
 
   expect(requests.reduce((sum, request) => sum + request.keys, 0)).toBeLessThanOrEqual(visits * keys.length);
+});
+
+it.each([128, 32])('needs about one flat request per long name with --max-txn-ops=%i', async (maxOps) => {
+  await using world = await worldWith(times(40).flatMap((i) => times(60).map((n) => `p/${tenant(i)}/${n}`)));
+  world.engine.maxTxnOps = maxOps;
+
+  const requests = await visitsDuring(world, async () => {
+    expect(await world.run(scanNames(world.store, 'p/'))).toHaveLength(40);
+  });
+
+  expect(requests.length).toBeLessThan(50);
+  const ops = requests.flatMap(({ request }) => (request.kind === 'txn' ? request.then : []));
+  expect(new Set(ops.map(({ kind }) => kind))).toEqual(new Set(['get']));
+});
+
+it('a hint reaches the last of 32 large resources with long names', async () => {
+  const names = times(32).map(tenant).sort();
+  await using world = await worldWith(names.flatMap((name) => times(60).map((n) => `p/${name}/${n}`)));
+  world.engine.maxTxnOps = 32;
+
+  const hint = await world.run(similarNameHint(await world.client(), `${names[31]}x`, ['p/']));
+
+  expect(hint).toContain(names[31]);
+});
+
+it('a hint reaches 16 namespaces with long names and large queues', async () => {
+  const keysOf = (name: string): string[] => [
+    `${name}/session/1`,
+    ...times(250).map((n) => `${name}/queue/q/job/${n}`),
+  ];
+  await using world = await worldWith(times(16).map(tenant).flatMap(keysOf));
+
+  expect((await world.run(discoverNamespaces(world.store))).found.size).toBe(16);
 });

@@ -4,8 +4,8 @@ import type { Conclave } from '../../index.js';
 import { scanNames } from '../../store/read/skip-scan.js';
 import { warn } from '../io/printing.js';
 
-/** The search for the names under a prefix stops after this many requests. */
-const maxRequests = 16;
+/** The search for the names under a prefix stops once it has read this many keys. */
+const maxKeys = 6_400;
 
 /**
  * Finds names that look identical but refer to different locks. For example, `é` can be one character, or an
@@ -58,7 +58,7 @@ export async function similarNameHint(
 }
 
 async function namesUnder({ store }: Conclave, start: string): Promise<readonly string[]> {
-  const names = await scanNames(store, start, { maxRequests });
+  const names = await scanNames(store, start, { maxKeys });
   return names.map((name) => decodeName(name.replace(/\/$/, '')));
 }
 

@@ -45,11 +45,6 @@ export interface SearchOptions {
   readonly foreign?: readonly KeyRange[] | undefined;
 }
 
-export interface SearchLimits {
-  readonly maxKeys: number;
-  readonly maxRequests?: number;
-}
-
 /** One search for the namespaces in etcd, with short reads of keys that skip the rest of each folder. */
 export class NamespaceSearch {
   readonly known: readonly string[];
@@ -73,12 +68,12 @@ export class NamespaceSearch {
   }
 
   /**
-   * Continues until the search is done, or this call has reached one of the limits.
+   * Continues until the search is done, or this call has read `maxKeys` keys.
    *
    * @throws AuthError for a user who may not read all keys; UnavailableError, ClosedError
    */
-  async advance({ maxKeys, maxRequests = Infinity }: SearchLimits, signal?: AbortSignal): Promise<void> {
-    for (let keys = 0, sent = 0; keys < maxKeys && sent < maxRequests && !this.isDone; sent++)
+  async advance(maxKeys: number, signal?: AbortSignal): Promise<void> {
+    for (let keys = 0; keys < maxKeys && !this.isDone;)
       keys += await this.#scan.step((page, options) => this.#onPage(page, options), signal);
   }
 
@@ -107,7 +102,7 @@ export async function discoverNamespaces(
   known: readonly string[] = [],
 ): Promise<NamespaceSearch> {
   const search = new NamespaceSearch(store, { known });
-  await search.advance({ maxKeys: 3_200, maxRequests: 16 });
+  await search.advance(6_400);
   return search;
 }
 

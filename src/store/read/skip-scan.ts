@@ -2,12 +2,13 @@ import { toText } from '../../base/bytes.js';
 import { contains, type KeySpan, type KeyText, keyText, spanOf } from '../model/key-text.js';
 import { get, type KeyRange, prefix } from '../model/operations.js';
 import type { Store } from '../store.js';
-import { readTogether } from './read-together.js';
+import { readLeading } from './read-together.js';
 
 /** A response is decoded within one turn of the event loop. */
 const maxKeysPerResponse = 6_400;
+const digits = '0123456789';
 /** Names that differ in one character usually have characters of the same alphabet there. */
-const alphabets = ['0123456789', 'ABCDEFGHIJKLMNOPQRSTUVWXYZ', 'abcdefghijklmnopqrstuvwxyz'];
+const alphabets = [digits, 'ABCDEFGHIJKLMNOPQRSTUVWXYZ', 'abcdefghijklmnopqrstuvwxyz'];
 
 /** Receives the first keys of a range, and returns the parts of its rest that need not be read. */
 export type PageHandler = (keys: readonly string[], page: { readonly more: boolean }) => readonly KeyRange[];
@@ -56,22 +57,22 @@ export class SkipScan {
    */
   async step(onPage: PageHandler, signal?: AbortSignal): Promise<number> {
     const limit = this.#pageSize;
-    // A longer list would be nested, and etcd blocks writes for the whole of a nested transaction.
-    const spans = this.#pending.slice(0, Math.min(this.#store.txnLimit.maxOps, maxKeysPerResponse / limit));
+    const spans = this.#pending.slice(0, maxKeysPerResponse / limit);
     const reads = spans.map((span) => get(rangeOf(span), { limit, keysOnly: true }));
-    const { results } = await readTogether(this.#store, reads, { signal });
+    const { results } = await readLeading(this.#store, reads, { signal });
     signal?.throwIfAborted();
-    this.#pending.splice(0, spans.length);
+    this.#pending.splice(0, results.length);
     for (const [i, { kvs, more }] of results.entries()) {
       const [first] = kvs;
       const last = kvs.at(-1);
-      if (!first || !last) continue;
+      const span = spans[i];
+      if (!span || !first || !last) continue;
       const keys = kvs.map(({ key }) => toText(key));
       const skipped = onPage(keys, { more });
       if (!more) continue;
-      const rest = { first: `${keyText(last.key)}\0`, end: spans[i]?.end };
-      const cuts = branchesOf(keyText(first.key), divide(rest, skipped, [])[0]?.first ?? '');
-      for (const span of divide(rest, skipped, cuts)) this.#pending.push(span);
+      const rest = { first: `${keyText(last.key)}\0`, end: span.end };
+      const cuts = branchesOf(divide(rest, skipped, [])[0]?.first ?? '', span.first, keyText(first.key));
+      this.#pending.push(...divide(rest, skipped, cuts));
     }
     return results.reduce((sum, { kvs }) => sum + kvs.length, 0);
   }
@@ -80,8 +81,8 @@ export class SkipScan {
 export interface NameScanOptions extends Omit<SkipScanOptions, 'pageSize'> {
   /** Finds only the names that start with this. */
   readonly namePrefix?: string;
-  /** Stops early after this many requests. @default Infinity */
-  readonly maxRequests?: number;
+  /** Stops early once it has read this many keys. @default Infinity */
+  readonly maxKeys?: number;
   readonly signal?: AbortSignal | undefined;
 }
 
@@ -94,7 +95,7 @@ export interface NameScanOptions extends Omit<SkipScanOptions, 'pageSize'> {
 export async function scanNames(
   store: Store,
   start: string,
-  { namePrefix = '', maxRequests = Infinity, signal, ...options }: NameScanOptions = {},
+  { namePrefix = '', maxKeys = Infinity, signal, ...options }: NameScanOptions = {},
 ): Promise<readonly string[]> {
   const names = new Set<string>();
   const onPage: PageHandler = (keys) => {
@@ -104,22 +105,35 @@ export async function scanNames(
     return last.endsWith('/') ? [prefix(start + last)] : [];
   };
   const scan = new SkipScan(store, start + namePrefix, { ...options, pageSize: 50 });
-  for (let sent = 0; sent < maxRequests && !scan.isDone; sent++) await scan.step(onPage, signal);
+  for (let keys = 0; keys < maxKeys && !scan.isDone;) keys += await scan.step(onPage, signal);
   return [...names].sort();
 }
 
-/** Returns the prefixes that branch off `next`, in key order, down to the character in which `previous` does. */
-function branchesOf(previous: KeyText, next: KeyText): readonly KeyText[] {
+/**
+ * Returns prefixes that branch off `next`, in key order. Each costs a range, so an alphabet is spent only where
+ * names are known or likely to differ: where `next` differs from the start of its span and from the first key of
+ * its page, and in a number just before that.
+ */
+function branchesOf(next: KeyText, spanStart: KeyText, pageStart: KeyText): readonly KeyText[] {
+  const shallow = sharedLength(spanStart, next);
+  const deep = sharedLength(pageStart, next);
   const branches: KeyText[] = [];
-  for (let depth = 0; depth < next.length; depth++) {
-    const stem = next.slice(0, depth);
+  for (let depth = Math.min(deep, next.length - 1); depth >= 0; depth--) {
     const char = next.charAt(depth);
-    const alphabet = alphabets.find((each) => each.includes(char)) ?? char;
+    const isLikely = depth === shallow || depth === deep || (depth >= deep - 2 && digits.includes(char));
+    if (!isLikely && depth > shallow) continue;
+    const alphabet = (isLikely && alphabets.find((each) => each.includes(char))) || char;
     const later = Array.from(alphabet.slice(alphabet.indexOf(char)), (each) => each.charCodeAt(0) + 1);
-    branches.unshift(...later.filter((code) => code <= 0xff).map((code) => stem + String.fromCharCode(code)));
-    if (previous[depth] !== char) break;
+    const stem = next.slice(0, depth);
+    branches.push(...later.filter((code) => code <= 0xff).map((code) => stem + String.fromCharCode(code)));
   }
   return branches;
+}
+
+function sharedLength(a: KeyText, b: KeyText): number {
+  let length = 0;
+  while (length < a.length && a[length] === b[length]) length++;
+  return length;
 }
 
 /** Returns the parts of a span that are outside `skipped`, split at each of the ordered `cuts`. */

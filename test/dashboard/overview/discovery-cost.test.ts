@@ -2,6 +2,7 @@ import { describe, expect, it, vi } from 'vitest';
 import { checkPermissions } from '../../../src/cli/commands/doctor/store.js';
 import type { CheckContext } from '../../../src/cli/commands/doctor/finding.js';
 import { warnIfUnknown } from '../../../src/cli/hints/unknown-resource.js';
+import { Namespaces } from '../../../src/dashboard/overview/cache/namespaces.js';
 import { prefix } from '../../../src/index.js';
 import { visitsDuring } from '../../support/visits.js';
 import { fixtureForEach, times } from './fixture.js';
@@ -104,4 +105,28 @@ it("finds a namespace within an hour after it has replaced another application's
   await fixture.putKeys(['app/users/9/lock/m/1']);
   await fixture.world.advance(3_610_000);
   expect(await fixture.namespaces()).toEqual(['app/users/9', 'conclave']);
+});
+
+it('finds such a namespace even if the hour elapses during a search', async () => {
+  const { world, api } = fixture;
+  const stopping = new AbortController();
+  const scope = { own: 'conclave', namespaces: undefined };
+  const namespaces = new Namespaces(api.store, scope, { onChange: () => {}, signal: stopping.signal });
+  const discover = (): Promise<void> => world.run(namespaces.discover().then(() => namespaces.ready()));
+  await fixture.putKeys(times(300, (i) => `app/users/${i}`));
+  await discover();
+  await world.store.remove(prefix('app/'));
+  await fixture.putKeys(['app/users/9/lock/m/1']);
+  {
+    using _ = vi.spyOn(api.store, 'txn').mockRejectedValueOnce(new Error('interrupts the search'));
+    await discover();
+  }
+
+  await world.advance(3_610_000);
+  await discover();
+  await discover();
+
+  const names = namespaces.shown.map(({ cache }) => cache.name);
+  stopping.abort();
+  expect(names).toEqual(['app/users/9', 'conclave']);
 });

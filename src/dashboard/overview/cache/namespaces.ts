@@ -100,7 +100,8 @@ export class Namespaces {
 
   async #search(): Promise<void> {
     const now = this.#store.runtime.now();
-    if (this.#foreign && now >= this.#foreign.until) this.#foreign = undefined;
+    // An unfinished search still skips the old ranges, and would renew them.
+    if (!this.#unfinished && this.#foreign && now >= this.#foreign.until) this.#foreign = undefined;
     // Only a search can tell whether a namespace that looks empty still has keys.
     const known = [...this.#watched].filter(([name, each]) => this.#mustStay(name, each));
     this.#unfinished ??= new NamespaceSearch(this.#store, {
@@ -108,7 +109,7 @@ export class Namespaces {
       foreign: this.#foreign?.ranges,
     });
     const search = this.#unfinished;
-    await search.advance({ maxKeys: keysPerDiscovery }, this.#context.signal);
+    await search.advance(keysPerDiscovery, this.#context.signal);
     for (const [name, resources] of search.found) {
       if (isShown(resources)) this.#watch(name);
       this.#watched.get(name)?.queues.add(resources.get('queue') ?? []);
