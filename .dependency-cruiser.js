@@ -59,6 +59,7 @@ const layers = {
     'store/request/rejections.ts',
     'dev-server',
     'dashboard',
+    'store/read/skip-scan.ts',
   ],
 };
 
