@@ -1,6 +1,8 @@
 import { describe, expect, it } from 'vitest';
 import type { Delivery, Queue } from '../../src/index.js';
+import { Footprint } from '../../src/store/request/footprint.js';
 import { World } from '../../src/testing/index.js';
+import { visitsDuring } from '../support/visits.js';
 
 const text = (length: number): string => 'x'.repeat(length);
 
@@ -140,4 +142,18 @@ describe('50 calls get their jobs although one request cannot claim them all,', 
 
     expect((await receiveAll(world, queue)).map(({ value }) => ({ value }))).toEqual(jobs);
   });
+});
+
+it('jobs fit in their requests if their groups have the longest names and several lanes', async () => {
+  await using world = await World.open({ trace: false });
+  const queue = (await world.client()).queue(text(500));
+  const jobsAt = (priority: number, size: number) =>
+    Array.from({ length: 40 }, (_, n) => ({ value: text(size), group: text(500) + n, priority }));
+  for (const priority of [1, 3, 5]) await queue.enqueueAll(jobsAt(priority, 1));
+  const other = (await world.client()).queue(text(500));
+
+  const requests = await visitsDuring(world, () => other.enqueueAll(jobsAt(3, 1_000)));
+
+  for (const { request } of requests)
+    if (request.kind === 'txn') expect(Footprint.of(request).bytes).toBeLessThan(1_500_000);
 });

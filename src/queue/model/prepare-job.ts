@@ -83,8 +83,13 @@ export function prepareWithoutSchema(
     reusesId: reuseId || replace,
     replaces: replace,
     valueBytes: snapshot.bytes,
-    bytes: snapshot.bytes + overheadBytes(layout, id, group),
+    bytes: snapshot.bytes + overheadBytes(layout, id, group) + idleProofBytes(layout, group),
   };
+}
+
+/** Returns an upper bound on the comparisons with which a new job proves that its group is idle. */
+function idleProofBytes({ prefix }: QueueLayout, group: string | undefined): number {
+  return group === undefined ? 0 : 36 * (Buffer.byteLength(prefix) + encodeName(group).length + 32);
 }
 
 /**
