@@ -200,7 +200,9 @@ export class EnqueueTransaction<Batch extends JobBatch> {
         continue;
       }
       const ifNoneWaiting = noneWaiting(layout.group(group), floors, { wasIdle: !this.#seen });
-      targets.push({ ...to, ifNoneWaiting });
+      const own = floors.find(({ lane }) => lane.priority === job.body.priority);
+      const admission = { group, slots: 1, ...(own && { floor: String(own.floor) }) };
+      targets.push({ ...to, ifNoneWaiting, admission });
     }
     return targets;
   }

@@ -91,6 +91,8 @@ export interface SlotAdmission {
   readonly overrides?: { readonly concurrency?: number; readonly rate?: Rate; readonly revision: string };
   /** The rate of which a token is reserved for the job. */
   readonly rate?: Rate;
+  /** The floor of the job's lane in decimal, if the job found its group idle. It is only a hint. */
+  readonly floor?: string;
 }
 
 /** Which of a job's lost workers count toward `maxCrashes`. If an older release has dropped it, all of them do. */

@@ -242,7 +242,7 @@ class Mover {
             ...(ifNoneWaiting ?? []),
           ]
         : [compare.value(slotKey, '=', this.#id)];
-    const admitted = this.#record(slot, this.#slot === undefined ? { group, slots: 1 } : undefined);
+    const admitted = this.#record(slot, this.#slot === undefined ? admission : undefined);
     const choice = txn({
       if: canHaveSlot,
       then: [put(slotKey, this.#id), put(readyKey, encode(admitted)), this.#pointTo(readyKey)],

@@ -779,7 +779,7 @@ export const queueMutants: readonly Mutant[] = [
   {
     name: 'queue: a settlement overlooks the other lanes of its group',
     file: 'src/queue/worker/idle-group-check.ts',
-    find: 'floors.length === 1 &&',
+    find: 'floors.count === 1 &&',
     replace: '',
     test: 'idle-check-waiting',
   },

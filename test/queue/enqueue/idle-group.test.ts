@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { prefix, type Queue } from '../../../src/index.js';
+import { type KeyValue, prefix, type Queue, toText } from '../../../src/index.js';
 import { hex16 } from '../../../src/queue/model/lane.js';
 import { World } from '../../../src/testing/index.js';
 import { largestVisit, visitsDuring } from '../../support/visits.js';
@@ -191,6 +191,9 @@ it.each([
   if (priority === 5) await findIdle(stale, 5);
   for (let i = 0; i < 3; i++) await queue.enqueue('advances the revision', { delayMs: 60_000 });
   await queue.enqueue('first', { group: 'ann', priority: 5 });
+  // An older release does not record the floor.
+  const [{ key, value }] = (await world.store.get(prefix('conclave/queue/q/ready/'))).kvs as [KeyValue];
+  await world.store.put(key, toText(value).replace(/,"floor":"\d+"/, ''));
   const delivery = await (await world.client()).queue('q').receive();
   await stale.enqueue('second', { group: 'ann', priority });
   await world.settle();
