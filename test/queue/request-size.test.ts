@@ -148,7 +148,7 @@ it('jobs fit in their requests if their groups have the longest names and severa
   await using world = await World.open({ trace: false });
   const queue = (await world.client()).queue(text(500));
   const jobsAt = (priority: number, size: number) =>
-    Array.from({ length: 40 }, (_, n) => ({ value: text(size), group: text(500) + n, priority }));
+    Array.from({ length: 40 }, (_, n) => ({ value: text(size), group: text(500) + String(n), priority }));
   for (const priority of [1, 3, 5]) await queue.enqueueAll(jobsAt(priority, 1));
   const other = (await world.client()).queue(text(500));
 

@@ -10,10 +10,10 @@ it.each(releasesSince())(
     const peer = world.peer({ name: 'released' });
     const released = libraryOf(commit).open(peer.transport, { runtime: peer.runtime });
     const [old, current] = [released.queue('q'), (await world.client()).queue('q')];
-    const run = async (worker: typeof old | typeof current, count: number): Promise<unknown[]> => {
+    const run = async (worker: typeof old, count: number): Promise<unknown[]> => {
       const values = [];
       for (let i = 0; i < count; i++) {
-        const job = await world.run<{ value: unknown; ack: () => Promise<void> }>(worker.receive());
+        const job = await world.run(worker.receive());
         values.push(job.value);
         await world.run(job.ack());
       }
