@@ -35,6 +35,12 @@ const exemptions: Readonly<Record<string, (stall: Stall) => boolean>> = {
     listsOrCounts.test(call) && area === 'group',
   'jobs that are due at about the same time fall into one slice': ({ area, call }) =>
     listsOrCounts.test(call) && area === 'delayed',
+  'a listing also covers the keys below the floor, where jobs that became due together share a slice': (
+    stall,
+  ) =>
+    stall.call.startsWith('Queue.jobs') &&
+    stall.area === 'ready' &&
+    stall.state === 'completed after a delay',
   'retryAll and dropAll start with one range': ({ area, call }) => area === 'dead' && call.endsWith('All'),
   'retryAll adds its jobs at a few revisions': ({ area, call, state }) =>
     call === 'Queue.clear' && area === 'ready' && state === 'dead',
