@@ -85,6 +85,7 @@ export type {
 } from './queue/read/dead-letter.js';
 export type { JobChange } from './queue/manage/change.js';
 export type { ClearOptions } from './queue/manage/clear.js';
+export type { ClearFinishedOptions } from './queue/manage/clear-finished.js';
 export type { BatchContext, BatchHandler } from './queue/worker/batches/run-batch.js';
 export type { BatchWorkOptions } from './queue/worker/batches/work-batches.js';
 export type { LimitOverrides } from './queue/limits/limits.js';
@@ -117,6 +118,7 @@ export type {
   RunningJob,
 } from './queue/read/job-info.js';
 export type { JobPage, JobsByState, JobsOptions } from './queue/read/jobs.js';
+export type { RecentJob, RecentOptions, RecentPage } from './queue/read/recent.js';
 export type { JobState } from './queue/model/state.js';
 export type { JobStreamOptions, QueueEvent, QueueEventsOptions } from './queue/read/events.js';
 export type { JobStreamEvent } from './queue/read/watch-job.js';

@@ -33,6 +33,7 @@ import { GroupPromotion } from './maintenance/promote-grouped.js';
 import { cancel } from './manage/cancel.js';
 import { changeJob, type JobChange } from './manage/change.js';
 import { clear, type ClearOptions } from './manage/clear.js';
+import { clearFinished, type ClearFinishedOptions } from './manage/clear-finished.js';
 import { DeadLetters } from './manage/dead-letters.js';
 import { forceReleaseJob } from './manage/force-release.js';
 import {
@@ -54,6 +55,7 @@ import {
   type EnqueueOptions,
 } from './model/options.js';
 import { checkJobList, prepareJob } from './model/prepare-job.js';
+import { RecentWriter } from './model/recent-writer.js';
 import { Retention } from './model/retention.js';
 import {
   type JobStreamOptions,
@@ -71,6 +73,7 @@ import {
   type JobInfo,
 } from './read/job-info.js';
 import { type JobPage, type JobsByState, type JobsOptions, listJobs } from './read/jobs.js';
+import { listRecent, type RecentOptions, type RecentPage } from './read/recent.js';
 import { waitFor } from './read/wait-for.js';
 import type { JobStreamEvent } from './read/watch-job.js';
 import type { Timing } from './schedule/calendar.js';
@@ -160,8 +163,9 @@ export class Queue<T = unknown, Result = unknown> {
     const layout = new QueueLayout(client.namespace, name);
     this.#client = client;
     this.#options = checkQueueOptions(options, layout.title);
-    const { keepMs, keepDeadMs, types } = this.#options;
-    this.#context = { client, layout, retention: Retention.of(client, keepMs), keepDeadMs, types };
+    const { keepMs, keepDeadMs, keepRecent, types } = this.#options;
+    const recent = keepRecent > 0 ? new RecentWriter(client, layout, keepRecent) : undefined;
+    this.#context = { client, layout, retention: Retention.of(client, keepMs), keepDeadMs, recent, types };
     this.#groups = new GroupPromotion({ ...this.#context, client: backgroundClient(client) }, this.#options);
     this.#limits = new LimitControl(this.#context, (group) => this.#groups.promote(group, 'recheck'));
     const onGroup = (group: string | undefined): void => this.#afterWrite(group);
@@ -706,6 +710,25 @@ export class Queue<T = unknown, Result = unknown> {
   }
 
   /**
+   * Lists the most recently finished jobs, newest first, in two requests per page. Only processes that have the
+   * `keepRecent` option record them, but this call does not need it.
+   *
+   * The order does not depend on wall clocks. The finishes of one Conclave are in order, and so are any that are more
+   * than a session TTL apart.
+   *
+   * @example
+   * const { jobs, total } = await queue.recent({ state: 'dead', limit: 10 });
+   * @throws the same errors as `jobs`
+   */
+  recent<Value extends InputOf<T> = InputOf<T>>(options?: RecentOptions): Promise<RecentPage<Value, Result>>;
+  /** The signature that all queues share, for a call on a union of them. @hidden */
+  recent(options?: RecentOptions): Promise<RecentPage>;
+  async recent(options: RecentOptions = {}): Promise<RecentPage> {
+    this.#client.closing.throwIfAborted();
+    return listRecent(this.#client.store, this.#context.layout, options);
+  }
+
+  /**
    * Changes the value, priority or due time of a waiting job. `{ delayMs: 0 }` makes a delayed job due
    * immediately.
    *
@@ -740,6 +763,23 @@ export class Queue<T = unknown, Result = unknown> {
    */
   async clear(options: ClearOptions = {}): Promise<number> {
     return clear(this.#context, options, (group) => this.#afterWrite(group));
+  }
+
+  /**
+   * Deletes the retained outcomes of completed and canceled jobs, and the records of `recent`. This frees the jobs' ids
+   * before `keepMs` has passed. Dead letters stay; see `deadLetters.dropAll`. Works while etcd is over quota.
+   *
+   * Guarantees: the call deletes only what existed at its first read, and keeps the outcomes of the dependencies of
+   * the jobs that were held or dead at that time.
+   *
+   * @example
+   * await queue.clearFinished({ olderThanMs: 86_400_000 });
+   * @returns the number of outcomes that this call deleted, without the records
+   * @throws ConflictError if a newer version of Conclave wrote a key that it has to read
+   * @throws the same errors as `clear`
+   */
+  async clearFinished(options: ClearFinishedOptions = {}): Promise<number> {
+    return clearFinished(this.#context, options);
   }
 
   /**

@@ -6,6 +6,7 @@ import { afterLoss, crashCount, crashLimit, lostSessions } from '../model/crashe
 import { ifReadable } from '../model/if-readable.js';
 import { reportDeadLetter, reportFailedAttempt } from '../model/job-failures.js';
 import { runningAt, type RunningLocation } from '../model/location.js';
+import { maxRecordBytes } from '../model/recent-list.js';
 import { attemptOf, type WorkerLosses } from '../model/records.js';
 import type { JobTarget } from '../model/target.js';
 import { transition } from '../model/transition.js';
@@ -49,8 +50,10 @@ export async function rescueOrphans(loop: TaskLoop): Promise<TaskPass> {
     loop.wakeAt(0);
   });
   await claims.scan();
+  context.recent?.trimSoon(); // a writer may have exited before its trim
 
   return async (isResync) => {
+    if (isResync) context.recent?.trimSoon();
     if (isResync) await claims.scan();
     const ids = [...candidates];
     candidates.clear();
@@ -152,8 +155,9 @@ function moveOf(
   const text = `its worker ${holder ? `${holder.name} ` : ''}was lost`;
   const build: PlannedMove['build'] = (position, expiry) => {
     if (!body) return discard(layout, from);
+    const recent = context.recent?.next(record.since);
     if (from.cancelRevision)
-      return transition(layout, { cause: 'stop', from, to: { kind: 'cancelled', at, lease } });
+      return transition(layout, { cause: 'stop', from, to: { kind: 'cancelled', at, lease }, recent });
     const waiting: JobTarget =
       delayMs > 0
         ? { kind: 'delayed', runAt: at + delayMs, keepsSlot: true, groupConcurrency }
@@ -164,9 +168,11 @@ function moveOf(
       to: isDead ? { kind: 'dead', reason: 'crashed', at, expiry } : waiting,
       losses,
       failure: { at, error: text },
+      recent,
     });
   };
   const onApplied = (): void => {
+    context.recent?.trimSoon();
     if (!body || from.cancelRevision) return;
     const error = new HoldLostError(`job ${JSON.stringify(id)}: ${text}`, {
       key: from.key,
@@ -176,5 +182,6 @@ function moveOf(
     if (isDead) reportDeadLetter(context, body, { id, reason: 'crashed', error });
   };
   const keepDeadMs = isDead ? record.keepDeadMs : undefined;
-  return { id, bytes: bytesOf(record, isDead && body), routing, keepDeadMs, build, onApplied };
+  const bytes = bytesOf(record, isDead && body) + (context.recent ? maxRecordBytes : 0);
+  return { id, bytes, routing, keepDeadMs, build, onApplied };
 }

@@ -11,6 +11,7 @@ import { ifReadable } from '../model/if-readable.js';
 import { reportDeadLetter } from '../model/job-failures.js';
 import { idIn } from '../model/lane.js';
 import type { WaitingLocation } from '../model/location.js';
+import { maxRecordBytes } from '../model/recent-list.js';
 import type { HeldRecord } from '../model/records.js';
 import { whenDue } from '../model/target.js';
 import { transition } from '../model/transition.js';
@@ -266,14 +267,23 @@ async function failDependents(
         const to = { kind: 'dead', reason: 'failed', at: client.runtime.wallNow(), expiry } as const;
         const wasNotRetried = cause === undefined ? [] : isFinished(layout, cause);
         const marker = mayHaveTombstones ? [put(layout.endedFor(from.id), '')] : [];
-        const death = transition(layout, { cause: 'failDependent', from, to, error });
+        const death = transition(layout, {
+          cause: 'failDependent',
+          from,
+          to,
+          error,
+          recent: context.recent?.next(),
+        });
         return combineMoves([{ if: wasNotRetried, then: marker }, death]);
       };
       const onApplied = (): void => {
+        context.recent?.trimSoon();
         if (from.body)
           reportDeadLetter(context, from.body, { id: from.id, reason: 'failed', dependency: cause });
       };
-      return { id: from.id, bytes: bytesOf(from.record, from.body, error), keepDeadMs, build, onApplied };
+      const recordBytes = context.recent ? maxRecordBytes + bytesOf(error) : 0;
+      const bytes = bytesOf(from.record, from.body, error) + recordBytes;
+      return { id: from.id, bytes, keepDeadMs, build, onApplied };
     });
     conflicts.push(...(await moveJobs(context, moves)));
   }

@@ -16,6 +16,7 @@ import {
   type RunningLocation,
   type WaitingLocation,
 } from '../model/location.js';
+import type { RecentStamp } from '../model/recent-list.js';
 import { transition } from '../model/transition.js';
 import { afterCancel } from './trailing-floors.js';
 
@@ -63,20 +64,22 @@ function cancelAt(context: QueueContext, from: JobLocation, signal: AbortSignal)
 }
 
 async function removeWaiting(
-  { client, layout, retention }: QueueContext,
+  { client, layout, retention, recent }: QueueContext,
   from: WaitingLocation,
   signal: AbortSignal,
 ): Promise<boolean> {
   const at = client.runtime.wallNow();
-  const move = (lease: bigint | undefined): Move =>
-    transition(layout, { cause: 'cancel', from, to: { kind: 'cancelled', at, lease } });
+  const move = (lease?: bigint, stamp?: RecentStamp): Move =>
+    transition(layout, { cause: 'cancel', from, to: { kind: 'cancelled', at, lease }, recent: stamp });
   try {
     const lease = await retention.leaseIfRetained();
-    return (await commitExactlyOnceAcrossSessions(client, move(lease), signal)).isDone;
+    const { isDone } = await commitExactlyOnceAcrossSessions(client, move(lease, recent?.next()), signal);
+    recent?.trimSoon();
+    return isDone;
   } catch (error) {
     if (!isSpaceExceeded(error)) throw error;
     // Freeing space matters more than retaining the outcome.
-    return removeAllExactlyOnce(client, move(undefined), signal);
+    return removeAllExactlyOnce(client, move(), signal);
   }
 }
 

@@ -1,6 +1,7 @@
 import type { ClientContext } from '../../core/context/client-context.js';
 import type { JobTypes } from './job-types.js';
 import type { QueueLayout } from './keys.js';
+import type { RecentWriter } from './recent-writer.js';
 import type { Retention } from './retention.js';
 
 /** The dependencies that all components of one queue share. */
@@ -9,5 +10,7 @@ export interface QueueContext {
   readonly layout: QueueLayout;
   readonly retention: Retention;
   readonly keepDeadMs: number;
+  /** Set if the queue has `keepRecent`. */
+  readonly recent?: RecentWriter | undefined;
   readonly types?: JobTypes | undefined;
 }

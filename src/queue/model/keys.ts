@@ -1,7 +1,7 @@
 import { decodeName, encodeName, waitQueuePrefix, placeText } from '../../base/keys.js';
 import { type KeyRange, range } from '../../store/model/operations.js';
 import { Lane } from './lane.js';
-import type { State, WaitingState } from './state.js';
+import type { FinishedState, State, WaitingState } from './state.js';
 
 /** The job priorities, in the order in which their jobs are claimed. */
 export const priorities: readonly number[] = [9, 8, 7, 6, 5, 4, 3, 2, 1, 0];
@@ -62,6 +62,8 @@ export class QueueLayout {
   readonly results: string;
   /** See `cancelledOf`. */
   readonly cancelled: string;
+  /** The records of `keepRecent`, and their floors. See `RecentList`. */
+  readonly recent: string;
   /** The prefixes whose keys show all leases from `Retention` that the queue uses. */
   readonly retained: readonly string[];
   /** A key that records how old the `retained` keys are. */
@@ -118,6 +120,7 @@ export class QueueLayout {
     this.tombstones = `${prefix}expiry/died/`;
     this.results = `${prefix}result/`;
     this.cancelled = `${prefix}cancelled/`;
+    this.recent = `${prefix}recent/`;
     this.retained = [this.deadLeases, this.results, this.cancelled, this.interruptionOf('')];
     this.ages = `${prefix}ages`;
     this.puts = `${prefix}puts`;
@@ -254,6 +257,14 @@ export class QueueLayout {
   /** Returns the key that records, for `keepMs`, that a job was canceled while waiting. Its id is free. */
   cancelledOf(id: string): string {
     return this.cancelled + encodeName(id);
+  }
+
+  recentOf(state: FinishedState): string {
+    return `${this.recent}${state}/`;
+  }
+
+  recentFloorOf(state: FinishedState): string {
+    return `${this.recent}floor/${state}`;
   }
 
   /** Returns the key that records that a worker's session ended without a crash. */

@@ -92,6 +92,14 @@ export interface QueueOptions<Schema extends StandardSchema = StandardSchema> {
    * @default Infinity
    */
   readonly keepDeadMs?: number | undefined;
+  /**
+   * How many of the most recently finished jobs `recent` lists at least, for each of `completed`, `dead` and
+   * `cancelled`. A quiet queue keeps at most twice as many. The records contain the jobs' values. It applies to the
+   * jobs that this process finishes. Must be from 0 to 10000.
+   *
+   * @default 0
+   */
+  readonly keepRecent?: number | undefined;
 }
 
 /** The options of a queue that has several job types. */
@@ -212,6 +220,7 @@ const queueOptionNames = [
   'strictGroupOrder',
   'keepMs',
   'keepDeadMs',
+  'keepRecent',
 ] satisfies (keyof AnyQueueOptions)[];
 
 const noBackoff: Backoff = {};
@@ -222,7 +231,7 @@ export function checkQueueOptions(options: AnyQueueOptions, what: string): Check
   checkOptions(options, queueOptionNames, what);
   const { attempts = 3, maxCrashes = 3, groupConcurrency = 1, strictGroupOrder = false } = options;
   const { timeoutMs = Infinity, maxSize = Infinity, maxRunning = Infinity, keepMs = 3_600_000 } = options;
-  const { keepDeadMs = Infinity } = options;
+  const { keepDeadMs = Infinity, keepRecent = 0 } = options;
   const schema = schemaIn(options, what);
   if (typeof strictGroupOrder !== 'boolean')
     throw new TypeError(`${what}: strictGroupOrder must be true or false`);
@@ -248,6 +257,7 @@ export function checkQueueOptions(options: AnyQueueOptions, what: string): Check
       options.groupRate === undefined ? undefined : checkRate(options.groupRate, `${what}: groupRate`),
     keepMs: checkKeepMs(keepMs, `${what}: keepMs`),
     keepDeadMs: keepDeadMs === Infinity ? keepDeadMs : checkKeepMs(keepDeadMs, `${what}: keepDeadMs`),
+    keepRecent: checkIntegerRange(keepRecent, `${what}: keepRecent`, { min: 0, max: 10_000 }),
   };
 }
 

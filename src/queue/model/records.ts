@@ -7,6 +7,7 @@ import type { Holder } from '../../core/session/holder.js';
 import { compare, type Compare } from '../../store/model/operations.js';
 import type { KeyValue } from '../../store/model/results.js';
 import { ifReadable } from './if-readable.js';
+import type { FinishedState } from './state.js';
 
 // All times in this file are wall-clock milliseconds since the Unix epoch.
 
@@ -207,6 +208,19 @@ export interface EndRecord extends JobSummary {
   readonly state: 'completed' | 'cancelled';
   readonly result?: unknown;
   readonly at: number;
+}
+
+/** The record of a finish, for `keepRecent`. The fields are described in `RecentJob`. */
+export interface RecentRecord extends JobSummary {
+  readonly state: FinishedState;
+  readonly at: number;
+  readonly startedAt: number | undefined;
+  readonly value: unknown;
+  readonly isValueOmitted?: true;
+  readonly result?: unknown;
+  readonly isResultOmitted?: true;
+  readonly reason?: DeadReason;
+  readonly error?: string | undefined;
 }
 
 export const freshRecord: JobRecord = { failures: 0, crashes: 0 };

@@ -4,7 +4,9 @@ import { type StoredFailure, withFailure } from './attempts.js';
 import { combineMoves, type Move, noMove } from './batch.js';
 import type { QueueLayout } from './keys.js';
 import { isUnfinished, type JobLocation, type RunningLocation } from './location.js';
+import { putRecord, type RecentStamp } from './recent-list.js';
 import {
+  attemptOf,
   type WorkerLosses,
   encode,
   freshRecord,
@@ -12,6 +14,7 @@ import {
   type JobRecord,
   type NewBody,
   type NextRunRecord,
+  placeholderBody,
 } from './records.js';
 import type { State } from './state.js';
 import { type TransitionCause, type TransitionRule, transitions } from './table.js';
@@ -40,6 +43,8 @@ export interface Transition {
   readonly nextRun?: Pick<NextRunRecord, 'next' | 'runAt'>;
   /** Marks a running job as canceled at this time. */
   readonly cancelledAt?: number;
+  /** Stores a record for `keepRecent` if the job finishes. */
+  readonly recent?: RecentStamp | undefined;
 }
 
 /**
@@ -70,7 +75,28 @@ export function transition(layout: QueueLayout, request: Transition): Move {
   const placement = enter(layout, { from, body, isBodyChanged: body !== before, record }, to);
   for (const state of placement.states) checkEdge(cause, from.state, state);
   const exit = { if: [], then: leave(layout, from, rule, { isNamed, nextKey: placement.key }) };
-  return combineMoves([source, nextRunMove(layout, rule, request), exit, placement]);
+  const recent = recentMove(layout, request, record);
+  return combineMoves([source, nextRunMove(layout, rule, request), exit, placement, recent]);
+}
+
+/** @param record the job's record after the transition */
+function recentMove(layout: QueueLayout, { from, to, recent }: Transition, record: JobRecord): Move {
+  if (!recent || !to || !('at' in to)) return noMove;
+  const { value, group, enqueuedAt } = bodyAt(from) ?? placeholderBody;
+  // A dead letter's record already counts its last attempt.
+  const attempts = attemptOf(record) - Number(to.kind === 'dead' || from.state !== 'running');
+  const end = to.kind === 'dead' ? { reason: to.reason, error: record.error } : { result: to.result };
+  const job = {
+    state: to.kind,
+    at: to.at,
+    startedAt: recent.startedAt,
+    enqueuedAt,
+    attempts,
+    group,
+    value,
+    ...end,
+  };
+  return { if: [], then: [putRecord(layout, recent.position, from.id, job)] };
 }
 
 function checkEdge(cause: TransitionCause, from: State, to: State | undefined): void {
