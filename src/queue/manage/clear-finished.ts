@@ -1,17 +1,16 @@
 import { abortableWrites, type AbortOptions } from '../../base/abort-options.js';
 import { toText } from '../../base/bytes.js';
 import { Cancellation } from '../../base/cancellation.js';
-import { countWhile } from '../../base/collections.js';
 import { checkDuration } from '../../base/numbers.js';
 import { isTime } from '../../base/runtime.js';
-import { checkOptions, checkSignal } from '../../base/wait.js';
+import { checkOptions, checkSignal, type Wait } from '../../base/wait.js';
 import { removeAllExactlyOnce } from '../../core/commit/exactly-once.js';
 import { withStoreTimeout } from '../../core/context/with-store-timeout.js';
 import { compare, get, type KeyRange, prefix, remove } from '../../store/model/operations.js';
 import type { KeyValue } from '../../store/model/results.js';
 import { readInBatches } from '../../store/read/read-together.js';
 import { isSpaceExceeded } from '../../store/request/outcome.js';
-import { jobsPerTransaction, maxRequestBytes } from '../model/batch.js';
+import { jobsPerTransaction, splitForTransactions } from '../model/batch.js';
 import type { QueueContext } from '../model/context.js';
 import { slicesById } from '../model/id-slices.js';
 import { ifReadable } from '../model/if-readable.js';
@@ -36,7 +35,8 @@ const floorLagMs = 60_000;
 export async function clearFinished(context: QueueContext, options: ClearFinishedOptions): Promise<number> {
   const what = `${context.layout.title}: clearFinished`;
   checkOptions(options, ['olderThanMs', 'signal'], what);
-  const olderThanMs = checkDuration(options.olderThanMs ?? 0, `${what}: olderThanMs`);
+  const { olderThanMs = 0 } = options;
+  checkDuration(olderThanMs, `${what}: olderThanMs`);
   const call = { what, olderThanMs, signal: checkSignal(options, what) };
   context.client.closing.throwIfAborted();
   const clearing = new Clearing(context, call);
@@ -79,10 +79,8 @@ class Clearing {
         for (const kv of page) this.#spare(recordIn(kv));
       for await (const page of this.#pages(slicesById(layout.dead)))
         for (const kv of page) this.#spare(deadIn(kv)?.record);
-      for await (const page of this.#pages([
-        ...slicesById(layout.results),
-        ...slicesById(layout.cancelled),
-      ])) {
+      const outcomes = [layout.results, layout.cancelled].flatMap((start) => slicesById(start));
+      for await (const page of this.#pages(outcomes)) {
         const unneeded = page.filter(({ key }) => !this.#dependencies.has(idIn(toText(key))));
         count += await this.#remove(unneeded.filter((kv) => this.#isCleared(kv)));
         onCount(count);
@@ -135,11 +133,9 @@ class Clearing {
   }
 
   async *#pages(slices: readonly KeyRange[]): AsyncGenerator<readonly KeyValue[]> {
+    const options = { pageSize: jobsPerTransaction, signal: this.#call.signal };
     for (const keys of slices)
-      for await (const page of this.#bulk.pages(keys, {
-        pageSize: jobsPerTransaction,
-        signal: this.#call.signal,
-      })) {
+      for await (const page of this.#bulk.pages(keys, options)) {
         this.#context.client.closing.throwIfAborted();
         yield page;
       }
@@ -157,11 +153,8 @@ class Clearing {
       count += removed;
       left = batch.slice(removed);
       if (removed > 0) continue;
-      const current = await readInBatches(
-        store,
-        batch.map(({ key }) => get(key, { keysOnly: true })),
-        signal,
-      );
+      const reads = batch.map(({ key }) => get(key, { keysOnly: true }));
+      const current = await readInBatches(store, reads, signal);
       left = batch.filter(({ modRevision }, i) => current[i]?.kvs[0]?.modRevision === modRevision);
     }
     return count;
@@ -171,21 +164,13 @@ class Clearing {
   async #removeLeading(kvs: readonly KeyValue[]): Promise<number> {
     const { client } = this.#context;
     const { what, signal } = this.#call;
-    const maxKeys = client.store.txnLimit.scale(jobsPerTransaction);
-    let bytes = 0;
-    const fits = ({ value }: KeyValue, i: number): boolean =>
-      (bytes += value.length) <= maxRequestBytes && i < maxKeys;
-    const some = kvs.slice(0, Math.max(1, countWhile(kvs, fits)));
+    const sized = kvs.map((kv) => ({ ...kv, id: toText(kv.key), bytes: kv.value.length }));
+    const [some = []] = splitForTransactions(sized.slice(0, client.store.txnLimit.scale(jobsPerTransaction)));
     const removal = {
       if: some.map(({ key, modRevision }) => compare.modRevision(key, '=', modRevision)),
       then: some.map(({ key }) => remove(key)),
     };
-    const isDone = await withStoreTimeout(
-      client,
-      what,
-      (wait) => removeAllExactlyOnce(client, removal, wait.signal),
-      signal,
-    );
-    return isDone ? some.length : 0;
+    const commit = (wait: Wait): Promise<boolean> => removeAllExactlyOnce(client, removal, wait.signal);
+    return (await withStoreTimeout(client, what, commit, signal)) ? some.length : 0;
   }
 }

@@ -9,6 +9,7 @@ import { readTogether } from '../../store/read/read-together.js';
 import { scan } from '../../store/read/scan.js';
 import { isSpaceExceeded } from '../../store/request/outcome.js';
 import { isUnreachableOrUnknown } from '../../store/request/retry.js';
+import type { Store } from '../../store/store.js';
 import type { QueueLayout } from './keys.js';
 import { positionOf, RecentList, type RecentStamp } from './recent-list.js';
 
@@ -24,11 +25,10 @@ interface Uncounted {
   due: Cancellation;
 }
 
-/** Shared by the `Queue` objects of a client. `uncounted` has an entry only until a queue is quiet. */
-const stateOf = weakMemo((_: ClientContext) => ({
-  latest: { revision: 0n, index: 0 },
-  uncounted: new Map<string, Uncounted>(),
-}));
+/** Shared by the `Queue` objects of a client. A queue has an entry only until it is quiet. */
+const uncountedOf = weakMemo<ClientContext, Map<string, Uncounted>>(() => new Map());
+/** Orders the records that a client and its children write while they know the same revision. */
+const counterOf = weakMemo<Store, { index: number }>(() => ({ index: 0 }));
 
 /**
  * Orders the records of a process with `keepRecent`, and trims their lists. The writers trim, because maintenance may
@@ -47,10 +47,10 @@ export class RecentWriter {
 
   /** Returns the position of a new record. Renewals keep the known revision younger than the session's TTL. */
   next(startedAt?: number): RecentStamp {
-    const state = stateOf(this.#client);
-    const { revision } = this.#client.store.context.highWater.latest;
-    state.latest = { revision, index: revision === state.latest.revision ? state.latest.index + 1 : 0 };
-    return { position: positionOf(revision, state.latest.index), startedAt };
+    const { store } = this.#client;
+    const counter = counterOf(store);
+    counter.index++;
+    return { position: positionOf(store.context.highWater.latest.revision, counter.index), startedAt };
   }
 
   /**
@@ -58,7 +58,7 @@ export class RecentWriter {
    * after each half of `keepRecent`.
    */
   trimSoon(): void {
-    const { uncounted } = stateOf(this.#client);
+    const uncounted = uncountedOf(this.#client);
     const key = `${this.#keep} ${this.#layout.prefix}`;
     const pending = uncounted.get(key) ?? { records: 0, due: new Cancellation() };
     pending.records++;
