@@ -92,7 +92,7 @@ export interface Backlog {
 /** Fills the queue from a client of its own, which is then closed. Returns the ids of the jobs, in order. */
 export async function fill(world: World, { state, ids, size }: Backlog): Promise<readonly string[]> {
   const client = await world.client();
-  const queue = client.queue(queueName);
+  const queue = client.queue(queueName, { keepRecent: state === 'completed with results' ? 20 : 0 });
   const enqueue: Filling['enqueue'] = async (optionsOf = () => ({})) => {
     const all: string[] = [];
     for (let first = 0; first < size; first += jobsPerBatch) {

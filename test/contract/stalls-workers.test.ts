@@ -126,6 +126,7 @@ const activities: Readonly<Record<string, (scene: Scene) => Promise<unknown>>> =
   },
   work: working(),
   prefetch: working({}, { prefetch: 4 }),
+  keepRecent: working({ keepRecent: 2 }),
   maxRunning: working({ maxRunning: 2 }, { concurrency: 3 }),
   rate: working({}, { rate: { max: 5, perMs: 1_000 } }),
   workBatches: async (scene) => {

@@ -94,6 +94,7 @@ const calls: Readonly<Record<string, (caller: Caller) => Promise<unknown>>> = {
     listedStates.map((state) => [`Queue.jobs, ${state}`, ({ queue }: Caller) => pages(queue, { state })]),
   ),
   'Queue.jobs, of a group': ({ queue }) => pages(queue, { group: 'g' }),
+  'Queue.recent': async ({ queue }) => queue.recent({ after: (await queue.recent({ limit: 1 })).next }),
   'Queue.get': ({ queue, id }) => queue.get(id),
   'Queue.waitFor': ({ queue, id }) => queue.waitFor(id, { timeoutMs: 100 }).catch(() => {}),
   'Queue.events': ({ world, client, queue, id }) => {
@@ -141,6 +142,7 @@ const calls: Readonly<Record<string, (caller: Caller) => Promise<unknown>>> = {
   }),
   'DeadLetters.drop': settling((job, queue) => job.fail('failed').then(() => queue.deadLetters.drop(job.id))),
   'Queue.forceRelease': settling((job, queue) => queue.forceRelease(job.id)),
+  'Queue.clearFinished': ({ queue }) => queue.clearFinished(),
   'DeadLetters.retryAll': ({ queue }) => queue.deadLetters.retryAll(),
   'DeadLetters.dropAll': ({ queue }) => queue.deadLetters.dropAll(),
   'Queue.clear, of a group': ({ queue }) => queue.clear({ group: 'h' }),

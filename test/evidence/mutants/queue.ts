@@ -2,6 +2,55 @@ import type { Mutant } from './mutant.js';
 
 export const queueMutants: readonly Mutant[] = [
   {
+    name: 'queue: a record fails an ack over quota',
+    file: 'src/queue/worker/settle.ts',
+    find: 'isRejected && this.#storesRecord()',
+    replace: 'false',
+    test: 'recent-over-quota',
+  },
+  {
+    name: 'queue: a record is written beyond the floor',
+    file: 'src/queue/model/recent-list.ts',
+    find: "compare.value(layout.recentFloorOf(state), '<', name)",
+    replace: "compare.value(layout.recentFloorOf(state), '<', '')",
+    test: 'recent-beyond-floor',
+  },
+  {
+    name: 'queue: a late trim moves the floor back',
+    file: 'src/queue/model/recent-list.ts',
+    find: 'if: [isUnmoved]',
+    replace: 'if: []',
+    test: 'recent-late-trim',
+  },
+  {
+    name: 'queue: clearFinished deletes a later outcome after a compaction',
+    file: 'src/queue/manage/clear-finished.ts',
+    find: 'kv.modRevision <= this.#bulk.start && ',
+    replace: '',
+    test: 'clear-finished-later',
+  },
+  {
+    name: 'queue: clearFinished deletes the outcome of a reused id',
+    file: 'src/queue/manage/clear-finished.ts',
+    find: "compare.modRevision(key, '=', modRevision)",
+    replace: "compare.modRevision(key, '>', modRevision - 1n)",
+    test: 'clear-finished-later',
+  },
+  {
+    name: 'queue: clearFinished deletes the proof that a held job needs',
+    file: 'src/queue/manage/clear-finished.ts',
+    find: 'slicesById(layout.held)',
+    replace: '[]',
+    test: 'clear-finished-held',
+  },
+  {
+    name: 'queue: clearFinished deletes the proof that a dead job needs',
+    file: 'src/queue/manage/clear-finished.ts',
+    find: 'slicesById(layout.dead)',
+    replace: '[]',
+    test: 'clear-finished-dead',
+  },
+  {
     name: 'the log shows a value that a handler process converted to a string',
     file: 'src/queue/worker/processes/packed-error.ts',
     find: "if (packed.kind === 'serialized') markSerialized(packed.value);",

@@ -2,6 +2,7 @@ import { expect, it } from 'vitest';
 import type { DeadLetter, Queue } from '../../../src/index.js';
 import { outcome } from '../../lock/observe.js';
 import type { Harness } from '../../lock/harness.js';
+import { eventually } from '../../support/eventually.js';
 import { expectNothing, pairOn, completeNext, completeAll } from '../pair.js';
 
 const hourMs = 3_600_000;
@@ -35,6 +36,20 @@ export function outcomesContract(harness: Harness): void {
     await delivery.ack([1, 2]);
     const end = { state: 'completed', result: [1, 2] };
     expect([await early, await late, await other.waitFor(id, { timeoutMs: 0 })]).toEqual([end, end, end]);
+  });
+
+  it('is listed by recent, trimmed, and deleted by clearFinished', async () => {
+    const { one, other } = pairOn(harness, { keepRecent: 2 });
+    await deadLetter({ one, other }, ['dead']);
+    await one.enqueueAll([0, 1, 2, 3].map((value) => ({ value, id: value })));
+    await completeAll(other, 4);
+    await eventually(async () => expect((await one.recent()).total).toBe(3));
+
+    const first = await one.recent({ limit: 2 });
+    expect(first.jobs).toMatchObject([{ value: 3 }, { value: 2 }]);
+    expect(await one.recent({ after: first.next })).toMatchObject({ total: 3, jobs: [{ id: 'dead' }] });
+    expect(await one.clearFinished()).toBe(4);
+    expect([(await one.recent()).total, (await listed(one)).length]).toEqual([0, 1]);
   });
 
   it('is reported with the reason and the error for a dead-letter job', async () => {
