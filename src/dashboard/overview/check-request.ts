@@ -10,7 +10,7 @@ interface Shape {
   readonly kinds?: readonly ResourceKind[];
 }
 
-const jobFilters = ['state', 'errorGroup', 'group', 'type', 'search'];
+const jobFilters = ['state', 'errorGroup', 'group', 'type', 'search', 'recent'];
 const list: Shape = { fields: ['namespace', 'search', 'after'] };
 const shapes: Readonly<Record<ViewRequest['view'], Shape>> = {
   home: { fields: ['namespace', 'search', 'history'] },
@@ -54,6 +54,9 @@ export function checkViewRequest(request: ViewRequest): void {
   checkChoice(fields['history'], 'history', [true, false]);
   checkChoice(fields['isStopped'], 'isStopped', [true, false]);
   const isSearch = (fields['type'] ?? fields['search']) !== undefined;
+  checkChoice(fields['recent'], 'recent', ['all', 'completed', 'dead', 'cancelled']);
+  if (fields['recent'] !== undefined && (isSearch || fields['group'] !== undefined))
+    throw new RangeError('recent cannot be combined with group, type or search');
   if (fields['state'] === 'all' && !isSearch) throw new RangeError('state "all" requires search or type');
   if (fields['state'] === 'completed' && isSearch)
     throw new RangeError(

@@ -267,6 +267,19 @@ export interface JobDetails extends JobView {
   readonly blockedBy?: WaitView;
 }
 
+/** The record of a finished job. Its id may since have been reused, so a list can have it several times. */
+export interface RecentJobView extends Pick<JobView, 'id' | 'value' | 'result' | 'finishedAt'> {
+  readonly state: 'completed' | 'dead' | 'cancelled';
+  /** Set if the value or the result was too large for the record. */
+  readonly isValueOmitted?: true;
+  readonly isResultOmitted?: true;
+  /** The last error or, if a dead job has none, why it died. */
+  readonly error?: string;
+  readonly attempts: number;
+  /** The duration of the last attempt. */
+  readonly durationMs?: number;
+}
+
 /** Refers to a job. `ended` means completed or canceled, and `unknown` that nothing is stored for the id. */
 export interface JobLink {
   readonly queue: ResourceId;
@@ -539,6 +552,8 @@ export interface QueueRequest {
   readonly search?: string;
   /** Shows the matches so far, without continuing the search. */
   readonly isStopped?: boolean;
+  /** Lists recent jobs with this outcome instead of `state`. Invalid with `group`, `type` or `search`. */
+  readonly recent?: RecentJobView['state'] | 'all';
   readonly history?: boolean;
 }
 
@@ -594,6 +609,8 @@ export type View = { readonly summary: Summary } & (
       /** The state of `jobs`. */
       readonly state: JobScope;
       readonly jobs: Page<JobView>;
+      /** The requested `recent` jobs, newest first, if they could be read. */
+      readonly recent?: Page<RecentJobView>;
       /** Set in a search. `jobs.count` then includes the jobs that do not match. */
       readonly search?: SearchProgress;
       /** Set if `jobs` has no rows because they could not be read. */

@@ -26,7 +26,7 @@ const shapes: Readonly<Record<UiAction['do'], Shape>> = {
   pause: queueAction,
   resume: queueAction,
   retry: { ...jobAction, scopes: ['all'] },
-  drop: { ...jobAction, scopes: ['all'] },
+  drop: { ...jobAction, scopes: ['all', 'finished'] },
   run: jobAction,
   cancel: { ...jobAction, scopes: ['schedule', 'all'] },
   open: { kinds: ['gate'], fields: [] },
@@ -56,7 +56,8 @@ export function checkAction(body: object): UiAction {
     throw new RangeError(
       `The scope of ${action.do} must be "${scopes.join('" or "')}", or be omitted to act on one job`,
     );
-  if (action.scope === 'all' && action.id !== '*') throw new RangeError('id must be "*" if scope is "all"');
+  if ((action.scope === 'all' || action.scope === 'finished') && action.id !== '*')
+    throw new RangeError(`id must be "*" if scope is "${action.scope}"`);
   if (action.group !== undefined) encodeName(action.group as string);
   else if (action.do === 'cancel' && action.scope === 'all')
     throw new TypeError(
@@ -106,6 +107,7 @@ export async function perform(conclave: Conclave, action: UiAction): Promise<str
       throw conflict(`Queue ${name} has no dead-letter job ${action.id}`);
     case 'drop':
       if (action.scope === 'all') return dropAll(conclave, action);
+      if (action.scope === 'finished') return clearFinished(conclave, name);
       if (await conclave.queue(name).deadLetters.drop(action.id))
         return `Dropped job ${action.id} from queue ${name}.`;
       throw conflict(`Queue ${name} has no dead-letter job ${action.id}`);
@@ -154,6 +156,12 @@ async function clear(conclave: Conclave, action: QueueAction): Promise<string> {
   const count = await conclave.queue(action.thing.name).clear(groupOf(action));
   if (count === 0) throw hasNo('waiting jobs', action);
   return `Deleted ${counted(count, 'waiting job')} from ${subjectOf(action)}.`;
+}
+
+/** A count of zero is no conflict, because it excludes the records. */
+async function clearFinished(conclave: Conclave, queue: string): Promise<string> {
+  const count = await conclave.queue(queue).clearFinished();
+  return `Deleted ${counted(count, 'retained outcome')} and the records of recent jobs from queue ${queue}.`;
 }
 
 async function deleteSchedule(conclave: Conclave, queue: string, schedule: string): Promise<string> {

@@ -15,10 +15,12 @@ import type {
   JobScope,
   JobTab,
   ListRequest,
+  Page,
   Problem,
   ProblemCause,
   QueueRequest,
   QueueView,
+  RecentJobView,
   ResourceId,
   View,
   WorkerView,
@@ -30,6 +32,7 @@ import { type NextPage, searchReader, type SearchRequest, type SearchResult } fr
 import { unlessNewerVersion, visibleLength } from './job-views.js';
 import { PageCache, type PageReader } from './page-cache.js';
 import { waitView } from './processes.js';
+import { readRecentJobs } from './recent-jobs.js';
 import { emptyQueueView, jobGroupView, maxOnPage, queueView, withProblem } from './rows.js';
 
 const maxErrorGroups = 20;
@@ -70,6 +73,7 @@ export class QueuePages {
   readonly #groups: PageCache<JobGroupRequest, CountedGroup | undefined>;
   readonly #searches: PageCache<readonly JobRequest[], readonly JobLink[]>;
   readonly #scans: PageCache<SearchRequest, SearchResult>;
+  readonly #recent: PageCache<QueueRequest, Page<RecentJobView>>;
 
   constructor(conclave: Conclave, closing: AbortSignal) {
     const { store } = conclave;
@@ -80,6 +84,7 @@ export class QueuePages {
     this.#jobs = new PageCache(store.runtime, () => new JobReader(store, closing));
     this.#groups = new PageCache(store.runtime, () => ({ read: (input) => readJobGroup(conclave, input) }));
     this.#searches = new PageCache(store.runtime, () => search);
+    this.#recent = new PageCache(store.runtime, () => ({ read: (input) => readRecentJobs(store, input) }));
     // The scans take turns, so that more viewers do not put more load on etcd.
     const turns = new CallOrder();
     const nextPage: NextPage = (scan) => turns.run('scan', closing, () => scan.nextPage(closing));
@@ -88,6 +93,7 @@ export class QueuePages {
 
   /** @throws AuthError; RangeError for an `after` of another list */
   async queue(snapshot: Snapshot, request: QueueRequest): Promise<View & { readonly view: 'queue' }> {
+    if (request.recent !== undefined) return this.#withRecentJobs(snapshot, request);
     const { thing, after, order, group, type, search } = request;
     const isSearch = (type ?? search) !== undefined;
     const errorGroup = isSearch ? undefined : request.errorGroup;
@@ -147,6 +153,18 @@ export class QueuePages {
       errorGroups: groups.slice(0, maxErrorGroups),
       groupedCount: summaries.length,
     };
+  }
+
+  async #withRecentJobs(snapshot: Snapshot, input: QueueRequest): ReturnType<QueuePages['queue']> {
+    const { thing } = input;
+    const id = JSON.stringify([idOf(thing), input.recent, input.after]);
+    const isKnown = snapshot.queues.some((each) => isSameResource(each, thing));
+    const none = mayBeMissing(snapshot, thing) ? undefined : { rows: [], count: 0 };
+    const [view, recent] = await Promise.all([
+      this.queue(snapshot, { view: 'queue', thing, state: 'all' }), // without a search, this lists no jobs
+      isKnown ? read(this.#recent, snapshot, { id, input }).catch(unlessNewerVersion) : none,
+    ]);
+    return { ...view, ...(recent && { recent }) };
   }
 
   async #scan(snapshot: Snapshot, request: QueueRequest): Promise<SearchResult> {

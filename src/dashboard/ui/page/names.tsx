@@ -25,7 +25,7 @@ export const ShowsNamespaces: Context<boolean> = createContext(false);
 
 /** Whether long names and values are truncated in the middle, as in tables. */
 export const TruncatesNames: Context<boolean> = createContext(false);
-const maxLength = 120;
+export const maxNameLength = 120;
 
 interface NameProps {
   readonly children: string;
@@ -50,7 +50,7 @@ export function Name({ children, isFull = false }: NameProps): JSX.Element {
 }
 
 function truncated(text: string): string {
-  return text.length <= maxLength ? text : text.replace(/^(.{90}).*(.{29})$/su, '$1…$2');
+  return text.length <= maxNameLength ? text : text.replace(/^(.{90}).*(.{29})$/su, '$1…$2');
 }
 
 /** Keeps joiners, which Persian, Hindi and emoji need, and the line breaks of error messages. */

@@ -44,6 +44,7 @@ const viewsByKind = {
 } as const satisfies Record<Exclude<ResourceKind, 'gate'>, PageRoute['view']>;
 
 const states: readonly JobTab[] = ['ready', 'grouped', 'delayed', 'held', 'running', 'dead', 'completed'];
+export const recentFilters = ['all', 'completed', 'dead', 'cancelled'] as const;
 
 /** Returns the URL fragment of a route, such as `#/locks?search=42` or `#/mutex/shop/orders%2F42`. */
 export function hrefOf(route: PageRoute): string {
@@ -67,10 +68,11 @@ function partsOf(route: PageRoute): Parts {
     return { path: ['process', host, String(pid), name] };
   }
   if (route.view === 'queue') {
-    const { thing, group, order, errorGroup, type, search, after } = route;
+    const { thing, group, order, errorGroup, type, search, recent, after } = route;
     const state = route.state === 'auto' || route.state === 'all' ? undefined : route.state;
     const stopped = route.isStopped ? 'true' : undefined;
-    return { path: pathOf(thing), query: { group, state, order, errorGroup, type, search, after, stopped } };
+    const query = { group, state, recent, order, errorGroup, type, search, after, stopped };
+    return { path: pathOf(thing), query };
   }
   if ('thing' in route) return { path: pathOf(route.thing) };
   const { view, namespace, search, after } = route;
@@ -111,6 +113,8 @@ function parseResource(path: readonly string[], query: URLSearchParams): PageRou
   const route = routeOf({ kind: kind as ResourceKind, namespace, name });
   if (route.view !== 'queue') return route;
   if (child === 'job' && id !== undefined) return { view: 'job', thing: route.thing, id };
+  const recent = recentFilters.find((each) => each === query.get('recent'));
+  if (recent) return { ...route, recent, ...pick(query, ['after']) };
   const state = states.find((each) => each === query.get('state'));
   return {
     ...route,

@@ -149,6 +149,29 @@ export function DeadLetterButtons({
   );
 }
 
+export function ClearFinishedButton({ queue }: QueueProps): JSX.Element {
+  return (
+    <ActionButton
+      about={queue.name}
+      confirmation={{
+        title: (
+          <>
+            Clear the finished jobs of queue <Name>{queue.name}</Name>?
+          </>
+        ),
+        consequence:
+          'All records of recent jobs, regardless of the filter, and the retained outcomes and results will be ' +
+          "permanently deleted. This frees their ids early, so a producer's retry can create a second job. " +
+          'Dead letters stay, as do the outcomes that held or dead jobs depend on.',
+        verb: 'Clear finished jobs',
+        action: { do: 'drop', thing: targetOf(queue), id: '*', scope: 'finished' },
+      }}
+    >
+      Clear finished jobs
+    </ActionButton>
+  );
+}
+
 export function DeleteScheduleButton({
   queue,
   schedule,

@@ -9,7 +9,7 @@ import { jobColumns } from './job-columns.js';
 import { JobFilterForm, SearchStatus } from './job-search.js';
 import { retentionNote, stateLabels } from './states.js';
 
-interface JobListProps {
+export interface JobListProps {
   readonly view: Extract<View, { readonly view: 'queue' }>;
   readonly route: QueueRoute;
 }

@@ -9,6 +9,7 @@ import { JobGroupTable, SelectedGroup } from './job-groups.js';
 import { JobList } from './job-list.js';
 import { GroupSearch, JobSearch } from './job-search.js';
 import { PauseNotice, QueueStats } from './queue-stats.js';
+import { RecentJobs } from './recent-jobs.js';
 import { ScheduleTable } from './schedules.js';
 import { StateTabs } from './state-tabs.js';
 import { Workers } from './workers.js';
@@ -47,7 +48,11 @@ export function QueuePage({ view, route }: QueuePageProps): JSX.Element {
           group === undefined ? { ...queue.jobs, completed: view.completedCount } : { ...jobGroup?.jobs }
         }
       />
-      <JobList view={view} route={{ ...route, state: view.state }} />
+      {route.recent ? (
+        <RecentJobs view={view} route={route} />
+      ) : (
+        <JobList view={view} route={{ ...route, state: view.state }} />
+      )}
       {group === undefined && <ScheduleTable queue={queue} schedules={view.schedules} />}
     </div>
   );

@@ -38,6 +38,15 @@ export function StateTabs({ route, selected, counts }: StateTabsProps): JSX.Elem
           )}
         </a>
       ))}
+      {route.group === undefined && (
+        <a
+          href={hrefOf({ view: 'queue', thing: route.thing, recent: 'all' })}
+          title="The jobs that finished last, with any outcome"
+          aria-current={route.recent ? 'true' : undefined}
+        >
+          Recent
+        </a>
+      )}
     </nav>
   );
 }

@@ -1,0 +1,37 @@
+import { QueueLayout } from '../../../queue/model/keys.js';
+import { listRecent, type RecentJob } from '../../../queue/read/recent.js';
+import type { Store } from '../../../store/store.js';
+import type { Page, QueueRequest, RecentJobView } from '../views.js';
+import { jobsPerPage } from './job-list.js';
+import { timeField, truncatedJson } from './job-views.js';
+
+/** @throws the same errors as `Queue.recent` */
+export async function readRecentJobs(
+  store: Store,
+  { thing, recent, after }: QueueRequest,
+): Promise<Page<RecentJobView>> {
+  const options = { state: recent === 'all' ? undefined : recent, after, limit: jobsPerPage };
+  const { jobs, total, next } = await listRecent(
+    store,
+    new QueueLayout(thing.namespace, thing.name),
+    options,
+  );
+  return { rows: jobs.map(recentJobView), count: total, ...(next !== undefined && { next }) };
+}
+
+function recentJobView(job: RecentJob): RecentJobView {
+  const { id, state, value, result, reason, error = reason, attempts, startedAt, finishedAt } = job;
+  return {
+    id,
+    state,
+    attempts,
+    value: truncatedJson(value),
+    ...(job.isValueOmitted && { isValueOmitted: true }),
+    ...(result !== undefined && { result: truncatedJson(result) }),
+    ...(job.isResultOmitted && { isResultOmitted: true }),
+    ...(error !== undefined && { error }),
+    ...timeField('finishedAt', finishedAt),
+    // The two times may come from different clocks.
+    ...(startedAt && { durationMs: Math.max(0, finishedAt.getTime() - startedAt.getTime()) }),
+  };
+}

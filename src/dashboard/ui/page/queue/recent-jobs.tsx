@@ -1,0 +1,98 @@
+import type { JSX } from 'preact';
+import { counted, durationText } from '../../../../base/format.js';
+import type { RecentJobView } from '../../../overview/views.js';
+import { maxNameLength, Name } from '../names.js';
+import { Pagination } from '../pagination.js';
+import { hrefOf, recentFilters } from '../route.js';
+import { type Column, Table } from '../table.js';
+import { ClearFinishedButton } from './actions.js';
+import { Ago } from './job-columns.js';
+import type { JobListProps } from './job-list.js';
+import { stateLabels } from './states.js';
+import { TextBlock } from './text-blocks.js';
+
+const columns: readonly Column<RecentJobView>[] = [
+  // The id is not a link, because the job's page may be empty by now, or show a later job with that id.
+  { title: 'Job', cell: ({ id }) => <Name>{id}</Name> },
+  { title: 'Outcome', cell: ({ state }) => <span class={`state-${state}`}>{stateLabels[state]}</span> },
+  { title: 'Finished', cell: ({ finishedAt }) => finishedAt && <Ago time={finishedAt} /> },
+  { title: 'Duration', isNumber: true, cell: durationOf },
+  { title: 'Attempts', isNumber: true, cell: ({ attempts }) => attempts },
+  { title: 'Value', cell: (job) => (job.isValueOmitted ? omitted() : expandable(job.value)) },
+  {
+    title: 'Result or error',
+    cell: (job) => (job.isResultOmitted ? omitted() : expandable(job.result ?? job.error, job.state)),
+  },
+];
+
+/** Shows the records that workers with `keepRecent` write. */
+export function RecentJobs({ view: { queue, recent }, route }: JobListProps): JSX.Element {
+  if (!recent) return <p class="empty">Recent jobs cannot be read at the moment.</p>;
+  // One id can finish several times, even with the same timestamp.
+  const keys = recent.rows.map(({ id, state, finishedAt }) => `${finishedAt} ${state} ${id}`);
+  const rows = recent.rows.map((job, i) => ({
+    ...job,
+    key: `${i - keys.indexOf(keys[i] ?? '')} ${keys[i]}`,
+  }));
+  return (
+    <div class="job-list recent-jobs">
+      <div class="list-toolbar">
+        <nav aria-label="Recent jobs by outcome">
+          {recentFilters.map((each) => (
+            <a
+              key={each}
+              href={hrefOf({ ...route, recent: each, after: '' })}
+              aria-current={each === route.recent}
+            >
+              {each === 'all' ? 'All' : stateLabels[each]}
+            </a>
+          ))}
+        </nav>
+        <p>{counted(recent.count, 'record')}, newest first</p>
+        <ClearFinishedButton queue={queue} />
+      </div>
+      {rows.length > 0 && (
+        <Table<(typeof rows)[number]>
+          key={hrefOf(route)}
+          label="Recent jobs"
+          columns={columns}
+          rows={rows}
+          keyOf={({ key }) => key}
+        />
+      )}
+      {recent.count === 0 && (
+        <p class="empty">
+          No records. A job is recorded only if the process that finishes it has the queue option{' '}
+          <code>keepRecent</code>. If your workers lack it, use{' '}
+          <code>conclave.queue(name, {'{ keepRecent: 1000 }'})</code>.
+        </p>
+      )}
+      <Pagination route={route} page={recent} />
+    </div>
+  );
+}
+
+function durationOf({ durationMs: ms }: RecentJobView): string | undefined {
+  if (ms === undefined) return undefined;
+  return ms < 1_000 ? `${ms} ms` : durationText(ms);
+}
+
+function omitted(): JSX.Element {
+  return <i class="muted">Omitted: too large to record</i>;
+}
+
+/** A record has no page of its own, so a text that the table truncates opens in place. */
+function expandable(text = '', state?: RecentJobView['state']): JSX.Element | string {
+  const short = (
+    <code class={state && `state-${state}`}>
+      <Name>{text}</Name>
+    </code>
+  );
+  if (text.length <= maxNameLength) return text && short;
+  return (
+    <details>
+      <summary>{short}</summary>
+      <TextBlock text={text} />
+    </details>
+  );
+}
