@@ -185,6 +185,7 @@ describe('a change', () => {
   const scopedActions = [
     { do: 'retry', thing: mails, id: '*', scope: 'all' },
     { do: 'drop', thing: mails, id: '*', scope: 'all' },
+    { do: 'drop', thing: mails, id: '*', scope: 'finished' },
     { do: 'cancel', thing: mails, id: 'daily', scope: 'schedule' },
     { do: 'cancel', thing: mails, id: '*', scope: 'all', group: 'acme' },
   ];
@@ -253,6 +254,9 @@ describe('a change', () => {
     [{ do: 'drop', thing: mails, id: 'daily', scope: 'schedule' }, 'scope'],
     [{ do: 'cancel', thing: mails, id: '*', scope: 'all' }, 'scope'],
     [{ do: 'run', thing: mails, id: '*', scope: 'all' }, 'scope'],
+    [{ do: 'retry', thing: mails, id: '*', scope: 'finished' }, 'scope'],
+    [{ do: 'drop', thing: mails, id: 'only-this', scope: 'finished' }, 'id'],
+    [{ do: 'drop', thing: mails, id: '*', scope: 'finished', group: 'acme' }, 'group'],
     [{ do: 'force', thing: orders, reason: 'r' }, 'key'],
     [{ do: 'force', thing: orders, reason: 'r', key: 'k', fencingToken: '0x1' }, 'fencingToken'],
   ])('is rejected with 400 for the body %j', async (action, reason) => {
@@ -260,6 +264,22 @@ describe('a change', () => {
       status: 400,
       error: expect.stringMatching(mentioning(reason)) as string,
     });
+  });
+
+  it('clears finished jobs, even if only records are left, and keeps dead letters', async () => {
+    const clear = { do: 'drop', thing: mails, id: '*', scope: 'finished' };
+    const queue = shop.queue('mails', { keepRecent: 10 });
+    await world.run(queue.enqueueAll(['done', 'dead'].map((id) => ({ id, value: 1 }))));
+    await world.run((await world.run(queue.receive())).ack('sent'));
+    const failing = await world.run(queue.receive());
+    expect(await change(clear)).toEqual({
+      status: 200,
+      text: 'Deleted 1 retained outcome and the records of recent jobs from queue mails.',
+    });
+    await world.run(failing.fail('no such user'));
+    expect(await change(clear)).toMatchObject({ status: 200 });
+    expect((await world.run(queue.recent())).total).toBe(0);
+    expect((await world.run(queue.inspect())).dead).toBe(1);
   });
 
   it('does not force-release a later holder than the one that was shown', async () => {

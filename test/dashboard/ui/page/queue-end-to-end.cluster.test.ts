@@ -117,6 +117,35 @@ it('lists completed jobs whose result is kept, newest first', async () => {
   expect(await page.getByRole('region', { name: 'Result' }).innerText()).toContain('"sent": "a"');
 });
 
+it('lists, filters and clears recent jobs in a narrow window', async () => {
+  const queue = cli.other.queue(cli.name, { keepRecent: 100 });
+  const error = `<i>${'no such user '.repeat(30)}</i>`;
+  await queue.enqueue('x'.repeat(9_000), { id: 'large' });
+  await (await queue.receive()).ack({ sent: true });
+  await queue.enqueue('y'.repeat(5_000), { id: 'twice' });
+  await (await queue.receive()).fail(error);
+  await queue.deadLetters.retry('twice');
+  await (await queue.receive()).fail(error);
+  const page = await browser.open(`${url}#/queue/conclave/${cli.name}`, { width: 390 });
+  const table = page.getByRole('table', { name: 'Recent jobs' });
+  const ids = expect.poll(() => table.getByRole('rowheader').allInnerTexts(), { timeout: guardMs });
+  await page.getByRole('link', { name: 'Recent' }).click();
+  await ids.toEqual(['twice', 'twice', 'large']);
+  expect(await table.getByRole('link').count()).toBe(0);
+  expect(await table.getByRole('row').last().innerText()).toMatch(/Completed.*Omitted.*\{"sent":true\}/s);
+
+  await page.getByRole('link', { name: 'Dead', exact: true }).click();
+  await page.getByText('2 records').waitFor();
+  await table.locator('summary').last().click();
+  expect(await table.locator('pre:visible').innerText()).toBe(error);
+  expect(await page.evaluate(() => document.documentElement.scrollWidth)).toBe(390);
+
+  await confirm(page, 'Clear finished jobs');
+  await page.getByText('has the queue option keepRecent').waitFor();
+  expect((await queue.recent()).total).toBe(0);
+  expect(await storedIds('dead')).toEqual(['twice']);
+});
+
 it('shows the limits of a queue and its groups in a narrow window, and pauses one group', async () => {
   const queue = cli.other.queue(cli.name);
   const group = `<b>acme/${'x'.repeat(80)}`;

@@ -21,6 +21,7 @@ it.each<[string, PageRoute]>([
     '#/queue/shop/mails?state=dead&order=newest&errorGroup=e1',
     { view: 'queue', thing: mails, state: 'dead', order: 'newest', errorGroup: 'e1' },
   ],
+  ['#/queue/shop/mails?recent=dead&after=r2', { view: 'queue', thing: mails, recent: 'dead', after: 'r2' }],
   ['#/queue/shop/mails/job/a%2F%3F%23', { view: 'job', thing: mails, id: 'a/?#' }],
   ['#/process/node-3/7/api%2F1', { view: 'process', process: { name: 'api/1', host: 'node-3', pid: 7 } }],
 ])('converts %s to a route and back', (hash, route) => {
