@@ -481,10 +481,12 @@ describe('trimming', () => {
 
   it('leaves no record beyond the floor, where a worker with an old revision would write it #recent-beyond-floor', async () => {
     await using world = await World.open();
-    const slow = (await world.client()).queue('q', { keepRecent: 2 });
-    await slow.enqueue('slow');
-    const job = await slow.receive();
     const queue = (await world.client()).queue('q', { keepRecent: 2 });
+    await queue.enqueue('slow');
+    const client = await world.client();
+    const job = await client.queue('q', { keepRecent: 2 }).receive();
+    await world.settle();
+    world.lagWatches(client, 1_000);
     for (const value of numbers(6)) {
       await queue.enqueue(value);
       await completeNext(queue);
@@ -493,6 +495,7 @@ describe('trimming', () => {
 
     await job.ack();
 
+    expect(await valuesOf(queue)).not.toContain('slow');
     expect(await storedRecords(world)).toBe((await queue.recent()).total);
   });
 
