@@ -35,11 +35,12 @@ export type UiAction =
       /**
        * Set if the action is not about one job. With `'all'`, `retry` and `drop` act on all dead-letter jobs
        * of the queue, and `id` is `'*'`. With `'schedule'`, `cancel` deletes the schedule whose name is `id`.
-       * With `'finished'`, `drop` calls `clearFinished`, and `id` is `'*'`.
        * A `beforeChange` that rejects a verb therefore also rejects these actions. One that decides by `id`
        * must check this field.
        */
-      readonly scope?: 'all' | 'schedule' | 'finished';
+      readonly scope?: 'all' | 'schedule';
+      /** Makes `drop` with the scope `'all'` call `clearFinished`, instead of dropping the dead letters. */
+      readonly state?: 'finished';
       /**
        * Restricts an action with the scope `'all'` to one job group. `cancel` with that scope requires it, and
        * deletes all waiting jobs of the group.

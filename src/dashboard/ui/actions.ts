@@ -26,7 +26,7 @@ const shapes: Readonly<Record<UiAction['do'], Shape>> = {
   pause: queueAction,
   resume: queueAction,
   retry: { ...jobAction, scopes: ['all'] },
-  drop: { ...jobAction, scopes: ['all', 'finished'] },
+  drop: { ...jobAction, scopes: ['all'] },
   run: jobAction,
   cancel: { ...jobAction, scopes: ['schedule', 'all'] },
   open: { kinds: ['gate'], fields: [] },
@@ -40,11 +40,12 @@ export function checkAction(body: object): UiAction {
   const { kinds, fields, scopes = [] } = shapes[action.do];
   // Elsewhere a group would have no effect, but `beforeChange` might authorize the action because of it.
   const allowsGroup = action.do === 'pause' || action.do === 'resume' || action.scope === 'all';
-  checkOptions(
-    action,
-    ['do', 'thing', ...fields, ...(scopes.length > 0 ? ['scope'] : []), ...(allowsGroup ? ['group'] : [])],
-    action.do,
-  );
+  const isClearing = action.do === 'drop' && action.scope === 'all' && action.state === 'finished';
+  const optional = [
+    ...(scopes.length > 0 ? ['scope'] : []),
+    ...(isClearing ? ['state'] : allowsGroup ? ['group'] : []),
+  ];
+  checkOptions(action, ['do', 'thing', ...fields, ...optional], action.do);
   checkOptions(action.thing, ['namespace', 'kind', 'name'], 'thing');
   checkNamespace(action.thing.namespace);
   encodeName(action.thing.name);
@@ -56,8 +57,7 @@ export function checkAction(body: object): UiAction {
     throw new RangeError(
       `The scope of ${action.do} must be "${scopes.join('" or "')}", or be omitted to act on one job`,
     );
-  if ((action.scope === 'all' || action.scope === 'finished') && action.id !== '*')
-    throw new RangeError(`id must be "*" if scope is "${action.scope}"`);
+  if (action.scope === 'all' && action.id !== '*') throw new RangeError('id must be "*" if scope is "all"');
   if (action.group !== undefined) encodeName(action.group as string);
   else if (action.do === 'cancel' && action.scope === 'all')
     throw new TypeError(
@@ -106,8 +106,8 @@ export async function perform(conclave: Conclave, action: UiAction): Promise<str
         return `Moved job ${action.id} back to queue ${name}.`;
       throw conflict(`Queue ${name} has no dead-letter job ${action.id}`);
     case 'drop':
+      if (action.state === 'finished') return clearFinished(conclave, name);
       if (action.scope === 'all') return dropAll(conclave, action);
-      if (action.scope === 'finished') return clearFinished(conclave, name);
       if (await conclave.queue(name).deadLetters.drop(action.id))
         return `Dropped job ${action.id} from queue ${name}.`;
       throw conflict(`Queue ${name} has no dead-letter job ${action.id}`);

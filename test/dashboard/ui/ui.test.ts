@@ -185,7 +185,7 @@ describe('a change', () => {
   const scopedActions = [
     { do: 'retry', thing: mails, id: '*', scope: 'all' },
     { do: 'drop', thing: mails, id: '*', scope: 'all' },
-    { do: 'drop', thing: mails, id: '*', scope: 'finished' },
+    { do: 'drop', thing: mails, id: '*', scope: 'all', state: 'finished' },
     { do: 'cancel', thing: mails, id: 'daily', scope: 'schedule' },
     { do: 'cancel', thing: mails, id: '*', scope: 'all', group: 'acme' },
   ];
@@ -254,9 +254,11 @@ describe('a change', () => {
     [{ do: 'drop', thing: mails, id: 'daily', scope: 'schedule' }, 'scope'],
     [{ do: 'cancel', thing: mails, id: '*', scope: 'all' }, 'scope'],
     [{ do: 'run', thing: mails, id: '*', scope: 'all' }, 'scope'],
-    [{ do: 'retry', thing: mails, id: '*', scope: 'finished' }, 'scope'],
-    [{ do: 'drop', thing: mails, id: 'only-this', scope: 'finished' }, 'id'],
-    [{ do: 'drop', thing: mails, id: '*', scope: 'finished', group: 'acme' }, 'group'],
+    [{ do: 'retry', thing: mails, id: '*', scope: 'all', state: 'finished' }, 'state'],
+    [{ do: 'drop', thing: mails, id: 'a', state: 'finished' }, 'state'],
+    [{ do: 'drop', thing: mails, id: '*', scope: 'all', state: 'dead' }, 'state'],
+    [{ do: 'drop', thing: mails, id: 'only-this', scope: 'all', state: 'finished' }, 'id'],
+    [{ do: 'drop', thing: mails, id: '*', scope: 'all', state: 'finished', group: 'acme' }, 'group'],
     [{ do: 'force', thing: orders, reason: 'r' }, 'key'],
     [{ do: 'force', thing: orders, reason: 'r', key: 'k', fencingToken: '0x1' }, 'fencingToken'],
   ])('is rejected with 400 for the body %j', async (action, reason) => {
@@ -267,7 +269,7 @@ describe('a change', () => {
   });
 
   it('clears finished jobs, even if only records are left, and keeps dead letters', async () => {
-    const clear = { do: 'drop', thing: mails, id: '*', scope: 'finished' };
+    const clear = { do: 'drop', thing: mails, id: '*', scope: 'all', state: 'finished' };
     const queue = shop.queue('mails', { keepRecent: 10 });
     await world.run(queue.enqueueAll(['done', 'dead'].map((id) => ({ id, value: 1 }))));
     await world.run((await world.run(queue.receive())).ack('sent'));

@@ -164,7 +164,7 @@ export function ClearFinishedButton({ queue }: QueueProps): JSX.Element {
           "permanently deleted. This frees their ids early, so a producer's retry can create a second job. " +
           'Dead letters stay, as do the outcomes that held or dead jobs depend on.',
         verb: 'Clear finished jobs',
-        action: { do: 'drop', thing: targetOf(queue), id: '*', scope: 'finished' },
+        action: { do: 'drop', thing: targetOf(queue), id: '*', scope: 'all', state: 'finished' },
       }}
     >
       Clear finished jobs
