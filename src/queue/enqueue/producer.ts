@@ -51,15 +51,20 @@
  */
 import { CallOrder } from '../../base/call-order.js';
 import { detached } from '../../base/callback-context.js';
-import type { Signal } from '../../base/cancellation.js';
+import { type Signal, whenAborted } from '../../base/cancellation.js';
 import { mapLazily, weakMemo } from '../../base/collections.js';
 import { isConclaveError } from '../../base/errors.js';
 import { mapInTurns } from '../../base/in-turns.js';
 import { sleep } from '../../base/runtime.js';
-import type { Wait } from '../../base/wait.js';
-import { commitInCurrentSession, type ExactlyOnceRequest } from '../../core/commit/exactly-once.js';
+import { raceSignal, type Wait, withGrace } from '../../base/wait.js';
+import {
+  commitInCurrentSession,
+  commitInSession,
+  type ExactlyOnceRequest,
+} from '../../core/commit/exactly-once.js';
 import type { ClientContext } from '../../core/context/client-context.js';
 import { withStoreTimeout } from '../../core/context/with-store-timeout.js';
+import type { Session } from '../../core/session/session.js';
 import { hasTooManyOps } from '../../store/request/rejections.js';
 import { backoffMs, conflictBackoff, isUnavailableOrUnknown } from '../../store/request/retry.js';
 import { mergeBatches, splitForTransactions } from '../model/batch.js';
@@ -128,6 +133,8 @@ type Attempt =
 
 /** A call up to this size takes a few milliseconds to prepare, so it is prepared synchronously. */
 const maxJobsAtOnce = 250;
+/** Enough for a read and a write, without holding up `close` during an outage. */
+const closeGraceMs = 1_000;
 
 /** The calls that are being prepared in turns, and those that wait for them, by the prefix of the queue. */
 const deferredOf = weakMemo<ClientContext, CallOrder>(() => new CallOrder());
@@ -324,15 +331,12 @@ export class Producer {
     if (txn.readsFirst) await txn.read(wait.signal); // to count the jobs for `maxSize`, or after many conflicts
     txn.draft(rejectWithdrawn(txn.batches)); // also rejects the batches that would exceed `maxSize`
     while (txn.batches.length > 0) {
-      const attempt = await this.#commit(txn, wait.ended);
+      let attempt = await this.#commit(txn, wait.ended);
+      while (attempt === 'needs read') attempt = await this.#readAndCommit(txn, wait);
       if (attempt === 'applied') break;
       if (attempt === 'rejected') return txn.batches;
       // The same draft is built again, under a new session or in a form that suits the lower limit.
       if (attempt === 'session lost' || attempt === 'too many operations') continue;
-      if (attempt === 'needs read') {
-        await txn.read(wait.signal);
-        continue;
-      }
       // The first draft may only have had a stale revision, so its conflict needs no backoff.
       if (attempt === 'conflict' && txn.drafts > 1) {
         enqueueBacklog(client).advance(); // contention fails only this transaction
@@ -347,8 +351,31 @@ export class Producer {
     return [];
   }
 
-  /** Commits the current draft at most once, and resolves its batches if it was applied. */
-  async #commit(txn: EnqueueTransaction<Batch>, signal: Signal): Promise<Attempt> {
+  /** Like `#commit`, after a read. `close` lets both finish, as it does a transaction that was sent without a read. */
+  async #readAndCommit(txn: EnqueueTransaction<Batch>, wait: Wait): Promise<Attempt> {
+    const { runtime, closing, openSession: session } = this.#context.client;
+    if (!session) return 'session lost';
+    return withGrace(runtime, { signal: closing, graceMs: closeGraceMs }, (ended) => {
+      whenAborted(wait.ended, () => {
+        if (!closing.aborted) ended.abort(wait.ended.reason);
+      });
+      const committing = txn.read(ended.signal).then(() => this.#commit(txn, ended, session));
+      session.runInBackground(
+        raceSignal(committing, ended).then(
+          () => {},
+          () => {},
+        ),
+      );
+      return committing;
+    });
+  }
+
+  /**
+   * Commits the current draft at most once, and resolves its batches if it was applied.
+   *
+   * @param session is used even if the client is closing
+   */
+  async #commit(txn: EnqueueTransaction<Batch>, signal: Signal, session?: Session): Promise<Attempt> {
     const { client } = this.#context;
     const { batches } = txn;
     const { maxOps } = client.store.txnLimit;
@@ -362,8 +389,11 @@ export class Producer {
     };
     // `close` waits for this attempt, and refuses a session to the next one.
     const result = await client
-      .track(commitInCurrentSession(client, build, signal))
+      .track(
+        session ? commitInSession(session, build, signal) : commitInCurrentSession(client, build, signal),
+      )
       .catch((error: unknown) => {
+        if (session && isConclaveError(error, 'SESSION_LOST')) return 'session lost' as const;
         if (hasTooManyOps(error) && client.store.txnLimit.maxOps < maxOps)
           return 'too many operations' as const;
         if (batches.length > 1 && isConclaveError(error, 'INVALID_REQUEST', 'AUTH'))
