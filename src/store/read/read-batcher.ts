@@ -49,7 +49,8 @@ export class ReadBatcher {
    * would block the event loop.
    */
   #flush(): void {
-    const next = dequeueReads(this.#pending, maxBatchOps);
+    // A longer list would be nested, and etcd runs a nested transaction like a write, which blocks all others.
+    const next = dequeueReads(this.#pending, Math.min(maxBatchOps, this.#store.txnLimit.maxOps));
     if (this.#pending.length > 0) this.#runtime.afterArrivals?.(() => this.#flush());
     this.#send(next);
   }
