@@ -361,6 +361,19 @@ describe('conclave queue dead, retry and cancel', () => {
 });
 
 describe('the queue management commands', () => {
+  it('show that a running job was canceled', async () => {
+    await queue.enqueue('x', { id: 'one' });
+    const job = await queue.receive();
+    await queue.cancel('one');
+
+    expect((await run('stat')).stdout).toMatch(/ CANCELED\none .* yes\n$/);
+    expect((await run('jobs', '--state', 'running')).stdout).toMatch(/ CANCELED +VALUE\none .* yes +x\n$/);
+    expect((await run('jobs', '--search', 'x')).stdout).toMatch(/\none +running, canceled +x\n$/);
+    expect((await run('show', 'one')).stdout).toContain('"isCancelled":true');
+    expect(await json('stat')).toMatchObject({ running: [{ isCancelled: true }] });
+    await job.ack();
+  });
+
   it('show the dependencies of a job', async () => {
     await queue.enqueueFlow([
       { id: 'charge', value: 'x' },

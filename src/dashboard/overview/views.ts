@@ -247,6 +247,7 @@ export interface JobView {
   /** The worker of a running job. */
   readonly worker?: Holder;
   readonly runningSince?: string;
+  readonly isCancelled?: true;
   readonly progress?: string;
 }
 

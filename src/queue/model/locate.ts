@@ -49,16 +49,18 @@ export async function locate(
     get(layout.placeOf(id)),
     get(layout.activeOf(id)),
     get(prefix(layout.claimsOf(id))),
+    get(layout.cancelOf(id), { keysOnly: true }),
     ...finishedReads(layout, id),
     ...(also ? [also] : []),
   ];
   client.closing.throwIfAborted();
   const { revision, results } = await readTogether(client.store, reads, { signal });
   const read = { revision, also: also && results.at(-1)?.kvs[0] };
-  const [body, pointer, active, claim, held] = results.map(({ kvs }) => kvs[0]);
-  if (!body) return { ...read, location: finishedIn(id, results.slice(4)) };
+  const [body, pointer, active, claim, marker, held] = results.map(({ kvs }) => kvs[0]);
+  if (!body) return { ...read, location: finishedIn(id, results.slice(5)) };
   const nextRun = nextRunIn(held);
-  if (active) return { ...read, location: { ...withBody(runningAt(active, claim), body), nextRun } };
+  const running = active && withBody(runningAt(active, claim), body);
+  if (running) return { ...read, location: { ...running, nextRun, isCancelled: marker !== undefined } };
   // The key is unknown if another application overwrote the body.
   const key = (pointer ? toText(pointer.value) : bodyIn(body)?.place) ?? '';
   if (!waitingAt(layout, key, undefined)) return { ...read, location: { id, state: 'absent' } };

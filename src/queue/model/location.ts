@@ -75,6 +75,8 @@ export interface RunningLocation extends Unfinished {
     | undefined;
   /** The create revision of the cancel marker, or 0 for none, if a transition must compare it. */
   readonly cancelRevision?: bigint | undefined;
+  /** Whether the job has a cancel marker, if that was read. No transition compares it. */
+  readonly isCancelled?: boolean;
   /** The job is known to have no `placeOf` key, so finishing it need not delete one. */
   readonly hasNoPointer?: boolean;
 }

@@ -1,12 +1,14 @@
 import { toText } from '../../base/bytes.js';
 import { isConclaveError } from '../../base/errors.js';
 import { serializable } from '../../base/serializable.js';
-import { get, prefix } from '../../store/model/operations.js';
-import type { KeyValue } from '../../store/model/results.js';
+import { get, type GetOp, prefix } from '../../store/model/operations.js';
+import type { GetResult, KeyValue } from '../../store/model/results.js';
 import { readSliced, scanSlices } from '../../store/read/read-sliced.js';
 import { readInBatches } from '../../store/read/read-together.js';
 import type { QueueContext } from '../model/context.js';
+import { slicesById } from '../model/id-slices.js';
 import type { QueueLayout } from '../model/keys.js';
+import { idIn } from '../model/lane.js';
 import { runningAt } from '../model/location.js';
 import { countReads, countsIn } from './counts.js';
 import { GroupReader } from './group-reader.js';
@@ -32,6 +34,12 @@ export interface QueueState {
   readonly workers: number;
 }
 
+/**
+ * Only a job that was canceled while running leaves a deleted marker. More slices would cost a queue with two
+ * priorities another request.
+ */
+const markerSlices = 2;
+
 /** See `Queue.inspect`. Costs a read of the floors, and usually one read in which etcd counts the waiting jobs. */
 export async function inspectQueue(
   { client, layout }: QueueContext,
@@ -39,10 +47,13 @@ export async function inspectQueue(
 ): Promise<QueueState> {
   client.closing.throwIfAborted();
   const reads = [get(prefix(layout.active)), get(layout.paused, { keysOnly: true }), ...countReads(layout)];
-  const { revision, results } = await readQueues(client.store, [{ slicer, reads }]);
+  const { revision, results } = await readQueues(client.store, [
+    { slicer, reads: [...reads, ...markerReads(layout)] },
+  ]);
   const [active, paused, ...counted] = results.flat();
+  const markers = counted.splice(-markerSlices);
   const { jobs, workers } = countsIn(layout, counted);
-  const running = runningIn(layout, active?.kvs ?? []);
+  const running = runningIn(layout, active?.kvs ?? [], markers);
   return serializable({ revision, isPaused: paused?.count === 1, ...jobs, workers, running });
 }
 
@@ -73,8 +84,10 @@ async function readGroup(
   const lanes = layout.prefixesOf('grouped', group).map((start) => prefix(start));
   const counts = [layout.paused, layout.pauseOf(group), prefix(layout.waiting), ...lanes]
     .map((keys) => get(keys, { countOnly: true }))
+    .concat(markerReads(layout))
     .map((read) => ({ read, slices: slicer.slicesOf(read.range, landmarks) }));
-  const results = await readSliced(store, counts, { revision, signal });
+  const results = [...(await readSliced(store, counts, { revision, signal }))];
+  const markers = results.splice(-markerSlices);
   const [paused, groupPaused, workers = 0, ...inLanes] = results.map(({ count }) => count);
   const grouped = inLanes.reduce((sum, count) => sum + count, 0);
 
@@ -96,16 +109,28 @@ async function readGroup(
     get(prefix(layout.relatedTo(toText(key)).claims), { revision }),
   );
   const claims = await readInBatches(store, reads, signal);
-  const running = holders.running.map((kv, i) => runningJobOf(runningAt(kv, claims[i]?.kvs[0])));
+  const running = runningIn(layout, [...holders.running, ...claims.flatMap(({ kvs }) => kvs)], markers);
   const jobs = { ready: holders.ready.length, delayed, grouped, held, dead };
   return serializable({ revision, isPaused: paused === 1 || groupPaused === 1, ...jobs, workers, running });
 }
 
+/** Returns the reads of all cancel markers. */
+function markerReads(layout: QueueLayout): readonly GetOp[] {
+  return slicesById(`${layout.prefix}cancel/`, markerSlices).map((keys) => get(keys, { keysOnly: true }));
+}
+
 /** @param kvs the running jobs and their claims */
-function runningIn(layout: QueueLayout, kvs: readonly KeyValue[]): readonly RunningJob[] {
+function runningIn(
+  layout: QueueLayout,
+  kvs: readonly KeyValue[],
+  markers: readonly GetResult[],
+): readonly RunningJob[] {
+  const cancelled = new Set(markers.flatMap((slice) => slice.kvs).map(({ key }) => idIn(toText(key))));
   const keys = kvs.map((kv) => ({ kv, ...layout.parse(toText(kv.key)) }));
   const claims = new Map(keys.filter(({ role }) => role === 'claim').map(({ id, kv }) => [id, kv]));
   return keys
     .filter(({ role }) => role === 'running')
-    .map(({ id, kv }) => runningJobOf(runningAt(kv, claims.get(id))));
+    .map(({ id = '', kv }) =>
+      runningJobOf({ ...runningAt(kv, claims.get(id)), isCancelled: cancelled.has(id) }),
+    );
 }

@@ -66,6 +66,8 @@ export interface RunningJob {
   readonly progress: unknown;
   /** Whether the job's worker was lost and the job has yet to be returned to the queue. */
   readonly isOrphan: boolean;
+  /** Set if `cancel` was called for the job, which has yet to stop. It is not retried, but may still complete. */
+  readonly isCancelled?: true;
 }
 
 /** The outcome of a finished job. */
@@ -187,7 +189,7 @@ export function nextRunInfo(id: string, { body, runAt }: NextRun): JobInfo {
   return { id, state: 'held', ...runOf(body, runAt), after: undefined, ...attempts, running: undefined };
 }
 
-export function runningJobOf({ id, record, claim }: RunningLocation): RunningJob {
+export function runningJobOf({ id, record, claim, isCancelled }: RunningLocation): RunningJob {
   const { holder, since } = record;
   return {
     id,
@@ -196,6 +198,7 @@ export function runningJobOf({ id, record, claim }: RunningLocation): RunningJob
     since: isTime(since) ? isoTime(since) : undefined,
     progress: claim?.kv && readContent(claim.kv)?.progress,
     isOrphan: claim === undefined,
+    ...(isCancelled && { isCancelled }),
   };
 }
 

@@ -7,6 +7,7 @@ import { get, type GetOp, type KeyRange, prefix } from '../../store/model/operat
 import type { KeyValue } from '../../store/model/results.js';
 import { ReadPacer } from '../../store/read/read-pacer.js';
 import type { Store } from '../../store/store.js';
+import { ifReadable } from '../model/if-readable.js';
 import type { QueueLayout } from '../model/keys.js';
 import { idIn } from '../model/lane.js';
 import { nextRunIn, outcomeAt, runningAt, waitingAt, withBody } from '../model/location.js';
@@ -70,7 +71,7 @@ export type ValueReader = (
   jobs: readonly (readonly GetOp[])[],
 ) => Promise<readonly JobValues[]>;
 
-/** A job takes up to four of the 128 operations that etcd allows in a transaction. */
+/** A job takes up to five of the 128 operations that etcd allows in a transaction. */
 export const jobsPerRead = 25;
 
 /** See `Queue.jobs`. The keys and the values of a page are read at one revision. */
@@ -133,18 +134,20 @@ export function readsOf(layout: QueueLayout, key: string, revision: bigint): rea
   const { body, held, claims } = layout.relatedTo(key);
   const role = layout.parse(key)?.role;
   const isFinished = role === 'dead' || role === 'result' || role === 'cancelled';
+  const marker = role === 'running' && ifReadable(() => layout.cancelOf(idIn(key)));
   return [
     key,
     ...(isFinished ? [] : [body]),
     ...(isFinished || role === 'held' ? [] : [held]),
     ...(role === 'running' ? [prefix(claims)] : []),
+    ...(marker ? [marker] : []),
   ].map((target) => get(target, { revision }));
 }
 
 /** Decodes a job. An outcome needs `state`, and is undefined if it is in the other state. */
 export function jobIn(
   layout: QueueLayout,
-  [kv, body, held, claim]: JobValues,
+  [kv, body, held, claim, marker]: JobValues,
   state?: ListableState,
 ): ListedJob | undefined {
   if (!kv) return undefined;
@@ -159,7 +162,7 @@ export function jobIn(
     return group === undefined ? job : { ...job, group };
   }
   const pending = role === 'held' && nextRunIn(kv);
-  const location = waitingAt(layout, key, kv) ?? runningAt(kv, claim);
+  const location = waitingAt(layout, key, kv) ?? { ...runningAt(kv, claim), isCancelled: !!marker };
   return pending
     ? nextRunInfo(id, pending)
     : infoOf({ ...withBody(location, body), nextRun: nextRunIn(held) });

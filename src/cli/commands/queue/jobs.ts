@@ -28,7 +28,19 @@ const listedStates: readonly (keyof JobsByState)[] = [
   'dead',
 ];
 const parseState = oneOf(listedStates);
-const columns = ['ID', 'STATE', 'TYPE', 'GROUP', 'FAILED', 'SINCE', 'RUNS AT', 'AFTER', 'WORKER', 'VALUE'];
+const columns = [
+  'ID',
+  'STATE',
+  'TYPE',
+  'GROUP',
+  'FAILED',
+  'SINCE',
+  'RUNS AT',
+  'AFTER',
+  'WORKER',
+  'CANCELED',
+  'VALUE',
+];
 
 export const queueJobs: Command = command({
   name: 'queue jobs',
@@ -101,7 +113,7 @@ and held together. Completed and cancelled jobs are listed for as long as their 
       printTable(['ID', 'RESULT'], jobs.map(rowOf), ['RESULT']);
     else {
       const rows = jobs.map((job) => rowOf(job).toSpliced(1, 0, state === 'waiting' ? job.state : ''));
-      printTable(columns, rows, ['STATE', 'TYPE', 'GROUP', 'RUNS AT', 'AFTER', 'WORKER']);
+      printTable(columns, rows, ['STATE', 'TYPE', 'GROUP', 'RUNS AT', 'AFTER', 'WORKER', 'CANCELED']);
     }
   },
 });
@@ -159,7 +171,8 @@ async function printMatches(
       status.clear();
       for (const job of matches.values()) {
         const { id, state, value, group = '', error } = job;
-        const cells = [id, state, typeIn(value) ?? '', group, preview(value, options.search), preview(error)];
+        const shown = job.state === 'running' && job.running?.isCancelled ? 'running, canceled' : state;
+        const cells = [id, shown, typeIn(value) ?? '', group, preview(value, options.search), preview(error)];
         if (isJson) printJson(job);
         else rows.push(structuredClone(cells)); // a substring would keep the whole value in memory
       }
@@ -204,6 +217,7 @@ function cellsOf({
     runAt?.toISOString() ?? '',
     shortened(after.join(', ')),
     who,
+    running?.isCancelled ? 'yes' : '',
     preview(value),
   ];
 }

@@ -36,8 +36,8 @@ The counts include dead-letter jobs. Each running job is listed with its worker,
         `queue ${JSON.stringify(name)} has no jobs${inGroup(group) || ' or workers'}`,
       );
     if (context.isJson || state.running.length === 0) return;
-    const columns = ['JOB', 'ATTEMPT', 'WORKER', 'SINCE', 'PROGRESS'];
-    printTable(columns, state.running.map(cellsOf), ['PROGRESS']);
+    const columns = ['JOB', 'ATTEMPT', 'WORKER', 'SINCE', 'CANCELED', 'PROGRESS'];
+    printTable(columns, state.running.map(cellsOf), ['CANCELED', 'PROGRESS']);
   },
 });
 
@@ -89,9 +89,17 @@ export function summary(name: string, state: QueueState, group?: string): string
   return `queue ${scope}${isPaused ? ', paused' : ''}: ${counts.join(', ')}${idle}`;
 }
 
-function cellsOf({ id, attempt, holder, since = '', progress, isOrphan }: RunningJob): readonly string[] {
+function cellsOf(job: RunningJob): readonly string[] {
+  const { id, attempt, holder, since = '', progress, isOrphan, isCancelled } = job;
   const who = formatHolder(holder);
   const progressText =
     typeof progress === 'string' || progress === undefined ? progress : stringifyDeep(progress);
-  return [id, String(attempt), isOrphan ? `${who}, lost` : who, since, progressText ?? ''];
+  return [
+    id,
+    String(attempt),
+    isOrphan ? `${who}, lost` : who,
+    since,
+    isCancelled ? 'yes' : '',
+    progressText ?? '',
+  ];
 }

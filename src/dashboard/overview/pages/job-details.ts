@@ -74,6 +74,7 @@ export class JobReader implements PageReader<JobRequest, JobPageData> {
       layout.job(id),
       layout.placeOf(id),
       layout.activeOf(id),
+      layout.cancelOf(id),
       layout.heldOf(id),
       layout.deadOf(id),
       layout.result(id),

@@ -40,6 +40,7 @@ export function jobView(job: JobInfo, maxLength: number = maxListedLength): JobV
     errors: errors.map(errorView),
     ...(running?.holder && { worker: running.holder }),
     ...(running?.since !== undefined && { runningSince: running.since }),
+    ...(running?.isCancelled && { isCancelled: true }),
     ...(running?.progress !== undefined && { progress: truncatedJson(running.progress) }),
   };
 }

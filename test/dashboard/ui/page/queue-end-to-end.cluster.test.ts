@@ -270,3 +270,22 @@ it('explains a paused group and a count of zero completed jobs', async () => {
   await page.getByRole('link', { name: 'Completed 0 retained' }).click();
   await page.getByText('Only retained outcomes are counted').waitFor();
 });
+
+it('shows that a running job was canceled, and offers to cancel it again only for a new next run', async () => {
+  const queue = cli.other.queue(cli.name);
+  await queue.enqueue(null, { id: 'slow' });
+  const job = await queue.receive();
+  const page = await openQueue('?state=running');
+  const button = page.getByRole('button', { name: 'Cancel: slow' });
+
+  await confirm(page, 'Cancel: slow');
+  await row(page, 'slow').getByText('cancellation requested').waitFor();
+  expect(await button.count()).toBe(0);
+  await page.getByRole('link', { name: 'slow', exact: true }).click();
+  await page.getByText('Cancellation requested.').waitFor();
+  expect(await button.count()).toBe(0);
+
+  await queue.enqueue('again', { id: 'slow', replace: true });
+  await button.waitFor();
+  await job.ack();
+});

@@ -28,7 +28,7 @@ export function jobColumns(queue: QueueView, state: JobScope, jobs: readonly Job
     { title: 'Value', cell: (job) => <JobSummary job={job} /> },
     ...stateColumns(queue, state),
     { title: state === 'dead' ? 'Attempts' : 'Failed attempts', isNumber: true, cell: failuresText },
-    { title: '', cell: (job) => <JobButtons queue={queue} job={job} /> },
+    { title: '', cell: (job) => hasActions(job) && <JobButtons queue={queue} job={job} /> },
   ];
 }
 
@@ -50,6 +50,11 @@ function stateColumns(queue: QueueView, state: JobScope): Column<JobView>[] {
   return [{ title: 'Depends on', cell: (job) => <Dependencies queue={queue} job={job} /> }, age];
 }
 
+/** Canceling a job again has no effect, except that it drops a next run that was requested since. */
+export function hasActions({ isCancelled, nextValue }: JobView): boolean {
+  return !isCancelled || nextValue !== undefined;
+}
+
 /** Formats the number of failed attempts, with its limit if the job can still run. */
 export function failuresText({ state, failures, attempts }: JobView): string {
   return state === 'dead' ? numberText(failures) : `${numberText(failures)} of ${numberText(attempts)}`;
@@ -68,11 +73,12 @@ interface JobProps {
   readonly job: JobView;
 }
 
-function JobName({ queue, job: { id, state, group, priority } }: JobProps): JSX.Element {
+function JobName({ queue, job: { id, state, group, priority, isCancelled } }: JobProps): JSX.Element {
   return (
     <>
       <JobIdLink queue={queue} id={id} />
       {state === 'cancelled' && <small> {stateLabels[state]}</small>}
+      {isCancelled && <small> cancellation requested</small>}
       {group !== undefined && (
         <small>
           {' '}

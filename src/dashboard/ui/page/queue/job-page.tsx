@@ -8,6 +8,7 @@ import { hrefOf, resourceKey } from '../route.js';
 import { type Column, Table } from '../table.js';
 import { JobButtons } from './actions.js';
 import { Attempts } from './attempts.js';
+import { hasActions } from './job-columns.js';
 import { JobSearch } from './job-search.js';
 import { JobStatus } from './job-status.js';
 import { retentionNote } from './states.js';
@@ -20,7 +21,7 @@ export function JobDetailsPage({ view }: { readonly view: JobPageView }): JSX.El
   return (
     <div class="job-page" key={`${resourceKey(queue)} ${id}`}>
       <Heading kind="job" resource={{ namespace: queue.namespace, name: id }}>
-        {job && <JobButtons queue={queue} job={job} />}
+        {job && hasActions(job) && <JobButtons queue={queue} job={job} />}
       </Heading>
       {job ? <Job queue={queue} job={job} /> : <MissingJob view={view} />}
     </div>

@@ -32,6 +32,11 @@ export function JobStatus({ queue, job }: JobStatusProps): JSX.Element {
         <b class={`state-badge state-${state}`}>{stateLabels[state]}</b>{' '}
         {reason ? deadReasons[reason] : stateDescriptions[state]}.
       </p>
+      {job.isCancelled && (
+        <p>
+          <b>Cancellation requested.</b> The job will not be retried, but its handler may still complete it.
+        </p>
+      )}
       {blockedBy && <Blocker wait={blockedBy} />}
       {problem && (
         <ProblemList problems={[{ ...problem, consequences: [], consequenceCount: 0 }]} subject={queue} />
