@@ -58,6 +58,8 @@ export class QueueLayout {
   /** A key that exists once a job has died with `keepDeadMs`, so that a missing job may be an expired dead letter. */
   readonly deadExpires: string;
   readonly tombstones: string;
+  /** See `cancelOf`. */
+  readonly cancels: string;
   /** See `result`. */
   readonly results: string;
   /** See `cancelledOf`. */
@@ -118,6 +120,7 @@ export class QueueLayout {
     this.deadLeases = `${prefix}expiry/lease/`;
     this.deadExpires = `${prefix}expiry/used`;
     this.tombstones = `${prefix}expiry/died/`;
+    this.cancels = `${prefix}cancel/`;
     this.results = `${prefix}result/`;
     this.cancelled = `${prefix}cancelled/`;
     this.recent = `${prefix}recent/`;
@@ -251,7 +254,7 @@ export class QueueLayout {
 
   /** Returns the key that marks a running job as canceled. */
   cancelOf(id: string): string {
-    return `${this.prefix}cancel/${encodeName(id)}`;
+    return this.cancels + encodeName(id);
   }
 
   /** Returns the key that records, for `keepMs`, that a job was canceled while waiting. Its id is free. */

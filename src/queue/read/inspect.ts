@@ -116,7 +116,7 @@ async function readGroup(
 
 /** Returns the reads of all cancel markers. */
 function markerReads(layout: QueueLayout): readonly GetOp[] {
-  return slicesById(`${layout.prefix}cancel/`, markerSlices).map((keys) => get(keys, { keysOnly: true }));
+  return slicesById(layout.cancels, markerSlices).map((keys) => get(keys, { keysOnly: true }));
 }
 
 /** @param kvs the running jobs and their claims */

@@ -583,8 +583,8 @@ export const queueMutants: readonly Mutant[] = [
   {
     name: 'queue: a cancel does not compare the key of the waiting job',
     file: 'src/queue/manage/cancel.ts',
-    find: '(client, move(lease), signal)',
-    replace: '(client, { ...move(lease), if: [] }, signal)',
+    find: '(client, move(lease, recent?.next()), signal)',
+    replace: '(client, { ...move(lease, recent?.next()), if: [] }, signal)',
     simulation: { workload: 'managed-queue', size: 'micro', rule: 'I5' },
   },
   {

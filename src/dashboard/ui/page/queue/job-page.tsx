@@ -56,7 +56,10 @@ function Job({ queue, job }: { readonly queue: QueueView; readonly job: JobDetai
         </div>
       </div>
       {job.finishedAt !== undefined && (
-        <p class="note">The value and the errors of a finished job are not kept.</p>
+        <p class="note">
+          An outcome has no value or errors. With <code>keepRecent</code>, the queue's Recent tab has the
+          value.
+        </p>
       )}
     </>
   );
