@@ -7,7 +7,6 @@ import type { ClientContext } from '../../core/context/client-context.js';
 import { get } from '../../store/model/operations.js';
 import { readTogether } from '../../store/read/read-together.js';
 import { scan } from '../../store/read/scan.js';
-import { isSpaceExceeded } from '../../store/request/outcome.js';
 import { isUnreachableOrUnknown } from '../../store/request/retry.js';
 import type { Store } from '../../store/store.js';
 import type { QueueLayout } from './keys.js';
@@ -78,7 +77,7 @@ export class RecentWriter {
       pending.due = new Cancellation();
       const grace = { signal: closing, graceMs: closeGraceMs };
       isDone = await withGrace(runtime, grace, ({ signal }) => this.#trim(signal)).catch(
-        (error: unknown) => closing.aborted || isSpaceExceeded(error) || !isUnreachableOrUnknown(error),
+        (error: unknown) => closing.aborted || !isUnreachableOrUnknown(error),
       );
       const forget = abortOn(pending.due, [closing]);
       const options = { signal: pending.due, background: true };

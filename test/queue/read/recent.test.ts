@@ -463,21 +463,26 @@ describe('trimming', () => {
     expect(await valuesOf(queue)).toEqual(numbers(10, 2_290).toReversed());
   });
 
-  it('is retried after an outage, without a further job', async () => {
-    await using world = await World.open();
-    const client = await world.client({ sessionTtlMs: 60_000 });
-    const queue = client.queue('q', { keepRecent: 1 });
-    await queue.cancel((await queue.enqueue(0)).id);
-    await queue.cancel((await queue.enqueue(1)).id);
-    world.partition(client);
-    await world.advance(30_000);
-    expect(await storedRecords(world)).toBe(2);
+  it.each(['an outage', 'etcd was over quota'])(
+    'is retried after %s, without a further job',
+    async (fault) => {
+      await using world = await World.open();
+      const client = await world.client({ sessionTtlMs: 60_000 });
+      const queue = client.queue('q', { keepRecent: 1 });
+      await queue.cancel((await queue.enqueue(0)).id);
+      await queue.cancel((await queue.enqueue(1)).id);
+      if (fault === 'an outage') world.partition(client);
+      else world.engine.noSpace = true;
+      await world.advance(30_000);
+      expect(await storedRecords(world)).toBe(2);
 
-    world.heal(client);
-    await world.advance(30_000);
+      world.heal(client);
+      world.engine.noSpace = false;
+      await world.advance(30_000);
 
-    expect(await storedRecords(world)).toBe(1);
-  });
+      expect(await storedRecords(world)).toBe(1);
+    },
+  );
 
   it('leaves no record beyond the floor, where a worker with an old revision would write it #recent-beyond-floor', async () => {
     await using world = await World.open();
