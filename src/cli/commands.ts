@@ -23,6 +23,7 @@ import { queueJobs, queueShow } from './commands/queue/jobs.js';
 import { queueLimits, queuePause, queueResume, queueSetLimits } from './commands/queue/limits.js';
 import { queueList } from './commands/queue/list.js';
 import { queuePush } from './commands/queue/push.js';
+import { queueClearFinished, queueRecent } from './commands/queue/finished.js';
 import { queueStat } from './commands/queue/stat.js';
 import { queueClear, queueDrain, queueSchedules, queueUnschedule } from './commands/queue/steer.js';
 import { queueWork } from './commands/queue/work.js';
@@ -49,6 +50,7 @@ export const commands: readonly Command[] = [
   queueList,
   queueStat,
   queueJobs,
+  queueRecent,
   queueShow,
   queueCancel,
   queueDead,
@@ -59,6 +61,7 @@ export const commands: readonly Command[] = [
   queueLimits,
   queueSetLimits,
   queueClear,
+  queueClearFinished,
   queueDrain,
   queueSchedules,
   queueUnschedule,

@@ -156,6 +156,42 @@ describe('conclave queue work', () => {
     expect(await queue.get('never')).toBeUndefined();
   });
 
+  it('records jobs with --keep-recent, which recent lists in pages until clear-finished', async () => {
+    await queue.enqueueAll([
+      { id: 'good', value: 'a\x1b[2J' },
+      { id: 'bad', value: { to: 'ada' }, group: 'acme' },
+      { id: "it's", value: 'x'.repeat(9_000) },
+    ]);
+    const script = '[ $CONCLAVE_JOB_ID != bad ] || exit 65';
+    await work('--keep-recent', '5', '--until-empty', '--', 'sh', '-c', script).ended;
+    const page = await queue.recent({ limit: 1 });
+    const { stdout, stderr } = await run('recent');
+    const rows = stdout
+      .replace(/\d{4}-\S+Z/g, 'TIME')
+      .trimEnd()
+      .split('\n');
+
+    expect(rows.map((row) => row.split(/ {2,}/))).toEqual([
+      ['ID', 'STATE', 'GROUP', 'ATTEMPTS', 'FINISHED', 'VALUE', 'ERROR'],
+      ["it's", 'completed', '1', 'TIME', '(too large)'],
+      ['bad', 'dead', 'acme', '1', 'TIME', '{"to":"ada"}', expect.stringMatching(mentioning(65))],
+      ['good', 'completed', '1', 'TIME', 'a\\u{1b}[2J'],
+    ]);
+    expect(stderr).toBe('conclave: 3 of 3 recent jobs\n');
+    expect((await run('recent', '--limit', '1')).stderr).toBe(
+      `conclave: 1 of 3 recent jobs; for older ones, use --after '${page.next!.replace("'", "'\\''")}'\n`,
+    );
+    expect(await json('recent', '--state', 'completed', '--after', page.next!)).toMatchObject({
+      jobs: [{ id: 'good' }],
+      total: 2,
+    });
+
+    expect(await json('clear-finished', '--older-than', '1h')).toEqual({ name: cli.name, removed: 0 });
+    expect(await run('clear-finished')).toEqual({ status: 0, stdout: '2 removed\n', stderr: '' });
+    expect((await run('recent')).stderr).toMatch(/^conclave: .+ no recent jobs\..+--keep-recent.+\n$/);
+    expect(await queue.inspect()).toMatchObject({ dead: 1 });
+  });
+
   it('runs --concurrency commands concurrently', async () => {
     await queue.enqueueAll(['a', 'b', 'c'].map((value) => ({ value })));
     await using worker = work('--concurrency', '3', '--', 'sh', '-c', 'echo began; sleep 1000');

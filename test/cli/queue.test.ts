@@ -104,6 +104,12 @@ it.each([
   ['drop q id --group g', '--group'],
   ['retry q id --group g', '--group'],
   ['dead q --drop id --group g', '--group'],
+  ['recent q --state waiting', '--state'],
+  ['recent q --limit 0', '--limit'],
+  ['recent q --limit 101', '--limit'],
+  ['clear-finished q --older-than 5', '--older-than'],
+  ['work q --keep-recent 10001 -- true', '--keep-recent'],
+  ['work q --keep-recent 1.5 -- true', '--keep-recent'],
   ['pause q --for 0', '--for'],
   ['pause q --for 1m --until 2999-01-01T00:00Z', '--until'],
   ...['2001-01-01T00:00Z', '2999-01-01T00:00', '2999-02-30T00:00Z', '2999-13-01T00:00Z', '5'].map((time) => [

@@ -14,6 +14,8 @@ it.each([
   ['queue resume mails --json', '{"name":"mails","isPaused":false}\n'],
   ['queue set-limits mails --concurrency 1 --json', '{"name":"mails","concurrency":1}\n'],
   ['queue clear mails', '0 removed\n'],
+  ['queue clear-finished mails', '0 removed\n'],
+  ['queue recent mails --json', '{"name":"mails","jobs":[],"total":0}\n'],
   ['queue retry mails --all', '0 put back\n'],
   ['queue drop mails --all', '0 dropped\n'],
   ['semaphore mails --resize 1', ''],

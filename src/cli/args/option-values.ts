@@ -71,6 +71,14 @@ export function parseCount(text: string, option: string): number {
   throw unexpected(option, 'a positive integer', text);
 }
 
+/** Returns a parser for an integer from `min` to `max`. */
+export function integerFrom(min: number, max: number): (text: string, option: string) => number {
+  return (text, option) => {
+    if (/^\d+$/.test(text) && Number(text) >= min && Number(text) <= max) return Number(text);
+    throw unexpected(option, `an integer from ${min} to ${max}`, text);
+  };
+}
+
 /**
  * Parses a revision or a lease ID. A `0x` prefix selects hexadecimal, the base in which etcdctl prints
  * leases.

@@ -2,7 +2,7 @@ import { stringifyDeep } from '../../../base/json.js';
 import { type Delivery, isConclaveError } from '../../../index.js';
 import { Queue } from '../../../queue/queue.js';
 import { observeQueue } from '../../../queue/read/observe.js';
-import { parseCount, parseDuration, parseRate } from '../../args/option-values.js';
+import { integerFrom, parseCount, parseDuration, parseRate } from '../../args/option-values.js';
 import { defined } from '../../args/option.js';
 import { type Command, command } from '../../command.js';
 import { describeExit, runChild } from '../../exec/child.js';
@@ -67,6 +67,11 @@ The second signal sends SIGTERM to CMD. The third signal exits immediately.`,
         'drop the jobs that this worker dead-letters after this time: 0, or at least 1s (default: never)',
       parse: parseDuration,
     },
+    'keep-recent': {
+      value: 'N',
+      description: 'record the last N jobs of each outcome for "queue recent", up to 10000 (default 0)',
+      parse: integerFrom(0, 10_000),
+    },
     ttl: holdOptions.ttl,
     'until-empty': {
       description:
@@ -85,6 +90,7 @@ The second signal sends SIGTERM to CMD. The third signal exits immediately.`,
       groupConcurrency: options['group-concurrency'],
       groupRate: options['group-rate'],
       keepDeadMs: options['keep-dead'],
+      keepRecent: options['keep-recent'],
     });
     return new Work(conclave.queue(name, defaults), {
       command: child,
