@@ -1,6 +1,7 @@
 // What the dashboard and the CLI make etcd visit, in two queues whose sizes are ten times apart.
 import { expect, it, vi } from 'vitest';
 import { commands, findCommand } from '../../src/cli/commands.js';
+import { estimateQueues } from '../../src/cli/commands/doctor/queue-usage.js';
 import { Failure } from '../../src/cli/failure.js';
 import type { Signals } from '../../src/cli/signals.js';
 import type { ViewRequest } from '../../src/dashboard/overview/views.js';
@@ -18,6 +19,7 @@ const states = ['ready', 'grouped', 'delayed', 'held', 'running', 'dead', 'compl
 /** These find a name, which takes one range over the whole queue. Nothing else may send such a range. */
 const searches = [
   'dashboard start',
+  'doctor',
   'status',
   'queue list',
   'queue stat missing --namespace elsewhere',
@@ -41,6 +43,8 @@ const exemptions: Readonly<Record<string, (stall: Stall) => boolean>> = {
     [...keyedById, 'ready'].includes(area) && keys <= sizes[1] / 2,
   'ids that callers choose fall into one slice, and the jobs of a flow have such ids': ({ area, ids }) =>
     keyedById.includes(area) && (ids === 'named' || area === 'held'),
+  'doctor counts the bodies of the jobs in the same slices': ({ area, operation, ids, keys }) =>
+    operation === 'doctor' && area === 'job' && (ids === 'named' || keys <= sizes[1] / 4),
   'the jobs that wait for a slot are stored by the name of their group': ({ area }) => area === 'group',
   'jobs that are due at about the same time fall into one slice': ({ area }) => area === 'delayed',
   'a lane is read from its floor, which lags by a few claims or cancellations': ({ area, keys, state }) =>
@@ -52,7 +56,7 @@ const exemptions: Readonly<Record<string, (stall: Stall) => boolean>> = {
 
 /** `ID` stands for the id of a job. The commands that remove jobs come last. */
 const readingCommands = [
-  ...searches.slice(1),
+  ...searches.slice(2),
   'ls',
   ...[
     'stat',
@@ -60,6 +64,8 @@ const readingCommands = [
     'stat --watch',
     'show ID',
     'dead',
+    'recent',
+    'recent --state dead',
     'limits',
     'limits --group g',
     'schedules',
@@ -72,9 +78,15 @@ const changingCommands = [
   ...['pause', 'resume', 'pause --group g', 'resume --group g', 'set-limits --concurrency 5'],
   ...['unschedule missing', 'retry ID', 'cancel ID', 'drop ID'],
 ].map(onQueue);
-const bulkCommands = ['drop --all --group g', 'retry --all', 'clear --group g', 'clear', 'drain'].map(
-  onQueue,
-);
+const bulkCommands = [
+  'clear-finished --older-than 1d',
+  'clear-finished',
+  'drop --all --group g',
+  'retry --all',
+  'clear --group g',
+  'clear',
+  'drain',
+].map(onQueue);
 
 function onQueue(line: string): string {
   const [verb, ...rest] = line.split(' ');
@@ -151,6 +163,7 @@ async function measure(backlog: Backlog): Promise<ReadonlyMap<string, readonly V
   };
 
   await recordCommands(readingCommands);
+  await record('doctor', () => world.run(estimateQueues(client, 2 ** 31)));
   {
     await using ui = new Routes(client, { allowChanges: true });
     const send = (path: string, init?: RequestInit): Promise<Response> =>

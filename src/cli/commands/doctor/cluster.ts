@@ -1,6 +1,6 @@
 import { bytesText, counted, durationText } from '../../../base/format.js';
 import { lookalikes, shimRejection } from '../../../base/lookalikes.js';
-import { fullest, isNearQuota, quotaAdvice, usageText } from '../../../base/quota.js';
+import { type DatabaseUsage, fullest, isNearQuota, quotaAdvice, usageText } from '../../../base/quota.js';
 import { type ClusterMember, type Conclave, isConclaveError } from '../../../index.js';
 import type { Certificate } from '../../certificates.js';
 import { oneLine } from '../../failure.js';
@@ -154,28 +154,36 @@ export function evaluateMembers(
   ];
 }
 
-/** Checks for active alarms and for a database that is close to the quota. */
-export function evaluateSpace(reachable: readonly ReachableMember[]): readonly CheckResult[] {
+export function isShortOfSpace(reachable: readonly ReachableMember[]): boolean {
+  return reachable.some(
+    (each) => isNearQuota(usageOf(each)) || each.status.errors.some((error) => error.includes('NOSPACE')),
+  );
+}
+
+function usageOf({ status: { dbSizeBytes, dbSizeQuotaBytes: quota } }: ReachableMember): DatabaseUsage {
+  return { sizeBytes: Number(dbSizeBytes), quotaBytes: quota === undefined ? quota : Number(quota) };
+}
+
+/** Checks for active alarms and for a database that is close to the quota. @param advice replaces "compact" */
+export function evaluateSpace(
+  reachable: readonly ReachableMember[],
+  advice?: string,
+): readonly CheckResult[] {
   const errors = [...new Set(reachable.flatMap(({ status }) => status.errors))];
   const raised = errors.map((error) =>
     problem(
       'space',
       `etcd reports an error: ${error}`,
       error.includes('NOSPACE')
-        ? 'compact, defragment, then disarm the alarm. Until then, no locks, sessions or jobs can be created'
+        ? `${advice ?? 'compact, defragment, then disarm the alarm'}. Until then, no locks, sessions or jobs can be created`
         : 'check the etcd logs',
     ),
   );
-  const usage = fullest(
-    reachable.map(({ status: { dbSizeBytes, dbSizeQuotaBytes: quota } }) => ({
-      sizeBytes: Number(dbSizeBytes),
-      quotaBytes: quota === undefined ? quota : Number(quota),
-    })),
-  );
+  const usage = fullest(reachable.map(usageOf));
   if (!usage) return [withoutStatus('space')];
   const inUse = Math.max(...reachable.map(({ status }) => Number(status.dbSizeInUseBytes)));
   const text = `the database size is ${usageText(usage)}; ${bytesText(inUse)} is in use`;
-  if (isNearQuota(usage)) return [...raised, warning('space', text, quotaAdvice)];
+  if (isNearQuota(usage)) return [...raised, warning('space', text, advice ?? quotaAdvice)];
   if (usage.sizeBytes > 100 * 2 ** 20 && inUse < usage.sizeBytes / 2)
     return [...raised, warning('space', text, 'defragment the members one at a time')];
   return [...raised, ok('space', text)];

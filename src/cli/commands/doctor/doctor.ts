@@ -1,4 +1,5 @@
 import { type Conclave, isConclaveError, UnavailableError } from '../../../index.js';
+import { isSpaceExceeded } from '../../../store/request/outcome.js';
 import { parseDuration } from '../../args/option-values.js';
 import { certificateReader } from '../../certificates.js';
 import { type Command, command } from '../../command.js';
@@ -9,9 +10,9 @@ import {
   type EndpointResult,
   evaluateCertificate,
   evaluateEndpoints,
-  evaluateSpace,
 } from './cluster.js';
 import { type CheckContext, type CheckResult, note, problem, type CheckStatus } from './finding.js';
+import { checkSpace } from './space.js';
 import {
   aboutClocks,
   checkDelays,
@@ -34,7 +35,7 @@ type Check = (context: CheckContext) => readonly CheckResult[] | Promise<readonl
 const checks: Readonly<Record<string, Check>> = {
   versions: ({ reachable, hasLogin }) => evaluateVersions(reachable, hasLogin),
   members: checkMembers,
-  space: ({ reachable }) => evaluateSpace(reachable),
+  space: checkSpace,
   permissions: checkPermissions,
   transactions: checkTransactions,
   delays: checkDelays,
@@ -54,6 +55,8 @@ export const doctor: Command = command({
 Checks certificate expiry, versions, members, database size, the user's permissions, latency from this machine, the
 session TTL, history compaction, the size limit of transactions and lock names. Prints one line per finding, with its
 severity (ok, note, warning or problem), an explanation and a recommended action.
+
+If space is short, it also estimates what the queues of the namespace use, from about 64 MiB of their values.
 
 The checks write a temporary key, NAMESPACE/doctor/probe-PID, and then delete it.`,
   examples: ['conclave doctor --ttl 10s'],
@@ -146,7 +149,9 @@ async function runCheck(name: string, check: Check, context: CheckContext): Prom
   } catch (error) {
     if (isConclaveError(error, 'AUTH')) return [note(name, `skipped: ${oneLine(error)}`)];
     if (!isConclaveError(error)) throw error;
-    return [problem(name, `the check could not run: ${oneLine(error)}`, 'see the other findings')];
+    // The error itself advises a compaction, which may not help.
+    const reason = isSpaceExceeded(error) ? 'etcd is over quota' : oneLine(error);
+    return [problem(name, `the check could not run: ${reason}`, 'see the other findings')];
   }
 }
 

@@ -64,7 +64,7 @@ export function checkEtcd(store: StoreView, now: number): readonly Finding[] {
             explains: [overQuota],
             text: 'etcd is over quota (NOSPACE): locks cannot be acquired, and jobs cannot be enqueued or claimed',
             advice:
-              'Compact, defragment each member, then disarm the alarm (see "etcd is over quota" in docs/operations/runbooks.md).',
+              'Compact, defragment each member, then disarm the alarm (see "etcd is over quota" in docs/operations/runbooks.md). If that frees too little, conclave doctor shows which queues use the space.',
           }
         : {
             ...unhealthy,
@@ -92,7 +92,7 @@ export function checkEtcd(store: StoreView, now: number): readonly Finding[] {
       severity: 'warning',
       ageMs: Infinity,
       text: `the etcd database size is ${usageText(usage)}`,
-      advice: `Before it is full, ${quotaAdvice}.`,
+      advice: `Before it is full, ${quotaAdvice}. Run conclave doctor to see which queues use the space.`,
     });
   return findings;
 }
