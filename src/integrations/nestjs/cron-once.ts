@@ -12,7 +12,9 @@ import type { BoundHandler } from './discovery.js';
 import { decoratorText, handlerDecorator } from './handler.js';
 
 export interface CronOnceOptions
-  extends Pick<ScheduleOptions, 'catchUp' | 'attempts' | 'backoff'>, Pick<QueueOptions, 'timeoutMs'> {
+  extends
+    Pick<ScheduleOptions, 'catchUp' | 'attempts' | 'backoff'>,
+    Pick<QueueOptions, 'timeoutMs' | 'keepRecent'> {
   /**
    * How to handle an occurrence while the job of an earlier occurrence is still waiting or running.
    *
@@ -48,8 +50,12 @@ export function CronOnce(
 ): MethodDecorator {
   if (!when)
     throw new TypeError("@CronOnce requires a name and a schedule, as in @CronOnce('report', '0 3 * * *')");
-  checkOptions(options, ['catchUp', 'overlap', 'attempts', 'backoff', 'timeoutMs'], '@CronOnce');
-  const { timeoutMs = Infinity, overlap = 'skip', ...others } = options;
+  checkOptions(
+    options,
+    ['catchUp', 'overlap', 'attempts', 'backoff', 'timeoutMs', 'keepRecent'],
+    '@CronOnce',
+  );
+  const { timeoutMs = Infinity, keepRecent, overlap = 'skip', ...others } = options;
   const timing = typeof when === 'string' ? { cron: when } : when;
   return handlerDecorator('@CronOnce', name, async ({ conclave, application, runtime, call, onError }) => {
     if (application === undefined)
@@ -57,7 +63,7 @@ export function CronOnce(
         "an application name is required to separate its jobs from those of other applications. Pass one to ConclaveModule, as in { application: 'shop' }.",
       );
     const queueName = cronQueuePrefix(application) + name;
-    const queue = conclave.queue<null>(queueName, { timeoutMs });
+    const queue = conclave.queue<null>(queueName, { timeoutMs, keepRecent });
     const schedule = (): Promise<unknown> => queue.schedule(name, timing, null, { ...others, overlap });
     // Every replica stores its schedule at startup, and the last one to start may run an old version. The
     // oldest live replica therefore reapplies its own schedule periodically.

@@ -449,6 +449,19 @@ function handlers(): void {
     expect(fleet.logged).toContainEqual(expect.stringContaining(text));
   });
 
+  it('record their jobs with keepRecent', async () => {
+    const Mails = service([Processor('mails', { queue: { keepRecent: 5 } })], () => 'sent');
+    const Report = service([CronOnce('report', { everyMs: 1_000 }, { keepRecent: 5 })], () => 'written');
+    const conclave = (await start(Mails, Report)).get(Conclave);
+    await conclave.queue('mails').enqueue(1);
+    await world.advance(1_500);
+
+    const results = [];
+    for await (const name of conclave.queues())
+      results.push((await conclave.queue(name).recent()).jobs.map(({ result }) => result));
+    expect(results).toEqual([['written'], ['sent']]);
+  });
+
   it('obey groupRate, and the limits that the injected Conclave stores', async () => {
     const run = vi.fn(({ group }: Delivery) => group);
     const Mails = service([Processor('mails', { queue: { groupRate: { max: 1, perMs: 60_000 } } })], run);
