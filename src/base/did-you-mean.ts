@@ -50,7 +50,10 @@ export function didYouMeanOption(typed: string, options: readonly string[]): str
     options.find((option) => stem(option) === wanted) ??
     synonyms.get(wanted)?.find((option) => options.includes(option)) ??
     options.find((option) => didYouMean(wanted, [stem(option)]) !== '');
-  return meant === undefined ? didYouMean(typed, options) : `. Did you mean ${meant}?`;
+  if (meant === undefined) return didYouMean(typed, options);
+  // These BullMQ options take an age or a count.
+  const isCount = /^removeon(complete|fail)$/.test(wanted) && options.includes('keepRecent');
+  return `. Did you mean ${meant}${isCount ? ', or keepRecent for a number of jobs' : ''}?`;
 }
 
 /** Removes case, separators and the unit from an option name: `TIMEOUT_MS` becomes `timeout`. */

@@ -24,3 +24,12 @@ it.each([
 it.each(['color', 'x', 'constructor', 'prefix'])('suggests nothing for %s', (typed) => {
   expect(() => checkOptions({ [typed]: 1 }, known, 'call')).toThrow(/concurrency$/);
 });
+
+it.each([
+  ['removeOnComplete', 'keepMs, or keepRecent for a number of jobs'],
+  ['removeOnFail', 'keepDeadMs, or keepRecent for a number of jobs'],
+  ['retention', 'keepMs'],
+])('suggests for the queue option %s: %s', (typed, suggestion) => {
+  const options = ['keepMs', 'keepDeadMs', 'keepRecent'];
+  expect(() => checkOptions({ [typed]: 1 }, options, 'call')).toThrow(`Did you mean ${suggestion}?`);
+});
