@@ -56,10 +56,10 @@ const layers = {
     'transport/etcd/dial.ts',
     'transport/etcd/pem.ts',
     'transport/etcd/tls.ts',
-    'store/request/rejections.ts',
+    ...within('store/read', ['read-sliced.ts', 'scan.ts', 'skip-scan.ts']),
+    ...within('store/request', ['outcome.ts', 'rejections.ts']),
     'dev-server',
     'dashboard',
-    'store/read/skip-scan.ts',
   ],
 };
 

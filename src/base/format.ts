@@ -68,3 +68,8 @@ export function errorDetailLines({ code, causes = [], stack }: ErrorDetails): re
 export function bytesText(bytes: number): string {
   return bytes < 2 ** 30 ? `${(bytes / 2 ** 20).toFixed(1)} MiB` : `${(bytes / 2 ** 30).toFixed(1)} GiB`;
 }
+
+/** Quotes an argument for a POSIX shell, if necessary. */
+export function shellWord(word: string): string {
+  return /^[\w./:@-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`;
+}

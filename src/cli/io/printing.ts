@@ -99,8 +99,3 @@ export function escapeControls(text: string): string {
     return `\\u{${code.toString(16)}}`;
   });
 }
-
-/** Quotes an argument for a POSIX shell, if necessary. */
-export function shellWord(word: string): string {
-  return /^[\w./:@-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`;
-}

@@ -1,3 +1,4 @@
+import { shellWord } from '../../base/format.js';
 import { sleep } from '../../base/runtime.js';
 import { checkOptions } from '../../base/wait.js';
 import {
@@ -122,8 +123,4 @@ export async function* abandonedSchedules(
 /** Returns the start of the queue name of every `@CronOnce` in an application. */
 function cronQueuePrefix(application: string): string {
   return `cron/${application}/`;
-}
-
-function shellWord(word: string): string {
-  return /^[\w./:@-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`;
 }

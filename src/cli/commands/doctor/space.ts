@@ -1,8 +1,7 @@
-import { bytesText, counted } from '../../../base/format.js';
+import { bytesText, counted, shellWord } from '../../../base/format.js';
 import type { Conclave } from '../../../index.js';
 import { isSpaceExceeded } from '../../../store/request/outcome.js';
 import { oneLine } from '../../failure.js';
-import { shellWord } from '../../io/printing.js';
 import { evaluateSpace, isShortOfSpace } from './cluster.js';
 import { type CheckContext, type CheckResult, note } from './finding.js';
 import { estimateQueues, type QueueUsage } from './queue-usage.js';

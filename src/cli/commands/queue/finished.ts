@@ -1,12 +1,12 @@
-import { counted } from '../../../base/format.js';
+import { counted, shellWord } from '../../../base/format.js';
 import { integerFrom, oneOf, parseDuration } from '../../args/option-values.js';
 import { defined } from '../../args/option.js';
 import { type Command, command } from '../../command.js';
-import { oneLine } from '../../failure.js';
 import { warnIfUnknown } from '../../hints/unknown-resource.js';
-import { jsonOf, printJson, printTable, shellWord, warn, wording } from '../../io/printing.js';
+import { printJson, printTable, warn, wording } from '../../io/printing.js';
 import { withProgress } from './bulk-progress.js';
 import { typeCell } from './dead.js';
+import { preview } from './jobs.js';
 
 const parseState = oneOf(['completed', 'dead', 'cancelled']);
 const parseLimit = integerFrom(1, 100);
@@ -82,8 +82,3 @@ outcomes that a held or dead job depends on. This command works even while etcd 
     if (removed === 0) await warnIfUnknown(conclave, { kind: 'queue', name });
   },
 });
-
-function preview(value: unknown = ''): string {
-  const text = oneLine(typeof value === 'string' ? value : jsonOf(value));
-  return text.length > 60 ? `${text.slice(0, 59)}…` : text;
-}

@@ -223,7 +223,7 @@ function cellsOf({
 }
 
 /** Shortens a value to its start or, if that would cut off `search`, to the part around it. */
-function preview(value: unknown, search = ''): string {
+export function preview(value: unknown, search = ''): string {
   const text = oneLine(textOf(value));
   const index = text.toLowerCase().indexOf(search.toLowerCase());
   return shortened(index > 20 && index + search.length >= 60 ? `…${text.slice(index - 20)}` : text);
