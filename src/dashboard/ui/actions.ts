@@ -43,7 +43,7 @@ export function checkAction(body: object): UiAction {
   const isClearing = action.do === 'drop' && action.scope === 'all' && action.state === 'finished';
   const optional = [
     ...(scopes.length > 0 ? ['scope'] : []),
-    ...(isClearing ? ['state'] : allowsGroup ? ['group'] : []),
+    ...(allowsGroup ? [isClearing ? 'state' : 'group'] : []),
   ];
   checkOptions(action, ['do', 'thing', ...fields, ...optional], action.do);
   checkOptions(action.thing, ['namespace', 'kind', 'name'], 'thing');
