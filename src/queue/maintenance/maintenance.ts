@@ -40,6 +40,7 @@ interface Candidacy {
   uses: number;
   /** When the last such call ended. */
   usedAt: number;
+  recent: QueueContext['recent'];
   readonly stop: AbortController;
   readonly campaigns: Campaign[];
   readonly catchUp: MaintenanceCatchUp;
@@ -62,7 +63,9 @@ export class QueueMaintenance {
   constructor(context: QueueContext, options: Pick<MaintenanceContext, 'maxCrashes' | 'groups'>) {
     const onError = (error: unknown): void => this.#resignIfRejected(error);
     options.groups.onError = onError;
-    this.#context = { ...context, ...options, onError, dueBy: () => context.client.runtime.wallNow() };
+    const { client, layout } = context;
+    const recentWriter = (): QueueContext['recent'] => candidaciesOf(client).get(layout.prefix)?.recent;
+    this.#context = { ...context, ...options, onError, recentWriter, dueBy: () => client.runtime.wallNow() };
   }
 
   /** Undefined unless this client takes part in the queue's maintenance, as it does during a `use`. */
@@ -82,11 +85,13 @@ export class QueueMaintenance {
     const candidacy = candidacies.get(layout.prefix) ?? {
       uses: 0,
       usedAt: -Infinity,
+      recent: undefined,
       stop: new AbortController(),
       campaigns: [],
       groupRates: [],
       catchUp: new MaintenanceCatchUp({ ...this.#context, signal: client.closing }),
     };
+    candidacy.recent ??= this.#context.recent;
     if (!candidacies.has(layout.prefix)) {
       candidacies.set(layout.prefix, candidacy);
       QueueLimits.open(this.#context, candidacy.stop.signal);

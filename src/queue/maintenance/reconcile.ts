@@ -19,6 +19,8 @@ export interface MaintenanceContext extends QueueContext {
   readonly groups: GroupPromotion;
   /** Returns the wall-clock time up to which jobs and schedules are due. */
   readonly dueBy: () => number;
+  /** Returns the writer of a `Queue` object with `keepRecent`, which may join after maintenance has started. */
+  readonly recentWriter: () => QueueContext['recent'];
   /** Receives the errors of the tasks, and aborts `signal` if another process should take over. */
   readonly onError: (error: unknown) => void;
 }

@@ -1,6 +1,7 @@
 import { chunks } from '../../base/collections.js';
 import { HoldLostError, isConclaveError } from '../../base/errors.js';
 import { get, type GetOp, prefix } from '../../store/model/operations.js';
+import { isSpaceExceeded } from '../../store/request/outcome.js';
 import { backoffMs } from '../../store/request/retry.js';
 import { afterLoss, crashCount, crashLimit, lostSessions } from '../model/crashes.js';
 import { ifReadable } from '../model/if-readable.js';
@@ -50,10 +51,10 @@ export async function rescueOrphans(loop: TaskLoop): Promise<TaskPass> {
     loop.wakeAt(0);
   });
   await claims.scan();
-  context.recent?.trimSoon(); // a writer may have exited before its trim
+  context.recentWriter()?.trimSoon(); // a writer may have exited before its trim
 
   return async (isResync) => {
-    if (isResync) context.recent?.trimSoon();
+    if (isResync) context.recentWriter()?.trimSoon();
     if (isResync) await claims.scan();
     const ids = [...candidates];
     candidates.clear();
@@ -136,6 +137,9 @@ async function rescue(
   }
   const conflicts = await moveJobs(context, moves).catch((error: unknown) => {
     if (isConclaveError(error, 'NOT_FOUND')) retention.forget();
+    // Without its record, the end of a canceled job may only delete.
+    if (isSpaceExceeded(error) && context.recentWriter())
+      return rescue({ ...context, recentWriter: () => undefined }, orphans, recoveries);
     throw error;
   });
   client.runtime.probe('queue.reclaimed');
@@ -155,7 +159,7 @@ function moveOf(
   const text = `its worker ${holder ? `${holder.name} ` : ''}was lost`;
   const build: PlannedMove['build'] = (position, expiry) => {
     if (!body) return discard(layout, from);
-    const recent = context.recent?.next(record.since);
+    const recent = context.recentWriter()?.next(record.since);
     if (from.cancelRevision)
       return transition(layout, { cause: 'stop', from, to: { kind: 'cancelled', at, lease }, recent });
     const waiting: JobTarget =
@@ -172,7 +176,7 @@ function moveOf(
     });
   };
   const onApplied = (): void => {
-    context.recent?.trimSoon();
+    context.recentWriter()?.trimSoon(); // also the records of the lost worker
     if (!body || from.cancelRevision) return;
     const error = new HoldLostError(`job ${JSON.stringify(id)}: ${text}`, {
       key: from.key,
@@ -182,6 +186,6 @@ function moveOf(
     if (isDead) reportDeadLetter(context, body, { id, reason: 'crashed', error });
   };
   const keepDeadMs = isDead ? record.keepDeadMs : undefined;
-  const bytes = bytesOf(record, isDead && body) + (context.recent ? maxRecordBytes : 0);
+  const bytes = bytesOf(record, isDead && body) + (context.recentWriter() ? maxRecordBytes : 0);
   return { id, bytes, routing, keepDeadMs, build, onApplied };
 }

@@ -272,16 +272,16 @@ async function failDependents(
           from,
           to,
           error,
-          recent: context.recent?.next(),
+          recent: context.recentWriter()?.next(),
         });
         return combineMoves([{ if: wasNotRetried, then: marker }, death]);
       };
       const onApplied = (): void => {
-        context.recent?.trimSoon();
+        context.recentWriter()?.trimSoon();
         if (from.body)
           reportDeadLetter(context, from.body, { id: from.id, reason: 'failed', dependency: cause });
       };
-      const recordBytes = context.recent ? maxRecordBytes + bytesOf(error) : 0;
+      const recordBytes = context.recentWriter() ? maxRecordBytes + bytesOf(error) : 0;
       const bytes = bytesOf(from.record, from.body, error) + recordBytes;
       return { id: from.id, bytes, keepDeadMs, build, onApplied };
     });

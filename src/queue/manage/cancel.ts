@@ -74,7 +74,7 @@ async function removeWaiting(
   try {
     const lease = await retention.leaseIfRetained();
     const { isDone } = await commitExactlyOnceAcrossSessions(client, move(lease, recent?.next()), signal);
-    recent?.trimSoon();
+    if (isDone) recent?.trimSoon();
     return isDone;
   } catch (error) {
     if (!isSpaceExceeded(error)) throw error;

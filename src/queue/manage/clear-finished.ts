@@ -9,7 +9,6 @@ import { withStoreTimeout } from '../../core/context/with-store-timeout.js';
 import { compare, get, type KeyRange, prefix, remove } from '../../store/model/operations.js';
 import type { KeyValue } from '../../store/model/results.js';
 import { readInBatches } from '../../store/read/read-together.js';
-import { isSpaceExceeded } from '../../store/request/outcome.js';
 import { jobsPerTransaction, splitForTransactions } from '../model/batch.js';
 import type { QueueContext } from '../model/context.js';
 import { slicesById } from '../model/id-slices.js';
@@ -115,10 +114,7 @@ class Clearing {
       for (const kv of page)
         floor = this.#isCleared(kv) && this.#ageOf(kv) >= floorLagMs ? (floor ?? list.nameOf(kv)) : undefined;
     }
-    if (floor === undefined) return;
-    await list.skipDeleted(floor, this.#call.signal).catch((error: unknown) => {
-      if (!isSpaceExceeded(error)) throw error;
-    });
+    if (floor !== undefined) await list.skipDeleted(floor, this.#call.signal).catch(() => {}); // fails over quota
   }
 
   #isCleared(kv: KeyValue): boolean {

@@ -7,7 +7,6 @@ import {
   get,
   type KeyRange,
   type Op,
-  prefix,
   put,
   range,
   remove,
@@ -123,19 +122,21 @@ export class RecentList {
   }
 
   /**
-   * Deletes the list if its floor or newest record names a revision that etcd had not reached when it was written, as
-   * after a restore or a copy to another cluster. New records would sort behind that one, and be trimmed first.
+   * Deletes a floor or records that name a revision that etcd had not reached when they were written, as after a
+   * restore or a copy to another cluster. New records would sort behind them, and be trimmed first.
+   *
+   * @returns whether there were any
    */
-  async resetIfAhead(newest: KeyValue | undefined, signal: AbortSignal): Promise<boolean> {
-    const keys = [
-      { ...this.#floor, key: this.#floorKey },
-      ...(newest ? [{ ...newest, name: this.nameOf(newest) }] : []),
-    ];
-    const ahead = keys.find(({ name, modRevision }) => name < `${positionOf(modRevision, 0)}0`); // "0" follows "/"
-    if (!ahead) return false;
-    const then = [remove(prefix(this.#prefix)), remove(this.#floorKey)];
-    const isUnchanged = compare.modRevision(ahead.key, '=', ahead.modRevision);
-    await this.#store.commit(txn({ if: [isUnchanged], then }), { signal });
+  async removeAhead(newest: KeyValue | undefined, signal: AbortSignal): Promise<boolean> {
+    const firstNameAt = (modRevision: bigint): string => positionOf(modRevision - 1n, -1);
+    const { name, modRevision } = this.#floor;
+    const ahead = name < firstNameAt(modRevision || 1n) ? [remove(this.#floorKey)] : [];
+    if (newest && this.nameOf(newest) < firstNameAt(newest.modRevision))
+      ahead.push(remove(range(this.#prefix, this.#prefix + firstNameAt(newest.modRevision))));
+    if (ahead.length === 0) return false;
+    const isUnmoved = compare.modRevision(this.#floorKey, '=', modRevision);
+    const isThere = newest ? [compare.modRevision(newest.key, '=', newest.modRevision)] : [];
+    await this.#store.commit(txn({ if: [isUnmoved, ...isThere], then: ahead }), { signal });
     return true;
   }
 }

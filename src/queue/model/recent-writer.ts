@@ -6,7 +6,7 @@ import { withGrace } from '../../base/wait.js';
 import type { ClientContext } from '../../core/context/client-context.js';
 import { get } from '../../store/model/operations.js';
 import { readTogether } from '../../store/read/read-together.js';
-import { scan } from '../../store/read/scan.js';
+import { scanPage, type ScanPosition } from '../../store/read/scan.js';
 import { isUnreachableOrUnknown } from '../../store/request/retry.js';
 import type { Store } from '../../store/store.js';
 import type { QueueLayout } from './keys.js';
@@ -14,7 +14,9 @@ import { positionOf, RecentList, type RecentStamp } from './recent-list.js';
 
 /** etcd blocks all writes while it deletes keys. */
 const keysPerTrim = 1_000;
-/** How long `close` waits for the last trim. */
+/** Counting more often would cost a queue with a small `keepRecent` much of its throughput. */
+const minRecordsPerCount = 50;
+/** How long `close` waits for each request of the last trim. */
 const closeGraceMs = 1_000;
 
 /** The records that a client has written to one queue since it last counted them. */
@@ -61,7 +63,7 @@ export class RecentWriter {
     const key = `${this.#keep} ${this.#layout.prefix}`;
     const pending = uncounted.get(key) ?? { records: 0, due: new Cancellation() };
     pending.records++;
-    if (pending.records >= this.#keep / 2) pending.due.abort(undefined);
+    if (pending.records >= Math.max(minRecordsPerCount, this.#keep / 2)) pending.due.abort(undefined);
     if (uncounted.has(key)) return;
     uncounted.set(key, pending);
     void detached(() => this.#client.track(this.#trimUntilQuiet(pending, () => uncounted.delete(key))));
@@ -75,10 +77,8 @@ export class RecentWriter {
     for (let isDone = false; !isDone || pending.records > 0;) {
       pending.records = 0;
       pending.due = new Cancellation();
-      const grace = { signal: closing, graceMs: closeGraceMs };
-      isDone = await withGrace(runtime, grace, ({ signal }) => this.#trim(signal)).catch(
-        (error: unknown) => closing.aborted || !isUnreachableOrUnknown(error),
-      );
+      isDone = await this.#trim().catch((error: unknown) => !isUnreachableOrUnknown(error));
+      isDone ||= closing.aborted;
       const forget = abortOn(pending.due, [closing]);
       const options = { signal: pending.due, background: true };
       await sleep(runtime, (intervalMs * (1 + runtime.random())) / 2, options).catch(() => {});
@@ -88,31 +88,44 @@ export class RecentWriter {
   }
 
   /** Trims each list that has grown by half. @returns false if one has to be counted again */
-  async #trim(signal: AbortSignal): Promise<boolean> {
+  async #trim(): Promise<boolean> {
     const { store } = this.#client;
-    const lists = await RecentList.read(store, this.#layout, { signal });
+    const lists = await this.#send((signal) => RecentList.read(store, this.#layout, { signal }));
     const reads = lists.map((list) => get(list.from(), { limit: 1, keysOnly: true }));
-    const { results } = await readTogether(store, reads, { signal });
+    const { results } = await this.#send((signal) => readTogether(store, reads, { signal }));
     let isDone = true;
     for (const [i, list] of lists.entries()) {
       const { kvs = [], count = 0 } = results[i] ?? {};
-      if (await list.resetIfAhead(kvs[0], signal)) continue;
-      if (count > 1.5 * this.#keep && !(await this.#shorten(list, signal))) isDone = false;
+      if (await this.#send((signal) => list.removeAhead(kvs[0], signal))) isDone = false;
+      else if (count > 1.5 * this.#keep && !(await this.#shorten(list))) isDone = false;
     }
     return isDone;
   }
 
   /** Deletes all but the newest records, from the oldest on. @returns false if another process has trimmed the list */
-  async #shorten(list: RecentList, signal: AbortSignal): Promise<boolean> {
-    const { store } = this.#client;
+  async #shorten(list: RecentList): Promise<boolean> {
+    const keys = list.from();
     const cuts: string[] = [];
     let excess = -this.#keep;
-    for await (const page of scan(store, list.from(), { pageSize: keysPerTrim, keysOnly: true, signal }))
-      for (const kv of page) {
+    for (let next: ScanPosition | undefined = { from: keys.key }; next;) {
+      const from: ScanPosition = next;
+      const paging = { pageSize: keysPerTrim, keysOnly: true };
+      const page = await this.#send((signal) =>
+        scanPage(this.#client.store, keys, from, { ...paging, signal }),
+      );
+      for (const kv of page.kvs) {
         if (excess >= 0 && excess % keysPerTrim === 0) cuts.unshift(list.nameOf(kv));
         excess++;
       }
-    for (const name of cuts) if (!(await list.trimAt(name, signal))) return false;
+      next = page.next;
+    }
+    for (const name of cuts) if (!(await this.#send((signal) => list.trimAt(name, signal)))) return false;
     return true;
+  }
+
+  /** Lets a trim outlast the start of `close` while etcd responds, because short-lived clients may be the only writers. */
+  #send<T>(request: (signal: AbortSignal) => Promise<T>): Promise<T> {
+    const { runtime, closing } = this.#client;
+    return withGrace(runtime, { signal: closing, graceMs: closeGraceMs }, ({ signal }) => request(signal));
   }
 }

@@ -43,7 +43,7 @@ describe('a record', () => {
     await queue.enqueue({ n: 1 }, { id: 'a/b', group: 'g' });
     await queue.enqueue(2, { id: 'dead' });
     await queue.enqueue(3, { id: 'stopped' });
-    await queue.enqueue(null, { id: 'waiting', delayMs: 60_000 });
+    await queue.enqueue(4, { id: 'waiting', delayMs: 60_000 });
     await queue.enqueue(5, { id: 'expired', expiresAt: start + 1, priority: 9 });
     const [first, dead, stopped] = [
       await afterSecond(() => queue.receive()),
@@ -67,7 +67,7 @@ describe('a record', () => {
       next: undefined,
       jobs: [
         { id: 'stopped', state: 'cancelled', value: 3, ...once, finishedAt: end },
-        { id: 'waiting', state: 'cancelled', value: null, attempts: 0, enqueuedAt, finishedAt: at(5) },
+        { id: 'waiting', state: 'cancelled', value: 4, attempts: 0, enqueuedAt, finishedAt: at(5) },
         {
           id: 'dead',
           state: 'dead',
@@ -103,8 +103,9 @@ describe('a record', () => {
 
   it('is written by maintenance, for a crashed job, its dependent and a canceled orphan', async () => {
     await using world = await World.open();
-    const queue = (await world.client()).queue('q', { keepRecent: 10 });
-    await queue.schedule('runs maintenance', { everyMs: 86_400_000 }, 0);
+    const client = await world.client();
+    await client.queue('q').schedule('starts maintenance without the option', { everyMs: 86_400_000 }, 0);
+    const queue = client.queue('q', { keepRecent: 10 });
     await queue.enqueueFlow([
       { id: 'crashes', value: 1, dependentsIfFailed: 'fail' },
       { id: 'canceled', value: 2 },
@@ -254,6 +255,23 @@ describe('a record never fails a settlement', () => {
 
     expect(await world.run(queue.cancel(id))).toBe('waiting');
     expect((await queue.recent()).total).toBe(0);
+  });
+
+  it('the end of a canceled orphan over quota drops it', async () => {
+    await using world = await World.open();
+    const queue = (await world.client()).queue('q', { keepRecent: 10, keepMs: 0 });
+    await queue.schedule('runs maintenance', { everyMs: 86_400_000 }, 0);
+    await queue.enqueue('x', { id: 'a' });
+    await world.advance(100);
+    const lost = await world.client();
+    await lost.queue('q').receive();
+    await queue.cancel('a');
+    world.crash(lost);
+    world.engine.noSpace = true;
+
+    await world.advance(60_000);
+
+    expect(await queue.get('a')).toBeUndefined();
   });
 
   it('a dead letter that waits for space has one afterward', async () => {
@@ -446,6 +464,38 @@ describe('trimming', () => {
     }
   });
 
+  it('is finished by a distant client that closes, although that takes seconds', async () => {
+    await using world = await World.open({ trace: false });
+    for (const n of numbers(3_000))
+      await world.store.put(`${recentPrefix}cancelled/${positionOf(1n, n)}/x`, '');
+    const client = await world.client();
+    const queue = client.queue('q', { keepRecent: 10 });
+    const { id } = await queue.enqueue(0);
+    world.latency(client, { requestMs: 150, replyMs: 150 });
+    await world.run(queue.cancel(id));
+
+    await world.run(client.close());
+
+    expect(await storedRecords(world)).toBe(10);
+  });
+
+  it('is not repeated by a closing client that has lost to another writer', async () => {
+    await using world = await World.open();
+    const client = await world.client();
+    const queue = client.queue('q', { keepRecent: 1 });
+    for (const value of numbers(3)) await queue.cancel((await queue.enqueue(value)).id);
+    const before = world.calls(client).length;
+    world.delayRequest(client, { method: 'txn', where: isTrim, ms: 100, isSilent: true });
+    const closing = client.close();
+    await world.advance(50);
+
+    await world.store.put(`${recentPrefix}floor/cancelled`, `${positionOf(1n, 0)}/x`);
+    await world.run(closing);
+
+    const calls = world.calls(client).slice(before);
+    expect(calls.filter((call) => call.method === 'txn' && isTrim(call.request))).toHaveLength(1);
+  });
+
   it('is completed by maintenance after a writer crashed, and deletes at most 1,000 keys at once', async () => {
     await using world = await World.open({ trace: false });
     const writer = await world.client();
@@ -488,15 +538,15 @@ describe('trimming', () => {
     await using world = await World.open();
     const queue = (await world.client()).queue('q', { keepRecent: 2 });
     await queue.enqueue('slow');
-    const client = await world.client();
+    const client = await world.client({ sessionTtlMs: 60_000 });
     const job = await client.queue('q', { keepRecent: 2 }).receive();
     await world.settle();
-    world.lagWatches(client, 1_000);
+    world.lagWatches(client, 2_000);
     for (const value of numbers(6)) {
       await queue.enqueue(value);
       await completeNext(queue);
     }
-    await world.settle();
+    await world.advance(1_000);
 
     await job.ack();
 
@@ -523,17 +573,20 @@ describe('trimming', () => {
   it.each([
     ['record', `completed/${positionOf(1_000_000n, 0)}/x`, '{"v":1}'],
     ['floor', 'floor/completed', `${positionOf(1_000_000n, 0)}/x`],
-  ])('restarts a list whose %s comes from a cluster with higher revisions', async (_, key, value) => {
+  ])('deletes only a %s that comes from a cluster with higher revisions', async (_, key, value) => {
     await using world = await World.open();
+    const queue = (await world.client()).queue('q', { keepRecent: 10 });
+    await complete(world, queue, ['before']);
     await world.store.put(recentPrefix + key, value);
-    const queue = (await world.client()).queue('q', { keepRecent: 1 });
-    await complete(world, queue, ['first']);
+    await queue.cancel((await queue.enqueue('starts a trim')).id);
     await world.advance(2_000);
 
-    await complete(world, queue, ['second']);
-    await world.advance(2_000);
+    await complete(world, queue, ['after']);
 
-    expect(await queue.recent()).toMatchObject({ total: 1, jobs: [{ value: 'second' }] });
+    expect(await queue.recent({ state: 'completed' })).toMatchObject({
+      total: 2,
+      jobs: [{ value: 'after' }, { value: 'before' }],
+    });
   });
 
   it('keeps reads and writes away from the records that it has deleted', async () => {
@@ -551,6 +604,6 @@ describe('trimming', () => {
     const visits = requests
       .flatMap((each) => each.visits)
       .filter(({ from }) => from.startsWith(recentPrefix));
-    expect(Math.max(...visits.map(({ keys }) => keys))).toBeLessThanOrEqual(40);
+    expect(Math.max(...visits.map(({ keys }) => keys))).toBeLessThanOrEqual(20 + 50);
   });
 });
