@@ -153,6 +153,49 @@ export const enqueueing = {
     same: { isKept: true },
   },
 
+  'removeOnComplete: n': {
+    async before({ queue, name, Worker, idle }) {
+      const opts = { removeOnComplete: 2, removeOnFail: { count: 2 } };
+      new Worker(name, async ({ id }) => id.startsWith('good') || fail());
+      for (const jobId of ['bad1', 'bad2', 'bad3', 'bad4', 'good1', 'good2', 'good3'])
+        await queue.add('job', 1, { jobId, ...opts }).then(idle);
+      const idsOf = (jobs) => jobs.map(({ id }) => id);
+      return {
+        completed: idsOf(await queue.getCompleted()),
+        failed: idsOf(await queue.getFailed()),
+        hasOldest: [Boolean(await queue.getJob('good1')), Boolean(await queue.getJob('bad1'))],
+      };
+    },
+    async after({ conclave, name, idle }) {
+      const queue = conclave.queue(name, { keepRecent: 2, attempts: 1 });
+      void queue.work(({ id }) => id.startsWith('good') || fail());
+      for (const id of ['bad1', 'bad2', 'bad3', 'bad4', 'good1', 'good2', 'good3'])
+        await queue.enqueue(1, { id }).then(idle);
+      const idsOf = async (state) => (await queue.recent({ state })).jobs.map(({ id }) => id);
+      await until(async () => (await idsOf('dead')).length < 4);
+      return {
+        completed: await idsOf('completed'),
+        failed: await idsOf('dead'),
+        hasOldest: [Boolean(await queue.get('good1')), Boolean(await queue.get('bad1'))],
+      };
+    },
+    same: { failed: ['bad4', 'bad3'] },
+    differences: {
+      'up to twice as many': {
+        completed: [
+          ['good3', 'good2'],
+          ['good3', 'good2', 'good1'],
+        ],
+      },
+      'Results and dead letters still expire only by age': {
+        hasOldest: [
+          [false, false],
+          [true, true],
+        ],
+      },
+    },
+  },
+
   'jobId: path': {
     async before({ queue }) {
       const path = '/photos'.repeat(60);

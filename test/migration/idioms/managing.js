@@ -116,10 +116,46 @@ export const managing = {
     },
     same: { count: 200 },
     differences: {
-      '`jobs` returns one page, starting with the next job to run.': {
+      '`jobs` returns one page, starting with the next job to run': {
         hasAll: [true, false],
         first: [200, 1],
       },
+    },
+  },
+
+  'queue.getCompleted()': {
+    async before({ queue, name, Worker, idle }) {
+      const worker = new Worker(name, async ({ data }) => (data > 0 ? 10 * data : fail()));
+      for (const n of [2, -1, 1, -2]) await queue.add('job', n).then(idle);
+      await worker.close();
+      const completed = (await queue.getCompleted()).map((job) => [job.data, job.returnvalue]);
+      const [{ data: failed, failedReason: error }] = await queue.getFailed();
+      const count = (await queue.getJobCounts('completed')).completed;
+      await queue.retryJobs();
+      return { completed, failed, error, count, afterRetry: (await queue.getFailed()).length };
+    },
+    async after({ conclave, name }) {
+      const queue = conclave.queue(name, { keepRecent: 10, attempts: 1 });
+      for (const n of [2, -1, 1, -2]) await queue.enqueue(n);
+      await queue.work(({ value }) => (value > 0 ? 10 * value : fail()), { untilEmpty: true });
+      const { jobs, total } = await queue.recent({ state: 'completed' });
+      const dead = async () => (await queue.recent({ state: 'dead' })).jobs;
+      const completed = jobs.map((job) => [job.value, job.result]);
+      const [{ value: failed, error }] = await dead();
+      await queue.deadLetters.retryAll();
+      return { completed, failed, error, count: total, afterRetry: (await dead()).length };
+    },
+    same: {
+      completed: [
+        [1, 10],
+        [2, 20],
+      ],
+      failed: -2,
+      count: 2,
+    },
+    differences: {
+      'A retried job stays listed': { afterRetry: [0, 2] },
+      "`error` includes the error's name": { error: ['failed', 'Error: failed'] },
     },
   },
 
@@ -279,6 +315,36 @@ export const managing = {
     },
     same: { ready: 0 },
     differences: { 'It always deletes delayed jobs too': { delayed: [1, 0] } },
+  },
+
+  "queue.clean(ms, 0, 'completed')": {
+    async before({ queue, name, Worker, idle }) {
+      new Worker(name, async ({ id }) => id === 'good' || fail());
+      for (const jobId of ['good', 'bad']) await queue.add('job', 1, { jobId }).then(idle);
+      await sleep(200);
+      const removed = [];
+      for (const ms of [hourMs, 100]) removed.push((await queue.clean(ms, 0, 'completed')).length);
+      return {
+        removed,
+        exist: [Boolean(await queue.getJob('good')), Boolean(await queue.getJob('bad'))],
+        listed: (await queue.getJobs(['completed', 'failed'])).length,
+      };
+    },
+    async after({ conclave, name, idle }) {
+      const queue = conclave.queue(name, { keepRecent: 10, attempts: 1 });
+      void queue.work(({ id }) => id === 'good' || fail());
+      for (const id of ['good', 'bad']) await queue.enqueue(1, { id }).then(idle);
+      await sleep(200);
+      const removed = [];
+      for (const olderThanMs of [hourMs, 100]) removed.push(await queue.clearFinished({ olderThanMs }));
+      return {
+        removed,
+        exist: [Boolean(await queue.get('good')), Boolean(await queue.get('bad'))],
+        listed: (await queue.recent()).total,
+      };
+    },
+    same: { removed: [0, 1], exist: [false, true] },
+    differences: { "which also deletes failed jobs' records": { listed: [1, 0] } },
   },
 
   "queue.clean(ms, 0, 'failed')": {
