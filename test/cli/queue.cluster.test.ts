@@ -160,7 +160,7 @@ describe('conclave queue work', () => {
     await queue.enqueueAll([
       { id: 'good', value: 'a\x1b[2J' },
       { id: 'bad', value: { to: 'ada' }, group: 'acme' },
-      { id: "it's", value: 'x'.repeat(9_000) },
+      { id: "it's", value: 'x'.repeat(40_000) },
     ]);
     const script = '[ $CONCLAVE_JOB_ID != bad ] || exit 65';
     await work('--keep-recent', '5', '--until-empty', '--', 'sh', '-c', script).ended;

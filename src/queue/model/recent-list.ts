@@ -21,8 +21,8 @@ import { hex16 } from './lane.js';
 import { encode, type RecentRecord } from './records.js';
 import { type FinishedState, finishedStates } from './state.js';
 
-/** The largest value or result that a record includes, in bytes of JSON. */
-const maxJsonBytes = 8_192;
+/** The largest value or result that a record includes, in bytes of JSON. Vendure's jobs have up to 18 kB. */
+const maxJsonBytes = 32_768;
 /** What the record of a job without a result adds to a request, apart from its id, group and error. */
 export const maxRecordBytes: number = maxJsonBytes + 1_000;
 

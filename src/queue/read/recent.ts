@@ -21,11 +21,11 @@ export interface RecentJob<Value = unknown, Result = unknown> {
   readonly state: 'completed' | 'dead' | 'cancelled';
   /** The value as it was enqueued. It is not validated against the queue's schema. */
   readonly value?: Value;
-  /** Set instead of `value` if that exceeds 8,192 bytes of JSON. */
+  /** Set instead of `value` if that exceeds 32,768 bytes of JSON. */
   readonly isValueOmitted?: true;
   /** The result of a completed job, if it has one. */
   readonly result?: Result;
-  /** Set instead of `result` if that exceeds 8,192 bytes of JSON. */
+  /** Set instead of `result` if that exceeds 32,768 bytes of JSON. */
   readonly isResultOmitted?: true;
   /** The reason why a dead job was dead-lettered. See `DeadLetter.reason`. */
   readonly reason?: DeadReason;

@@ -41,7 +41,7 @@ it('lists each finish, newest first, with values truncated as in other lists', a
   await finish('a', { to: 'ann' }, (job) => job.fail('no such user'));
   await recording().deadLetters.drop('a');
   await finish('a', 'v'.repeat(3_000), (job) => job.ack('r'.repeat(3_000)));
-  await finish('large', 'v'.repeat(9_000), (job) => job.ack('r'.repeat(9_000)));
+  await finish('large', 'v'.repeat(40_000), (job) => job.ack('r'.repeat(40_000)));
   await recording().enqueue(null, { id: 'c' });
   await recording().cancel('c');
 

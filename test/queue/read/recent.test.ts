@@ -146,10 +146,10 @@ describe('a record', () => {
     expect((await world.store.get(prefix(recentPrefix))).count).toBe(0);
   });
 
-  it('omits a value or result of more than 8,192 bytes', async () => {
+  it('omits a value or result of more than 32,768 bytes', async () => {
     await using world = await World.open();
     const queue = (await world.client()).queue('q', { keepRecent: 10 });
-    const [fits, tooLarge] = ['é'.repeat(4_095), `${'é'.repeat(4_095)}x`];
+    const [fits, tooLarge] = ['é'.repeat(16_383), `${'é'.repeat(16_383)}x`];
     for (const [value, result] of [
       [fits, tooLarge],
       [tooLarge, fits],
