@@ -120,7 +120,7 @@ it('lists completed jobs whose result is kept, newest first', async () => {
 it('lists, filters and clears recent jobs in a narrow window', async () => {
   const queue = cli.other.queue(cli.name, { keepRecent: 100 });
   const error = `<i>${'no such user '.repeat(30)}</i>`;
-  await queue.enqueue('x'.repeat(9_000), { id: 'large' });
+  await queue.enqueue('x'.repeat(40_000), { id: 'large' });
   await (await queue.receive()).ack({ sent: true });
   await queue.enqueue('y'.repeat(5_000), { id: 'twice' });
   await (await queue.receive()).fail(error);
