@@ -1,6 +1,7 @@
-// Queue measurements that do not compare peers: the cost of a large backlog, and the speed of the disk.
+// Queue measurements that do not compare peers: the cost of a large backlog and of `keepRecent`, and the speed of the disk.
 import { closeSync, fdatasyncSync, mkdtempSync, openSync, rmSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
+import { goalsOf } from '../comparison/goals.js';
 import { formatNumber, median } from '../comparison/statistics.js';
 import { compare } from '../comparison/rounds.js';
 import { diskFolder } from '../comparison/server.js';
@@ -42,8 +43,46 @@ export function stressTests(size) {
         };
       },
     },
+    keepRecentCost(size, 'keep-recent', { method: 'work' }),
+    keepRecentCost(size, 'keep-recent-batches', { method: 'workBatches', isBatched: true }),
     fsync,
   ];
+}
+
+/** @returns {import('../comparison/stress-tests.js').StressTest} */
+function keepRecentCost(size, name, { method, isBatched }) {
+  const kept = [100, 10_000];
+  // At 10,000, a worker trims after every 5,000 jobs. A shorter round would leave that to the untimed `close`.
+  const task = { ...baseTask(size, name), durationMs: 4 * size.durationMs, isBatched };
+  const variants = [0, ...kept].map((keepRecent) => ({
+    keepRecent,
+    queue: `${name} ${keepRecent}`,
+    title: `\`keepRecent: ${keepRecent}\``,
+  }));
+  const peers = Object.fromEntries(variants.map((each) => [each.keepRecent, each]));
+  const scenario = {
+    name,
+    title: `Throughput of \`${method}\``,
+    task,
+    peers,
+    goals: kept.map((of) => ({ of, over: 0, atLeast: 0.7 })),
+  };
+  return {
+    name,
+    async measure({ drivers: { conclave } }) {
+      // Fills the longest list, so that every round trims.
+      const longest = { ...task, ...variants.at(-1) };
+      for (let jobs = 0; jobs < Math.min(1.5 * longest.keepRecent, size.backlog);)
+        jobs += ((await conclave.measure(longest)).rate * task.durationMs) / 1_000;
+      const drivers = Object.fromEntries(variants.map(({ keepRecent }) => [keepRecent, conclave]));
+      const goals = goalsOf(await compare(scenario, drivers, size.rounds), peers);
+      return {
+        title: `${scenario.title} with a \`keepRecent\` of 100 and of 10,000, in alternation with 0`,
+        figures: `${goals.map(({ value }) => value.toFixed(2)).join(' and ')} times the throughput without records`,
+        goals,
+      };
+    },
+  };
 }
 
 /** @type {import('../comparison/stress-tests.js').StressTest} */

@@ -12,6 +12,7 @@ import { setTimeout as delay } from 'node:timers/promises';
  * @property {number} [prefetch] the number of jobs to claim ahead, if the peer has that option
  * @property {boolean} [isBatched] whether to claim and acknowledge jobs in batches, if the peer has that
  *   option
+ * @property {number} [keepRecent] the queue option of the current Conclave
  * @property {boolean} [isNotified] whether workers are notified of new jobs, if the peer polls by default
  * @property {number} [ackDelayMs] how long to collect a batch of acknowledgments, if the peer has that option
  * @property {number} [poolSize] the connections per process, if the peer has a pool

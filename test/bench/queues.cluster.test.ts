@@ -17,6 +17,7 @@ it('the benchmark runs every queue scenario with all available peers', { timeout
   // On a busy machine, a tiny run can be shorter than one operation.
   for (const [, latency] of latencies) expect(latency).toMatch(/^([\d,.]+ \/ [\d,.]+ ms|no samples)/);
   expect(output).toMatch(/^\| Memory of .+ \| [\d.]+ MB and [\d.]+ MB of heap/m);
+  expect(output.match(/^\| Throughput of .+`keepRecent`.+ \| [\d.]+ and [\d.]+ times/gm)).toHaveLength(2);
 
   const [heading = ''] = /^\| Operations per second .*$/m.exec(output) ?? [];
   const variants = ['Conclave, prefetch', 'Conclave, batch handler'];

@@ -1,11 +1,11 @@
 // The queue benchmark adapter for a version of Conclave.
 
 /** @param {typeof import('conclave').connect} connect */
-export async function openWith(connect, address, name) {
+export async function openWith(connect, address, name, { keepRecent } = {}) {
   // With a long TTL, a briefly stalled process keeps its jobs, as it does with the other libraries.
   const timeouts = { dialTimeoutMs: 20_000, sessionTtlMs: 60_000 };
   const conclave = await connect({ endpoints: address.split(','), ...timeouts });
-  const queue = conclave.queue(name);
+  const queue = conclave.queue(name, { ...(keepRecent && { keepRecent }) });
   const mutex = conclave.mutex(name);
   return {
     enqueue: (job) => queue.enqueue(job),

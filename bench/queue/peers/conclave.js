@@ -2,4 +2,4 @@
 import { connect } from 'conclave';
 import { openWith } from './conclave-adapter.js';
 
-export const open = (address, name) => openWith(connect, address, name);
+export const open = (address, name, task) => openWith(connect, address, name, task);
