@@ -1,4 +1,5 @@
 import type { Conclave } from '../../src/client/conclave.js';
+import type { QueueOptions } from '../../src/index.js';
 import type { Delivery } from '../../src/queue/worker/delivery.js';
 import { get, prefix, put, remove } from '../../src/store/model/operations.js';
 
@@ -74,9 +75,11 @@ const rate = { max: 10_000, perMs: 10_000 };
 const hourly = { everyMs: 3_600_000 };
 const jobs = keysIn('queue/x/job/');
 
-async function delivery(client: Conclave): Promise<Delivery> {
+const recording = { keepRecent: 1 };
+
+async function delivery(client: Conclave, options: QueueOptions = {}): Promise<Delivery> {
   await client.queue('x').enqueue(0);
-  return client.queue('x').receive();
+  return client.queue('x', options).receive();
 }
 
 /** The methods whose calls wait for each other in a batcher or an ordered writer. */
@@ -254,6 +257,18 @@ export const methods: readonly Method[] = [
     store.lease.revoke((await store.lease.grant({ ttlSeconds: 600 })).id),
   ),
   nonBlocking('store: lease.timeToLive', ({ store }) => store.lease.timeToLive(1n)),
+  nonBlocking('queue with keepRecent: recent', (c) => c.queue('x', recording).recent()),
+  nonBlocking('queue with keepRecent: clearFinished', (c) => c.queue('x', recording).clearFinished()),
+  nonBlocking('queue with keepRecent: enqueue, cancel', async (c, id) => {
+    await c.queue('x').enqueue(id, { id: `${id}` });
+    await c.queue('x', recording).cancel(`${id}`);
+  }),
+  on(
+    'queue with keepRecent: ack',
+    'session',
+    (c) => delivery(c, recording),
+    (job) => job.ack(),
+  ),
 ];
 
 export const nonBlockingMethods: readonly Method[] = methods.filter(({ bound }) => bound === 'dialTimeoutMs');

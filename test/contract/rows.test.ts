@@ -42,7 +42,7 @@ it('calls a method of every row in an outage', () => {
 it('duplicates the requests of every public method that writes', () => {
   const exempt = [
     /^(Store|Leases|Auth|Users|Roles|Cluster|Maintenance)\./, // direct calls report only the last request
-    /\.(get|inspect|health|ready|remaining|leader|candidates|members|schedules|limits|groupLimits|jobs|waitFor)$/,
+    /\.(get|inspect|health|ready|remaining|leader|candidates|members|schedules|limits|groupLimits|jobs|recent|waitFor)$/,
     /^((Gate|CountDownLatch)\.wait|Live(Value|Settings)\.close)$/,
     // These wait or run a callback. The participants of rows.ts run them, or the code behind them, with duplicates.
     /^(Lock|Semaphore|Shards|DoubleBarrier)\.(run|tryRun)$|^Election\.(campaign|lead)$|^Queue\.(receive|work|workBatches)$/,

@@ -2,6 +2,7 @@ import { toText } from '../../src/base/bytes.js';
 import { AlreadyExistsError } from '../../src/base/errors.js';
 import type { Conclave } from '../../src/client/conclave.js';
 import type { Hold } from '../../src/core/hold/hold.js';
+import type { Queue } from '../../src/queue/queue.js';
 import { prefix } from '../../src/store/model/operations.js';
 import { type NotApplicable, type Register, type Row, row, type Turn } from './row.js';
 
@@ -228,12 +229,7 @@ export const rows: readonly Row[] = [
   row({
     name: 'queue',
     create: (client) => client.queue<number>('x'),
-    use: async (queue, { id, work, signal }) => {
-      await queue.enqueue(id);
-      await using delivery = await queue.receive({ signal });
-      await work(delivery);
-      await delivery.ack();
-    },
+    use: runJob,
     register: (client) => ({
       write: (value) => client.queue<number>('x').enqueue(value, { id: 'job', replace: true }),
       stored: async () => (await client.queue<number>('x').jobs()).jobs[0]?.value,
@@ -257,6 +253,18 @@ export const rows: readonly Row[] = [
     },
     persistentKeys: jobKeys,
     input: /\/(job|active)\/[^/]+$/,
+  }),
+  row({
+    name: 'queue with keepRecent',
+    create: (client) => client.queue<number>('x', { keepRecent: 1 }),
+    use: async (queue, turn) => {
+      await runJob(queue, turn);
+      await queue.recent({ signal: turn.signal });
+      await queue.clearFinished();
+    },
+    call: runJob,
+    register: { notApplicable: 'Each finish has its own record, so no call overwrites another.' },
+    persistentKeys: new RegExp(`${jobKeys.source}|/recent/`),
   }),
   row({
     name: 'queue({ path })',
@@ -297,6 +305,13 @@ export const rows: readonly Row[] = [
     persistentKeys: /\/data\//,
   }),
 ];
+
+async function runJob(queue: Queue<number>, { id, work, signal }: Turn): Promise<void> {
+  await queue.enqueue(id);
+  await using delivery = await queue.receive({ signal });
+  await work(delivery);
+  await delivery.ack();
+}
 
 /** Runs a loop such as `lead` until its callback has done the work once without losing its hold. */
 async function untilWorked(

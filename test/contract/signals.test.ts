@@ -42,6 +42,8 @@ const calls = Object.entries<Call>({
   'election.candidates': (c, options) => c.election('n').candidates(options),
   'group.members': (c, options) => c.group('n').members(options),
   'shards.inspect': (c, options) => c.group('n').shards(2).inspect(options),
+  'queue.recent': (c, options) => c.queue('n').recent(options),
+  'queue.clearFinished': (c, options) => c.queue('n').clearFinished(options),
   list: (c, options) => c.list(options).next(),
   health: (c, options) => c.health(options),
   requestRelease: (c, options) => c.requestRelease('semaphore', 'held', options),
@@ -91,7 +93,7 @@ describe.each(calls)('%s', (_name, call) => {
 });
 
 const writes = calls.filter(([name]) =>
-  /\.(add|.*[sS]et|close|open|arrive|clear|delete|resize)$|Release$/.test(name),
+  /\.(add|.*[sS]et|close|open|arrive|clear|clearFinished|delete|resize)$|Release$/.test(name),
 );
 
 describe.each(writes)('an abort of %s', (_name, call) => {
@@ -101,6 +103,8 @@ describe.each(writes)('an abort of %s', (_name, call) => {
     await owner.latch('n', { count: 2 }).arrive('b');
     await owner.config('n').set(0);
     await owner.settings('n').set('a', 0);
+    await owner.queue('n').enqueue(0, { id: 'a' });
+    await owner.queue('n', { keepRecent: 1 }).cancel('a');
     for (let i = 0; i < 2; i++) await owner.semaphore('held', { limit: 2 }).acquire();
   }
 

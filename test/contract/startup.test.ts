@@ -108,13 +108,13 @@ it.each(startups.filter(({ unsafeIn }) => unsafeIn))(
 
 const exempt: Readonly<Record<string, RegExp>> = {
   'It only reads.':
-    /\.(get|inspect|health|remaining|leader|candidates|members|schedules|limits|groupLimits|jobs|waitFor|queues)$|^(Gate\.wait|LiveSettings\.ready)$/,
+    /\.(get|inspect|health|remaining|leader|candidates|members|schedules|limits|groupLimits|jobs|recent|waitFor|queues)$|^(Gate\.wait|LiveSettings\.ready)$/,
   'It sends one request, whose outcome etcd defines.':
     /^(Store|Leases|Auth|Users|Roles|Cluster|Maintenance)\./,
   'It acts on something that only its caller has.':
     /^(Hold|ReadHold|WriteHold|Delivery|Membership|BarrierEntry)\.|^Leadership\.(resign|transferTo)$|^Live\w+\.close$|^Conclave\.(withSession|shutdown|close)$/,
   'It deletes or repairs on demand, and declares nothing.':
-    /^DeadLetters\.|\.(requestRelease|forceRelease|unreserve|reset|resetOnce|clear|delete|cancel|change)$|^Gate\.open$/,
+    /^DeadLetters\.|\.(requestRelease|forceRelease|unreserve|reset|resetOnce|clear|clearFinished|delete|cancel|change)$|^Gate\.open$/,
   'It is a variant of a listed method, with the same stored settings.':
     /^(Lock\.tryRun|Semaphore\.(tryAcquire|tryRun)|DoubleBarrier\.run|RateLimiter\.tryTake|Ids\.nextMany|Queue\.(receive|workBatches))$/,
   'It only calls listed methods.': /^(CronOnce|Locked|OnLeader|Processor)$/,

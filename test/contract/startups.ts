@@ -447,6 +447,17 @@ export const startups: readonly Startup[] = [
     inOrder: [pending, pending, true],
   },
   {
+    name: 'workers that gain keepRecent',
+    covers: ['Queue.work'],
+    start: async (c, { version, report }) => {
+      const queue = c.queue('x', version === 2 ? { keepRecent: 10 } : {});
+      await queue.enqueue(version, { id: 'a' });
+      return queue.work(() => report(`${version} runs`));
+    },
+    state: async (c, reports) => [reports, (await c.queue('x').recent()).total],
+    inOrder: [pending, pending, [['1 runs'], 0]],
+  },
+  {
     name: 'an outbox with another pollMs and queue',
     covers: ['relayOutbox'],
     start: (c, { version, library, report }) => {

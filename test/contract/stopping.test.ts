@@ -47,6 +47,11 @@ const calls: readonly Call[] = [
     start: (c, callback, options) => queueOf(c, { maxRunning: 1 }).work(callback, options),
   },
   {
+    name: 'Queue.work with keepRecent',
+    kind: 'worker',
+    start: (c, callback, options) => queueOf(c, { keepRecent: 10 }).work(callback, options),
+  },
+  {
     name: 'Queue.workBatches',
     kind: 'worker',
     start: (c, callback, options) =>

@@ -84,6 +84,19 @@ async function delivery(client: Conclave, id = 'a'): Promise<Delivery<number>> {
   return queueOf(client).receive();
 }
 
+const recording = (client: Conclave): Queue<number> => client.queue<number>('x', { keepRecent: 10 });
+
+/** Completes a job, even if its id has been used. */
+async function complete(client: Conclave, id: string): Promise<void> {
+  await recording(client).enqueue(1, { id, reuseId: true });
+  await (await recording(client).receive()).ack(2);
+}
+
+async function jobsAndRecords(client: Conclave): Promise<unknown> {
+  const { jobs: records } = await queueOf(client).recent();
+  return [await jobs(client), JSON.stringify(records, ['id', 'state', 'value', 'attempts', 'result'])];
+}
+
 const locks = {
   effect: keysIn('lock/'),
   rival: async (c: Conclave) => (await c.mutex('x').tryAcquire()) !== undefined,
@@ -370,6 +383,36 @@ export const writes: readonly Write[] = [
     {
       'acks in one transaction': (all) => Promise.all(all.map((job) => job.ack())),
     },
+  ),
+  ...writesTo(
+    'Delivery, Queue, with keepRecent',
+    {
+      setUp: async (c) => {
+        await recording(c).enqueue(1, { id: 'a' });
+        await recording(c).enqueue(1, { id: 'b', delayMs: 3_600_000 });
+        return recording(c).receive();
+      },
+      effect: jobsAndRecords,
+      rival: (c) => queueOf(c).clearFinished(),
+    },
+    {
+      ack: (job) => job.ack(2),
+      fail: (job) => job.fail('failed'),
+      cancel: (_, c) => recording(c).cancel('b'),
+    },
+  ),
+  ...writesTo(
+    'Queue',
+    {
+      setUp: async (c) => {
+        for (const id of ['a', 'b']) await complete(c, id);
+        await recording(c).enqueue(1, { id: 'c' });
+        await recording(c).cancel('c');
+      },
+      effect: jobsAndRecords,
+      rival: (c) => complete(c, 'a'),
+    },
+    { clearFinished: (_, c) => queueOf(c).clearFinished() },
   ),
   ...writesTo(
     'DeadLetters',
