@@ -29,6 +29,16 @@ export const rules: Readonly<Record<string, string>> = {
   ack: 'an ack resolves only if it was applied, and its next jobs exist exactly if it was',
   start: 'no handler starts after a pause, cancel, clear or expiry, or above the rate',
   dependency: 'a dependent is released only after its prerequisites, and fails only if one of them did',
+  record:
+    'a record of keepRecent is written in the revision that finishes its job, and describes that finish',
+  'record-count':
+    'a finish has one record if its process has keepRecent, unless it is over quota or beyond the floor',
+  'record-floor': 'no record lies beyond its floor, and no floor moves back',
+  'record-kept': 'a record stays until it is cleared, or the smallest keepRecent of newer ones exist',
+  'record-bound': 'a quiet queue has at most twice the largest keepRecent of records per outcome',
+  'record-page': 'a page of recent shows the records at one revision',
+  cleared:
+    'clearFinished deletes no outcome that is newer than its start, or that a held or dead job then needed',
   concurrency: 'no claim exceeds the concurrency of its queue or group at its revision',
   cleanup: 'a timed-out handler counts against those limits until it ends, for up to drainTimeoutMs',
   pause:

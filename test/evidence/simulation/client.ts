@@ -17,6 +17,7 @@ export interface ClientParts {
   readonly name: string;
   readonly random: Random;
   readonly seed: number;
+  readonly keepRecent: number | undefined;
   readonly ttlMs: number;
   readonly clockRate: number;
   readonly scheduling: Plan['scheduling'];
@@ -236,7 +237,7 @@ export class SimulatedClient {
   }
 
   #context(signal: AbortSignal): WorkloadContext {
-    const { name, random, seed, now, write } = this.#parts;
+    const { name, random, seed, keepRecent, now, write } = this.#parts;
     const writer = (this.#writer ??= new HistoryWriter(name, {
       now,
       write: (entry) => {
@@ -248,6 +249,7 @@ export class SimulatedClient {
       conclave: this.#conclave,
       random,
       seed,
+      keepRecent,
       signal,
       pause: (ms) => this.#pause(ms, signal),
       compute: (ms) => this.#compute(ms),

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { Random } from '../../../src/testing/random.js';
 import { limitedQueue } from '../workload/limited-queue.js';
-import { expectedRows, mixedQueue } from '../workload/mixed-queue.js';
+import { expectedRows, mixedQueue, recentEvents } from '../workload/mixed-queue.js';
 import { drawDefaults } from '../workload/mixed/limit.js';
 import { Batch } from './batch.js';
 import { drawFor } from './plan.js';
@@ -10,9 +10,10 @@ import { run } from './run.js';
 import { survey } from './survey.js';
 
 describe('the mixed queue workload', () => {
-  it('reaches every row of the transition table without a violation', async () => {
+  it('reaches every row of the transition table, and trims and clears records, without a violation', async () => {
     const batch = new Batch(mixedQueue);
-    const missing = (): string[] => expectedRows.filter((row) => !batch.sometimes.counts.has(row));
+    const missing = (): string[] =>
+      [...expectedRows, ...recentEvents].filter((row) => !batch.sometimes.counts.has(row));
     for (let seed = 1; seed <= 100 && missing().length > 0; seed++) await batch.runSeed(seed, 'micro');
     expect(batch.failure?.summary).toBeUndefined();
     expect(missing()).toEqual([]);
@@ -27,10 +28,8 @@ describe('the mixed queue workload', () => {
   it("does not wait for the cleanup of the workers' own group rate", async () => {
     const seed = 1798821433;
     expect(drawDefaults(new Random(seed)).groupRate).toBeDefined();
-    const { violations, ms } = await run(
-      { ...drawFor(limitedQueue, 'micro', seed), faults: [] },
-      limitedQueue,
-    );
+    const plan = drawFor({ ...limitedQueue, usesKeepRecent: false }, 'micro', seed);
+    const { violations, ms } = await run({ ...plan, faults: [] }, limitedQueue);
     expect(violations).toEqual([]);
     expect(ms).toBeLessThan(150_000);
   });

@@ -54,6 +54,12 @@ export interface Plan {
    * @default 'production'
    */
   readonly scheduling?: 'production' | 'immediate';
+  /**
+   * The `keepRecent` of the clients, in the order in which they start. The list repeats.
+   *
+   * @default no client uses the option, `recent` or `clearFinished`
+   */
+  readonly keepRecent?: readonly number[];
 }
 
 /** The ranges for a plan's number of clients, length and number of faults. */
@@ -133,7 +139,17 @@ export function drawFor(workload: SimulatedWorkload, size: Size['name'], seed: n
   if (outlastsElections) plan = withElections(plan);
   if (hasOutages) plan = withOutage(plan);
   if (workload.skewedShare) plan = withClockSkew(plan, workload.skewedShare);
+  if (workload.usesKeepRecent) plan = withKeepRecent(plan);
   return plan;
+}
+
+/** Gives the clients a `keepRecent` in half of the plans. The values are small, so that short runs trim. */
+function withKeepRecent(plan: Plan): Plan {
+  const random = new Random(plan.seed ^ hashOf('recent'));
+  if (random.next() < 0.5) return plan;
+  const values = random.next() < 0.5 ? [1, 2, 3, 6] : [0, 0, 1, 2, 4];
+  const keepRecent = Array.from({ length: 3 }, () => values[Math.floor(random.between(0, values.length))]!);
+  return { ...plan, keepRecent };
 }
 
 function withClockSkew(plan: Plan, share: number): Plan {

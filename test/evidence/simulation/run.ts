@@ -287,7 +287,7 @@ class Run {
   }
 
   #startClient(slot: number): void {
-    const { ttlMs, clockRates } = this.#plan;
+    const { ttlMs, clockRates, keepRecent } = this.#plan;
     const generation = this.#all.filter(({ peer }) => peer.name.startsWith(`c${slot}.`)).length;
     const { libraries = [] } = this.#workload;
     const client = new SimulatedClient({
@@ -297,6 +297,7 @@ class Run {
       name: `c${slot}.${generation}`,
       random: this.#random.split(100 * slot + generation),
       seed: this.#plan.seed,
+      keepRecent: keepRecent?.[this.#all.length % keepRecent.length],
       ttlMs,
       clockRate: clockRates[slot] ?? 1,
       scheduling: this.#plan.scheduling,

@@ -11,7 +11,7 @@ import type { Violation } from '../history/record.js';
 import { contextOf } from './client-context.js';
 import { currentLibrary } from './library.js';
 import { checkJobs, historyOf } from './mixed-queue.js';
-import { Actor, queueName, retryOptions } from './mixed/actor.js';
+import { Actor, queueName, recentOption, retryOptions } from './mixed/actor.js';
 import { completeAll, rate, receiveOne } from './mixed/consume.js';
 import { drawDefaults, pauseScope, removeLimits, resumeScope, setLimits } from './mixed/limit.js';
 import { enqueueAll } from './mixed/produce.js';
@@ -24,6 +24,7 @@ export const limitedQueue: Workload = {
   weight: 10,
   latencyMs: ordinaryLatencyMs,
   skewedShare: 0.3,
+  usesKeepRecent: true,
   sometimes: ['row readmit', 'row yieldSlot'],
 
   async runRound(context) {
@@ -56,11 +57,11 @@ const opened = new WeakMap<Conclave, Record<'worker' | 'producer', Actor['queue'
 
 /** All workers have the same defaults, and each producer has its own. */
 function actorsOf(context: WorkloadContext): Record<'worker' | 'producer', Actor> {
-  const { conclave, random, seed = 0 } = context;
+  const { conclave, random, seed = 0, keepRecent } = context;
   const limits = drawDefaults(new Random(seed));
   const queues = opened.get(conclave) ?? {
-    worker: conclave.queue(queueName, { ...retryOptions, ...limits }),
-    producer: conclave.queue(queueName, { ...retryOptions, ...drawDefaults(random) }),
+    worker: conclave.queue(queueName, { ...retryOptions, ...limits, ...recentOption(context, keepRecent) }),
+    producer: conclave.queue(queueName, { ...retryOptions, ...drawDefaults(random), keepRecent }),
   };
   if (!opened.has(conclave)) context.note('limited', queueName, { defaults: JSON.stringify(limits) });
   opened.set(conclave, queues);

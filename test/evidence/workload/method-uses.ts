@@ -215,7 +215,7 @@ export const methodUses: readonly Use[] = [
     await call(queue, 'change', 'a', { value: 3 });
     await call(queue, oneOf(context, 'get', 'cancel', 'forceRelease'), 'b');
     await call(queue, 'resume');
-    await call(queue, oneOf(context, 'inspect', 'jobs', 'clear'));
+    await call(queue, oneOf(context, 'inspect', 'jobs', 'clear', 'recent', 'clearFinished'));
     await call(queue.deadLetters, oneOf(context, 'get', 'retry', 'drop'), 'a');
     await call(queue.deadLetters, oneOf(context, 'list', 'retryAll', 'dropAll'));
   },

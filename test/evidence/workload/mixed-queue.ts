@@ -1,7 +1,10 @@
 import { transitions } from '../../../src/queue/model/table.js';
+import { numberOf } from '../history/facts.js';
+import { checkClearFinished } from '../history/jobs/check-clear-finished.js';
 import { checkDependencies } from '../history/jobs/check-dependencies.js';
 import { checkDrained, checkEffects, checkListings, checkWaits } from '../history/jobs/check-operators.js';
 import { checkEnqueues, checkLatestWins, checkOutbox } from '../history/jobs/check-producers.js';
+import { checkRecent } from '../history/jobs/check-recent.js';
 import { checkTable, rowsReached } from '../history/jobs/check-table.js';
 import {
   checkAcks,
@@ -10,6 +13,7 @@ import {
   checkStarts,
   checkSteps,
 } from '../history/jobs/check-workers.js';
+import { finishedStates, floorChangesOf } from '../history/jobs/finished-keys.js';
 import { JobHistory } from '../history/jobs/job-history.js';
 import type { Violation } from '../history/record.js';
 import { Actor, queueName } from './mixed/actor.js';
@@ -34,13 +38,25 @@ export const expectedRows: readonly string[] = Object.keys(transitions)
   )
   .map((cause) => `row ${cause}`);
 
+/** The uses of `keepRecent` and `clearFinished` that the workload must reach. Few short runs cancel enough for a trim. */
+export const recentEvents: readonly string[] = [
+  'trimmed completed',
+  'trimmed dead',
+  'cleared an outcome',
+  'recent: ok',
+];
+
 /** All features of a job queue in random combinations, checked against the transition table. */
 // guarantees.md: no-job-lost
+// guarantees.md: recent-records
+// guarantees.md: recent-bounds
+// guarantees.md: clear-finished
 export const mixedQueue: Workload = mixedQueueOn([currentLibrary]);
 
 /**
  * Returns the workload for clients that run these versions of the library, in turn. With several versions, it
- * checks only what a rolling deploy guarantees: no job is lost, and none runs twice at the same time.
+ * checks only what a rolling deploy guarantees: no job is lost, none runs twice at the same time, and the
+ * current version keeps its rules for records and `clearFinished`.
  */
 export function mixedQueueOn(libraries: readonly Library[]): Workload {
   const isRollingDeploy = libraries.length > 1;
@@ -52,15 +68,27 @@ export function mixedQueueOn(libraries: readonly Library[]): Workload {
     name: 'mixed-queue',
     libraries,
     weight: 10,
-    sometimes: expectedRows,
+    usesKeepRecent: true,
+    sometimes: [...expectedRows, ...recentEvents],
     runRound: (context) => runRound(actorOf(context)),
     finish: (context) => drain(actorOf(context)),
     check: (evidence) =>
       check(historyOf(evidence)).filter(
-        ({ rule }) => !isRollingDeploy || ['lost', 'exclusive'].includes(rule),
+        ({ rule }) => !isRollingDeploy || /^(lost|exclusive|cleared|record.*)$/.test(rule),
       ),
-    reached: (evidence) => rowsReached(historyOf(evidence)).map((cause) => `row ${cause}`),
+    reached: (evidence) => reached(historyOf(evidence)),
   };
+}
+
+function reached(history: JobHistory): string[] {
+  const clearings = history.calls('clearFinished');
+  return [
+    ...rowsReached(history).map((cause) => `row ${cause}`),
+    ...finishedStates
+      .filter((state) => floorChangesOf(history, state).length > 0)
+      .map((state) => `trimmed ${state}`),
+    ...clearings.filter(({ output }) => numberOf(output, 'count') > 0).map(() => 'cleared an outcome'),
+  ];
 }
 
 export function historyOf({ entries, changes, namespace }: Evidence): JobHistory {
@@ -95,6 +123,8 @@ export function checkJobs(history: JobHistory): Violation[] {
     ...checkEffects(history),
     ...checkListings(history),
     ...checkWaits(history, undisturbedUntil),
+    ...checkRecent(history, history.notesBy(nemesis)),
+    ...checkClearFinished(history, history.notesBy(nemesis)),
     ...checkErrors(history),
     ...checkDrained(history),
   ];

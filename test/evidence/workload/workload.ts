@@ -15,6 +15,8 @@ export interface WorkloadContext {
   readonly random: Random;
   /** The seed of a simulated run, for choices on which all clients must agree. */
   readonly seed?: number;
+  /** The client's value of that queue option, in a simulated run whose clients use it. */
+  readonly keepRecent?: number | undefined;
   /** Aborts when the client must stop. It should then acquire nothing more and release its holds. */
   readonly signal: AbortSignal;
   /**
@@ -144,6 +146,12 @@ export interface Workload {
    * @default 0
    */
   readonly skewedShare?: number;
+  /**
+   * Whether the clients of some simulated runs get a `keepRecent`.
+   *
+   * @default false
+   */
+  readonly usesKeepRecent?: boolean;
   /**
    * The number of keys after which a simulated session continues on another lease.
    *

@@ -1,5 +1,6 @@
 import { textOf } from '../facts.js';
 import type { Operation, Violation } from '../record.js';
+import { isClearedBetween } from './check-clear-finished.js';
 import { describe, type JobHistory } from './job-history.js';
 
 /** Checks that a value is stored once if its enqueue was accepted, and never if it was rejected. */
@@ -42,11 +43,15 @@ export function checkLatestWins(history: JobHistory): Violation[] {
   });
 }
 
-/** Checks that every row of the outbox table was enqueued exactly once. */
+/** Checks that every row of the outbox table was enqueued exactly once, or again after `clearFinished` freed its id. */
 export function checkOutbox(history: JobHistory, rowPrefix: string): Violation[] {
   const rows = history.changes.filter(({ type, key }) => type === 'put' && key.startsWith(rowPrefix));
   return rows.flatMap(({ key }) => {
-    const times = history.arrivalsOf(key.slice(rowPrefix.length)).length;
+    const arrivals = history.arrivalsOf(key.slice(rowPrefix.length));
+    const times = arrivals.filter(
+      ({ id, revision }, i) =>
+        !isClearedBetween(history, id, { from: arrivals[i - 1]?.revision ?? Infinity, to: revision }),
+    ).length;
     return times === 1
       ? []
       : [{ rule: times === 0 ? 'lost' : 'result', what: `${key} was enqueued ${times} times` }];

@@ -1,8 +1,10 @@
 import { describe, expect, it } from 'vitest';
 import type { Change, Entry, Facts } from '../record.js';
+import { checkClearFinished } from './check-clear-finished.js';
 import { checkDependencies } from './check-dependencies.js';
 import { checkDrained } from './check-operators.js';
 import { checkEnqueues, checkOutbox } from './check-producers.js';
+import { checkRecent } from './check-recent.js';
 import { checkTable, rowsReached } from './check-table.js';
 import { checkAcks, checkDeliveries } from './check-workers.js';
 import { JobHistory } from './job-history.js';
@@ -130,5 +132,66 @@ describe('the checkers of job histories', () => {
     ['an ack without effect', 'ack', [enqueue, claim], call('ack', { id: 'j', token: 2 })],
   ])('report %s', (_, rule, transactions, entries) => {
     expect(violatedRules(historyOf(transactions, entries))).toContain(rule);
+  });
+});
+
+describe('the checkers of finished jobs', () => {
+  /** The name of a record whose writer knew revision 2. */
+  const name = 'fffffffffffffffd-ffffffff/j';
+  const key = `recent/completed/${name}`;
+  const stored = { state: 'completed', value, attempts: 1 };
+  const running = [enqueue, { ...claim, 'active/j': { ...record, holder: { name: 'c' } } }];
+  const recorded = [...running, { ...finish, [key]: stored }];
+  const completed = [...running, { ...finish, 'result/j': { state: 'completed' } }];
+  const dependent = {
+    'job/k': { ...body, place: 'q/held/k' },
+    'held/k': { ...record, after: [{ id: 'j' }] },
+  };
+  const keeping = (keepRecent: number): Entry => note('keepRecent', { value: keepRecent });
+  const clearing = (start: number, count: number): Entry[] => [
+    ...call('clearFinished', { name: 'n', olderThanMs: 0 }, { count }),
+    note('clearing', { name: 'n', start }),
+  ];
+
+  it.each<[string, string[], Transaction[], Entry[]]>([
+    ['a finish with its record', [], recorded, [keeping(1)]],
+    ['a record without a finish', ['record'], [{ [key]: stored }], [keeping(1)]],
+    ['a missing record', ['record-count'], completed, [keeping(1)]],
+    ['a record without the option', ['record-count'], recorded, [keeping(0)]],
+    [
+      'a record beyond the floor',
+      ['record-floor'],
+      [...recorded, { 'recent/floor/completed': name }],
+      [keeping(1)],
+    ],
+    ['a trim of the only record', ['record-kept'], [...recorded, { [key]: null }], [keeping(1)]],
+    ['a cleared record', [], [...recorded, { [key]: null }], [keeping(1), ...clearing(3, 0)]],
+    ['a cleared outcome', [], [...completed, { 'result/j': null }], clearing(3, 1)],
+    [
+      'an outcome that is newer than the call',
+      ['cleared'],
+      [...completed, { 'result/j': null }],
+      clearing(2, 0),
+    ],
+    ['a cleared dependency', ['cleared'], [...completed, dependent, { 'result/j': null }], clearing(4, 0)],
+    ['a spared dependency', [], [...completed, dependent], clearing(4, 0)],
+    ['an outcome that a call left', ['result'], completed, clearing(3, 0)],
+  ])('check %s', (_, rules, transactions, entries) => {
+    const history = historyOf(transactions, entries);
+    const violations = [...checkRecent(history, []), ...checkClearFinished(history, [])];
+    expect(violations.map(({ rule }) => rule)).toEqual(rules);
+  });
+
+  it.each([
+    { entries: clearing(3, 1), rules: [] },
+    { entries: [], rules: ['result'] },
+  ])('accept a second job of an outbox row only after clearFinished: $rules', ({ entries, rules }) => {
+    const row = { ...body, value: { ...value, tag: 'j' } };
+    const relayed = { ...enqueue, 'job/j': row };
+    const history = historyOf(
+      [{ ...relayed, 'row/j': '' }, ...completed.slice(1), { 'result/j': null }, relayed],
+      entries,
+    );
+    expect(checkOutbox(history, 'q/row/').map(({ rule }) => rule)).toEqual(rules);
   });
 });

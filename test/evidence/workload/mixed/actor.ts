@@ -3,7 +3,7 @@ import type { Payload, PayloadOptions } from '../../history/jobs/payload.js';
 import type { Defaults } from '../../history/limits/stored-limits.js';
 import type { Facts } from '../../history/record.js';
 import { contextOf } from '../client-context.js';
-import type { Library } from '../library.js';
+import { currentLibrary, type Library } from '../library.js';
 import type { WorkloadContext } from '../workload.js';
 
 export const queueName = 'mixed';
@@ -34,6 +34,8 @@ export class Actor {
   readonly misusesApi: boolean;
   readonly queue: Queue;
   readonly limits: Defaults | undefined;
+  /** Undefined unless this client uses `keepRecent`, which may be 0, `recent` and `clearFinished`. */
+  readonly keepRecent: number | undefined;
   readonly #name: string;
 
   constructor(context: WorkloadContext, { library, misusesApi, queue, name, limits }: ActorOptions) {
@@ -42,6 +44,7 @@ export class Actor {
     this.misusesApi = misusesApi;
     this.#name = name ?? queueName;
     this.limits = limits;
+    this.keepRecent = library === currentLibrary ? context.keepRecent : undefined; // a release rejects the option
     this.queue = queue ?? queues.get(context.conclave) ?? this.#openQueue();
   }
 
@@ -105,9 +108,19 @@ export class Actor {
   #openQueue(): Queue {
     const queue = this.context.conclave.queue(queueName, {
       ...retryOptions,
+      ...recentOption(this.context, this.keepRecent),
       ...(this.library.hasAllOptions && { strictGroupOrder: this.withProbability(0.5) }),
     });
     queues.set(this.context.conclave, queue);
     return queue;
   }
+}
+
+/** Returns the `keepRecent` option of a client, and notes it for the checkers. */
+export function recentOption(
+  context: WorkloadContext,
+  keepRecent: number | undefined,
+): { readonly keepRecent?: number } {
+  if (context.keepRecent !== undefined) context.note('keepRecent', queueName, { value: keepRecent ?? 0 });
+  return keepRecent ? { keepRecent } : {};
 }

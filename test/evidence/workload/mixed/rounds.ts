@@ -12,6 +12,7 @@ import {
 } from './operate.js';
 import { insertRow, readRows, relay } from './outbox.js';
 import { enqueue, enqueueAll, enqueueFlow, replace } from './produce.js';
+import { awaitQuiet, useRecent } from './recent.js';
 
 type Action = (actor: Actor) => Promise<void>;
 
@@ -39,9 +40,13 @@ export async function runRound(actor: Actor): Promise<void> {
     work(actor, stop.signal),
     ...(actor.withProbability(0.15) ? [relay(actor, stop.signal)] : []),
   ];
-  const acting = Promise.all([act(actor), act(actor), act(actor), actor.context.pause(500)]).finally(() =>
-    stop.abort(),
-  );
+  const acting = Promise.all([
+    act(actor),
+    act(actor),
+    act(actor),
+    useRecent(actor),
+    actor.context.pause(500),
+  ]).finally(() => stop.abort());
   await Promise.all([acting, ...services]);
 }
 
@@ -70,4 +75,5 @@ export async function drain(actor: Actor): Promise<void> {
   }
   stop.abort();
   await Promise.all(services);
+  await awaitQuiet(actor);
 }

@@ -1,0 +1,113 @@
+import { numberOf } from '../facts.js';
+import type { Note, Violation } from '../record.js';
+import {
+  type Clearing,
+  clearingsOf,
+  existsAt,
+  type FinishedKey,
+  mayHaveDeleted,
+  outcomesOf,
+  recordsOf,
+} from './finished-keys.js';
+import type { JobHistory } from './job-history.js';
+import type { Snapshot } from './snapshot.js';
+
+/**
+ * Checks which outcomes `clearFinished` deletes, and its result. `checkRecent` explains each deleted record, and
+ * `checkTable` each deleted dead letter.
+ *
+ * @param faults the notes of the injected faults
+ */
+export function checkClearFinished(history: JobHistory, faults: readonly Note[]): Violation[] {
+  if (history.calls('clearFinished').length === 0) return [];
+  const clearings = clearingsOf(history);
+  const outcomes = outcomesOf(history);
+  const removed = outcomes.filter((outcome) => isRemoved(history, outcome));
+  // After a compaction, a call reads the latest revision, where a dependent may no longer need the outcome.
+  const isCompacted = faults.some(({ what }) => what.startsWith('compact'));
+  const isNeeded = ({ start }: Clearing, { id, ended }: FinishedKey): boolean =>
+    dependenciesAt(history, start).has(id) &&
+    (!isCompacted || dependenciesAt(history, ended?.revision ?? Infinity).has(id));
+  const mayHaveCleared = (clearing: Clearing, outcome: FinishedKey): boolean =>
+    mayHaveDeleted(clearing, outcome) && !isNeeded(clearing, outcome);
+  // The runs are shorter than `keepMs`, so only a fault ends the lease of an outcome.
+  const isRevoked = ({ ended }: FinishedKey): boolean =>
+    faults.some(({ what, at }) => what.endsWith('expire') && Math.abs((ended?.at ?? 0) - at) < 1);
+  const unexplained = removed
+    .filter((outcome) => !isRevoked(outcome) && !clearings.some((each) => mayHaveCleared(each, outcome)))
+    .map((outcome) => {
+      const isOldEnough = clearings.some((each) => mayHaveDeleted(each, outcome));
+      const reason = isOldEnough
+        ? 'a held or dead job depended on it'
+        : 'no clearFinished had started after it';
+      return `${outcome.key} was deleted at revision ${outcome.ended?.revision}, although ${reason}`;
+    });
+  const keys = [...outcomes, ...recordsOf(history)];
+  const wrongResults = clearings
+    .filter(({ outcome }) => outcome === 'ok')
+    .flatMap((clearing) => {
+      const count = numberOf(clearing.output, 'count');
+      const deleted = removed.filter((outcome) => mayHaveCleared(clearing, outcome));
+      const own = deleted.filter(
+        (each) =>
+          !isRevoked(each) && !clearings.some((other) => other !== clearing && mayHaveCleared(other, each)),
+      );
+      return [
+        ...(count < own.length || count > deleted.length
+          ? [`counted ${count} of ${own.length} outcomes`]
+          : []),
+        ...keys.filter((each) => isMissed(history, clearing, each)).map(({ key }) => `left ${key}`),
+      ].map((what) => `${clearing.id} (clearFinished) ${what}`);
+    });
+  return [
+    ...unexplained.map((what) => ({ rule: 'cleared', what })),
+    ...wrongResults.map((what) => ({ rule: 'result', what })),
+  ];
+}
+
+/** Returns whether a call of `clearFinished` may have deleted an outcome of this job between two revisions. */
+export function isClearedBetween(
+  history: JobHistory,
+  id: string,
+  { from, to }: { readonly from: number; readonly to: number },
+): boolean {
+  return outcomesOf(history).some(
+    (outcome) =>
+      outcome.id === id &&
+      outcome.written.revision > from &&
+      !existsAt(outcome, to - 1) &&
+      clearingsOf(history).some((each) => mayHaveDeleted(each, outcome)),
+  );
+}
+
+/** Returns whether an outcome was deleted, and not by a new job with its id. */
+function isRemoved(history: JobHistory, { id, ended }: FinishedKey): boolean {
+  return history
+    .transitionsOf(id)
+    .some(({ revision, after }) => revision === ended?.revision && after.state === 'absent');
+}
+
+/** Returns whether a call left a key that it had to delete. It may keep the dependencies of jobs that it sees later. */
+function isMissed(history: JobHistory, { start, input, returnedAt }: Clearing, each: FinishedKey): boolean {
+  if (input['olderThanMs'] !== 0 || !existsAt(each, start) || (each.ended?.at ?? Infinity) < returnedAt)
+    return false;
+  const later = history.timeline.transitions.filter(
+    ({ revision, at }) => revision > start && at < returnedAt,
+  );
+  const isDependency =
+    dependenciesAt(history, start).has(each.id) ||
+    later.some(({ after }) => dependenciesOf(after).includes(each.id));
+  return each.key.startsWith('recent/') || !isDependency;
+}
+
+/** Returns the ids on which the held and dead jobs depend at a revision. */
+function dependenciesAt({ timeline }: JobHistory, revision: number): Set<string> {
+  const jobs = new Map(
+    timeline.transitions.filter((each) => each.revision <= revision).map(({ id, after }) => [id, after]),
+  );
+  return new Set([...jobs.values()].flatMap(dependenciesOf));
+}
+
+function dependenciesOf({ state, record }: Snapshot): string[] {
+  return state === 'held' || state === 'dead' ? (record.after ?? []).map(({ id }) => id) : [];
+}
