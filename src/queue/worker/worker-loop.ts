@@ -591,14 +591,14 @@ export class Consumer {
         // Nothing is granted while the session is in doubt. The wait throws if the session is lost.
         if (!session.isValid()) await session.untilValid(session.signal);
         // No `await` comes between the checks below and `resolve`. From then on, the `Delivery` signals a loss.
-        if (!messages.forced) {
+        if (!messages.forced && runtime.wallNow() <= (read.job.body.expiresAt ?? Infinity)) {
           if (call?.wait.ended.aborted) recipient = this.#takeNextCall();
           const delivery = this.#deliveryOf(read, { call, recipient }, uncount);
           if (recipient) recipient.resolve(delivery);
           else await delivery[Symbol.asyncDispose](); // returns the job to the queue, and never rejects
           return;
         }
-        // An operator has force-released the claim, so this only cleans up.
+        // After a force-release, this only cleans up. If the job has expired since, its next claim dead-letters it.
         await settle(this.#context, read.job, { kind: 'returned' });
       }
     } catch (error) {

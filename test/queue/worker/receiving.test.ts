@@ -40,6 +40,20 @@ describe('a receive', () => {
     await delivery.ack();
   });
 
+  it('gets no job that expires while its session is in doubt', async () => {
+    await using world = await World.open({ trace: false });
+    const client = await world.client({ sessionTtlMs: 9_000 });
+    const queue = client.queue('q');
+    await queue.enqueue('expires', { id: 'a', expiresAt: world.wallNow() + 60_100 });
+    await queue.enqueue('next');
+    world.delayReply(client, { method: 'keepAlive', ms: 500 });
+    world.jumpWall(client, 60_000);
+
+    expect((await world.run(queue.receive())).value).toBe('next');
+
+    expect(await queue.deadLetters.get('a')).toMatchObject({ reason: 'expired', attempts: 0 });
+  });
+
   it('with timeoutMs 0 does not wait, even while other calls in its process are waiting', async () => {
     await using world = await World.open({ trace: false });
     const client = await world.client();
