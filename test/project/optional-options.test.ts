@@ -99,6 +99,8 @@ const calls: Record<string, (client: Conclave, options: object, signal: AbortSig
   postpone: async (c, o) => (await (await withJob(c)).receive()).postpone({ ...o, delayMs: 0 }),
   change: async (c, o) => (await withJob(c)).change('a', { ...o, delayMs: 1 }),
   jobs: async (c, o) => (await withJob(c)).jobs(o),
+  recent: (c, o) => c.queue('a').recent(o),
+  clearFinished: (c, o) => c.queue('a').clearFinished(o),
   limits: (c, o) => c.queue('a').limits(o),
   clear: async (c, o) => (await withJob(c)).clear({ ...o, group: 'a' }),
   pause: (c, o) => c.queue('a').pause({ ...o, group: 'a' }),

@@ -67,7 +67,7 @@ export interface RunningJob {
   /** Whether the job's worker was lost and the job has yet to be returned to the queue. */
   readonly isOrphan: boolean;
   /** Set if `cancel` was called for the job, which has yet to stop. It is not retried, but may still complete. */
-  readonly isCancelled?: true;
+  readonly isCancelled?: true | undefined;
 }
 
 /** The outcome of a finished job. */

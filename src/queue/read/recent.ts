@@ -44,7 +44,7 @@ export interface RecentJob<Value = unknown, Result = unknown> {
 
 export interface RecentOptions extends AbortOptions, Pick<JobsOptions, 'after'> {
   /** The outcome of the jobs to list. @default all outcomes */
-  readonly state?: RecentJob['state'] | undefined;
+  readonly state?: 'completed' | 'dead' | 'cancelled' | undefined;
   /** The maximum number of jobs per page, from 1 to 100. @default 20 */
   readonly limit?: number | undefined;
 }
