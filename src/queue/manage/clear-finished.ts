@@ -38,7 +38,7 @@ export async function clearFinished(context: QueueContext, options: ClearFinishe
   checkDuration(olderThanMs, `${what}: olderThanMs`);
   const call = { what, olderThanMs, signal: checkSignal(options, what) };
   context.client.closing.throwIfAborted();
-  const clearing = new Clearing(context, call);
+  const clearing = new FinishedClearing(context, call);
   const run = (): Promise<number> => clearing.run((count) => reportCount(options, count));
   return abortableWrites(call, () => clearing.hasWritten, run);
 }
@@ -48,7 +48,7 @@ interface ClearCall extends AbortOptions {
   readonly olderThanMs: number;
 }
 
-class Clearing {
+class FinishedClearing {
   hasWritten = false;
   readonly #context: QueueContext;
   readonly #call: ClearCall;
