@@ -1,4 +1,5 @@
 import { expect, it, vi } from 'vitest';
+import { shellWord } from '../../src/base/format.js';
 import type { CheckContext } from '../../src/cli/commands/doctor/finding.js';
 import { estimateQueues } from '../../src/cli/commands/doctor/queue-usage.js';
 import { checkSpace } from '../../src/cli/commands/doctor/space.js';
@@ -54,7 +55,9 @@ it('names each kind of key and its command, largest first, instead of advising a
     expect.stringMatching(/^problem: .*NOSPACE.*; most of the space holds live keys/),
     expect.stringMatching(/^warning: .*; most of the space holds live keys/),
   ]);
-  expect(lines.slice(2)).toEqual([
+  const endpoints = `--endpoints ${shellWord(conclave.store.endpoints.join(','))} `;
+  expect(lines.filter((line) => line.includes(endpoints))).toHaveLength(4);
+  expect(lines.slice(2).map((line) => line.replace(endpoints, ''))).toEqual([
     'note: the live keys of the queues in namespace conclave use about 1.7 MiB (estimated from a sample); ',
     'note: queue "q" has about 0.7 MiB in 1 retained result; to delete them: conclave queue clear-finished --namespace conclave q',
     'note: queue "q" has about 0.5 MiB in 1 dead letter; to delete them: conclave queue drop --all --namespace conclave q',
@@ -62,6 +65,17 @@ it('names each kind of key and its command, largest first, instead of advising a
     'note: queue "q" has about 0.2 MiB in 27 recent records; to delete them: conclave queue clear-finished --namespace conclave q',
   ]);
   world.engine.noSpace = false;
+});
+
+it('lists the ten largest of many equal queues, and the sum of the others', async () => {
+  await using world = await World.open({ trace: false });
+  const conclave = await world.client();
+  for (let i = 0; i < 120; i++) await conclave.queue(`tenant-${i}`).enqueue('x'.repeat(15_000));
+
+  const lines = await linesOf(world, contextOf(conclave, 2));
+
+  expect(lines.filter((line) => line.includes('conclave queue clear'))).toHaveLength(10);
+  expect(lines.at(-1)).toMatch(mentioning('1.6 MiB', 'not listed'));
 });
 
 it('says that the queues do not explain the size, and then advises a compaction', async () => {

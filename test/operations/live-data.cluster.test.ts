@@ -46,7 +46,7 @@ it('if live keys fill etcd, the commands of doctor and the runbook free the spac
     'clear-finished',
     'drop',
   ]);
-  await shell(commands.join('\n'));
+  await shell(['unset CONCLAVE_ENDPOINTS', ...commands].join('\n'));
   const printed = await shell(runbook);
 
   expect(Number(/"dbSize":(\d+)/.exec(printed)?.[1])).toBeLessThan(quotaBytes / 10);

@@ -56,7 +56,7 @@ Checks certificate expiry, versions, members, database size, the user's permissi
 session TTL, history compaction, the size limit of transactions and lock names. Prints one line per finding, with its
 severity (ok, note, warning or problem), an explanation and a recommended action.
 
-If space is short, it also estimates what the queues of the namespace use, from about 64 MiB of their values.
+If space is short, it also estimates what the queues of the namespace use, from a sample of their values.
 
 The checks write a temporary key, NAMESPACE/doctor/probe-PID, and then delete it.`,
   examples: ['conclave doctor --ttl 10s'],

@@ -8,6 +8,10 @@ import { jsonOf } from '../../io/printing.js';
 const sampleBytes = 64 * 2 ** 20;
 /** What etcd stores with each key, besides its name and value. */
 const overheadBytes = 80;
+/** The key that gives an unfinished job its state, which the sample of bodies lacks. */
+const stateKeyBytes = 190;
+/** Each level visits the keys again, so a long common prefix of ids is not followed to its end. */
+const maxDepth = 12;
 /** What can follow a prefix of a key: nothing, or printable ASCII. Eight digits divide generated ids equally. */
 const characters = ['', ...Array.from({ length: 94 }, (_, i) => String.fromCharCode(0x21 + i))];
 
@@ -29,15 +33,19 @@ export async function estimateQueues(conclave: Conclave, inUseBytes: number): Pr
   const sampled = { count: 0, bytes: 0 };
 
   /** Divides a prefix by the next character, and further where chosen ids are alike, to spread the sample. */
-  async function* slicesOf(start: string, total?: number): AsyncGenerator<readonly [KeyRange, number]> {
+  async function* slicesOf(
+    start: string,
+    total?: number,
+    depth = 1,
+  ): AsyncGenerator<readonly [KeyRange, number]> {
     const ranges = characters.map((each) => (each ? prefix(start + each) : range(start, `${start}!`)));
     const reads = ranges.map((keys) => ({ read: get(keys, { countOnly: true }), slices: [keys] }));
     const counts = (await readSliced(store, reads, { revision: 0n })).map(({ count }) => count);
     const all = total ?? counts.reduce((sum, count) => sum + count);
     for (const [i, keys] of ranges.entries()) {
       const count = counts[i] ?? 0;
-      const isCoarse = i > 0 && share < 1 && count > Math.max(32 / share, all / 32);
-      if (isCoarse) yield* slicesOf(`${start}${characters[i]}`, all);
+      const isCoarse = i > 0 && depth < maxDepth && share < 1 && count > Math.max(32 / share, all / 32);
+      if (isCoarse) yield* slicesOf(`${start}${characters[i]}`, all, depth + 1);
       else if (count > 0) yield [keys, count];
     }
   }
@@ -61,6 +69,7 @@ export async function estimateQueues(conclave: Conclave, inUseBytes: number): Pr
       const usage = { queue, kind, count: 0, bytes: 0 };
       for await (const [keys, count] of slicesOf(layout[kind])) {
         usage.count += count;
+        if (kind === 'jobs') usage.bytes += count * stateKeyBytes;
         usage.bytes += count * (await meanBytes(keys, Math.ceil(count * share)));
       }
       usages.push(usage);

@@ -37,18 +37,22 @@ export async function checkSpace({ conclave, reachable }: CheckContext): Promise
   const isCause = size > 0 && total > size / 2;
   const summary = `the live keys of the queues in namespace ${namespace} use ${about(total)} (estimated from a sample)`;
   const rest = `. ${size > 0 ? 'That does not explain the size. ' : ''}The rest is history, free pages, other keys, or large values that the sample missed. If a compaction has not freed it, run conclave doctor with each other --namespace`;
-  const listed = usages.filter(({ bytes }) => bytes > Math.max(size, total) / 100).slice(0, maxListed);
+  const large = usages.filter(({ bytes }) => bytes > (usages[0]?.bytes ?? 0) / 100);
+  const others = large.slice(maxListed).reduce((sum, { bytes }) => sum + bytes, 0);
+  // Without the endpoints, a copied command could delete the jobs of another cluster.
+  const target = `--endpoints ${shellWord(conclave.store.endpoints.join(','))} --namespace ${shellWord(namespace)}`;
   return [
     ...evaluateSpace(reachable, isCause ? liveKeysAdvice : undefined),
     note('space', isCause ? summary : summary + rest),
-    ...listed.map(({ queue, kind, count, bytes }) => {
+    ...large.slice(0, maxListed).map(({ queue, kind, count, bytes }) => {
       const [noun, command] = kinds[kind];
       const operand = `${queue.startsWith('-') ? '-- ' : ''}${shellWord(queue)}`;
       return {
         ...note('space', `queue ${JSON.stringify(queue)} has ${about(bytes)} in ${counted(count, noun)}`),
-        advice: `to delete ${kind === 'jobs' ? 'the waiting jobs unprocessed' : 'them'}: conclave queue ${command} --namespace ${shellWord(namespace)} ${operand}`,
+        advice: `to delete ${kind === 'jobs' ? 'the waiting jobs unprocessed' : 'them'}: conclave queue ${command} ${target} ${operand}`,
       };
     }),
+    ...(others > 0 ? [note('space', `${about(others)} is in smaller entries, which are not listed`)] : []),
   ];
 }
 
