@@ -351,7 +351,7 @@ export class Producer {
     return [];
   }
 
-  /** Like `#commit`, after a read. `close` lets both finish, as it does a transaction that was sent without a read. */
+  /** Reads for a producer that is out of date, and commits. `close` lets both finish, like a commit without a read. */
   async #readAndCommit(txn: EnqueueTransaction<Batch>, wait: Wait): Promise<Attempt> {
     const { runtime, closing, openSession: session } = this.#context.client;
     if (!session) return 'session lost';

@@ -95,7 +95,7 @@ export interface QueueOptions<Schema extends StandardSchema = StandardSchema> {
   /**
    * How many of the most recently finished jobs `recent` lists at least, for each of `completed`, `dead` and
    * `cancelled`. A quiet queue keeps at most twice as many. The records contain the jobs' values. It applies to the
-   * jobs that this process finishes. Must be from 0 to 10000.
+   * jobs that this process finishes, but trims the records of all processes. Must be from 0 to 10000.
    *
    * @default 0
    */

@@ -37,7 +37,7 @@ async function recordReads(): Promise<readonly VisitingRequest[]> {
   );
 }
 
-it('lists each finish, newest first, with values truncated as in other lists', async () => {
+it('lists each finish, newest first, with whole values, because a record has no page of its own', async () => {
   await finish('a', { to: 'ann' }, (job) => job.fail('no such user'));
   await recording().deadLetters.drop('a');
   await finish('a', 'v'.repeat(3_000), (job) => job.ack('r'.repeat(3_000)));
@@ -47,14 +47,14 @@ it('lists each finish, newest first, with values truncated as in other lists', a
 
   const finishedAt = expect.stringMatching(/Z$/) as string;
   const ran = { attempts: 1, durationMs: 250, finishedAt };
-  const cut = (letter: string): string => `"${letter.repeat(1_999)}…`;
+  const whole = (letter: string): string => `"${letter.repeat(3_000)}"`;
   const dead = { ...ran, id: 'a', state: 'dead', value: '{"to":"ann"}', error: 'no such user' };
   expect((await fixture.read(all)).recent).toEqual({
     count: 4,
     rows: [
       { id: 'c', state: 'cancelled', value: 'null', attempts: 0, finishedAt },
       { ...ran, id: 'large', state: 'completed', value: '', isValueOmitted: true, isResultOmitted: true },
-      { ...ran, id: 'a', state: 'completed', value: cut('v'), result: cut('r') },
+      { ...ran, id: 'a', state: 'completed', value: whole('v'), result: whole('r') },
       dead,
     ],
   });

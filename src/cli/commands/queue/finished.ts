@@ -46,9 +46,9 @@ the cursor of the next page go to stderr. --json prints one object instead, with
     else printTable(columns, rows, ['TYPE', 'GROUP', 'RESULT', 'ERROR']);
     const noun = options.state ? `recent ${options.state} job` : 'recent job';
     if (total === 0) {
-      warn(
-        `queue ${JSON.stringify(name)} has no ${noun}s. Only processes with the queue option keepRecent, or queue work --keep-recent N, record the jobs that they finish`,
-      );
+      const hint =
+        '. Only processes with the queue option keepRecent, or queue work --keep-recent N, record their jobs';
+      warn(`queue ${JSON.stringify(name)} has no ${noun}s${options.state ? '' : hint}`);
       await warnIfUnknown(conclave, { kind: 'queue', name });
     } else if (!isJson)
       warn(

@@ -69,7 +69,8 @@ The second signal sends SIGTERM to CMD. The third signal exits immediately.`,
     },
     'keep-recent': {
       value: 'N',
-      description: 'record the last N jobs of each outcome for "queue recent", up to 10000 (default 0)',
+      description:
+        'record finished jobs for "queue recent", and trim the records of all workers to N per outcome (default 0)',
       parse: integerFrom(0, 10_000),
     },
     ttl: holdOptions.ttl,

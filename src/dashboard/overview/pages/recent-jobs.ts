@@ -3,7 +3,7 @@ import { listRecent, type RecentJob } from '../../../queue/read/recent.js';
 import type { Store } from '../../../store/store.js';
 import type { Page, QueueRequest, RecentJobView } from '../views.js';
 import { jobsPerPage } from './job-list.js';
-import { timeField, truncatedJson } from './job-views.js';
+import { maxValueLength, timeField, truncatedJson } from './job-views.js';
 
 /** @throws the same errors as `Queue.recent` */
 export async function readRecentJobs(
@@ -25,9 +25,9 @@ function recentJobView(job: RecentJob): RecentJobView {
     id,
     state,
     attempts,
-    value: truncatedJson(value),
+    value: truncatedJson(value, maxValueLength),
     ...(job.isValueOmitted && { isValueOmitted: true }),
-    ...(result !== undefined && { result: truncatedJson(result) }),
+    ...(result !== undefined && { result: truncatedJson(result, maxValueLength) }),
     ...(job.isResultOmitted && { isResultOmitted: true }),
     ...(error !== undefined && { error }),
     ...timeField('finishedAt', finishedAt),

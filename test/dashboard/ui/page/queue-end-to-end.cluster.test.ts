@@ -141,6 +141,8 @@ it('lists, filters and clears recent jobs in a narrow window', async () => {
   expect(await page.evaluate(() => document.documentElement.scrollWidth)).toBe(390);
 
   await confirm(page, 'Clear finished jobs');
+  await page.getByText('0 records').waitFor();
+  await page.getByRole('link', { name: 'All', exact: true }).click();
   await page.getByText('has the queue option keepRecent').waitFor();
   expect((await queue.recent()).total).toBe(0);
   expect(await storedIds('dead')).toEqual(['twice']);

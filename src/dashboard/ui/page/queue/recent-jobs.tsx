@@ -60,7 +60,7 @@ export function RecentJobs({ view: { queue, recent }, route }: JobListProps): JS
           keyOf={({ key }) => key}
         />
       )}
-      {recent.count === 0 && (
+      {recent.count === 0 && route.recent === 'all' && (
         <p class="empty">
           No records. A job is recorded only if the process that finishes it has the queue option{' '}
           <code>keepRecent</code>. If your workers lack it, use{' '}
