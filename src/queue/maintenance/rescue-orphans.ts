@@ -54,8 +54,10 @@ export async function rescueOrphans(loop: TaskLoop): Promise<TaskPass> {
   context.recentWriter()?.trimSoon(); // a writer may have exited before its trim
 
   return async (isResync) => {
-    if (isResync) context.recentWriter()?.trimSoon();
-    if (isResync) await claims.scan();
+    if (isResync) {
+      context.recentWriter()?.trimSoon();
+      await claims.scan();
+    }
     const ids = [...candidates];
     candidates.clear();
     const orphans = await orphansAmong(context, ids);
