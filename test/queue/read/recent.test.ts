@@ -496,6 +496,17 @@ describe('trimming', () => {
     expect(calls.filter((call) => call.method === 'txn' && isTrim(call.request))).toHaveLength(1);
   });
 
+  it('is done by running maintenance within ten minutes, without a further job', async () => {
+    await using world = await World.open({ trace: false });
+    await (await world.client()).queue('q', { keepRecent: 2 }).schedule('s', { everyMs: 86_400_000 }, 0);
+    await world.advance(5_000);
+    for (const n of numbers(10)) await world.store.put(`${recentPrefix}dead/${positionOf(1n, n)}/x`, '');
+
+    await world.advance(600_000);
+
+    expect(await storedRecords(world)).toBe(2);
+  });
+
   it('is completed by maintenance after a writer crashed, and deletes at most 1,000 keys at once', async () => {
     await using world = await World.open({ trace: false });
     const writer = await world.client();

@@ -81,7 +81,7 @@ function omitted(): JSX.Element {
   return <i class="muted">Omitted: too large to record</i>;
 }
 
-/** A record has no page of its own, so a text that the table truncates opens in place. */
+/** A record has no page of its own, so a string that the table truncates expands in place. */
 function expandable(text = '', state?: RecentJobView['state']): JSX.Element | string {
   const short = (
     <code class={state && `state-${state}`}>
