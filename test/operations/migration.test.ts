@@ -41,6 +41,20 @@ it('a lock needs no extension, tryAcquire never waits, and the signal reports a 
   expect(hold.signal.reason).toBeInstanceOf(HoldLostError);
 });
 
+it("the guide's daily cool-down runs every day, although etcd elects a leader every 20 hours", async () => {
+  await using world = await World.open({ trace: false });
+  const runs: number[] = [];
+  for (let hour = 0; hour < 14 * 24; hour += 4) {
+    if (hour % 20 === 0) world.leaderChange();
+    if (hour % 12 === 0) {
+      await using client = await world.client();
+      await world.run(client.once('digest/ann', () => void runs.push(hour), { keepMs: 23 * 3_600_000 }));
+    }
+    await world.advance(4 * 3_600_000);
+  }
+  expect(runs).toEqual(Array.from({ length: 14 }, (_, day) => day * 24));
+});
+
 // migration.md: from-set-nx
 it('a cool-down admits one run per period, unless its owner is a constant', async () => {
   await using world = await World.open();
