@@ -23,6 +23,21 @@ export function durationText(ms: number, maxUnits: number = 2): string {
   return parts.join(' ');
 }
 
+/** The fields of a holder that bound its remaining time, in ISO 8601 format. */
+export interface HoldBounds {
+  readonly reservedUntil?: string;
+  readonly maxHoldUntil?: string;
+}
+
+/** Formats a holder's remaining time: `≥ 29 d 23 h`, `≤ 3 m 12 s`, `overdue`, or nothing if it has no bound. */
+export function timeLeftText({ reservedUntil, maxHoldUntil }: HoldBounds, now: number): string {
+  const end = reservedUntil ?? maxHoldUntil;
+  if (end === undefined) return '';
+  const leftMs = Date.parse(end) - now;
+  if (leftMs <= 0) return 'overdue';
+  return `${reservedUntil === undefined ? '≤' : '≥'} ${durationText(leftMs)}`;
+}
+
 /** Formats a configured duration without rounding, in the largest unit that divides it: `90 m`, `1500 ms`. */
 export function exactDurationText(ms: number): string {
   const [unit, size] = units.find(([, each]) => ms >= each && ms % each === 0) ?? ['ms', 1];

@@ -5,6 +5,8 @@
  * - Reserve: if the wait queue is empty, put the ticket on a new lease.
  * - Extend: if the ticket is unchanged, move it to a new lease. It keeps its create revision.
  * - Unreserve: if the ticket is unchanged, delete it.
+ *
+ * The slowest of several concurrent extensions would lose every race, so it can instead share another's result.
  */
 import type { AbortOptions } from '../base/abort-options.js';
 import { toText } from '../base/bytes.js';
@@ -14,21 +16,22 @@ import {
   ResourceExhaustedError,
   UnavailableError,
 } from '../base/errors.js';
+import { counted } from '../base/format.js';
 import { encodeName, reservationName } from '../base/keys.js';
 import { checkInt64, checkPositiveDuration } from '../base/numbers.js';
 import { serializable } from '../base/serializable.js';
-import { checkOptions, checkSignal, raceSignal } from '../base/wait.js';
+import { checkOptions, checkSignal, raceSignal, type Wait } from '../base/wait.js';
 import { commitExactlyOnce, removeAllExactlyOnce } from '../core/commit/exactly-once.js';
 import { writeInOrder } from '../core/commit/write-in-order.js';
 import type { ClientContext } from '../core/context/client-context.js';
 import { perClient } from '../core/context/per-client.js';
 import type { QueuedCall } from '../core/context/with-store-timeout.js';
 import { withLeaseCapacity } from '../core/session/lease-pool.js';
-import { encodeReservation, reservationOwner } from '../core/wait-queue/ticket-value.js';
+import { encodeReservation, reservationOf } from '../core/wait-queue/ticket-value.js';
 import type { WaitQueue } from '../core/wait-queue/wait-queue.js';
 import { type Lease, maxTtlSeconds } from '../store/lease/lease.js';
 import { compare, type Compare, put, remove } from '../store/model/operations.js';
-import type { KeyValue } from '../store/model/results.js';
+import { type KeyValue, kvsOf } from '../store/model/results.js';
 import { unthrottled } from '../store/request/caller.js';
 import { isSpaceExceeded } from '../store/request/outcome.js';
 import { fastBackoff, retry, tryAgain } from '../store/request/retry.js';
@@ -59,6 +62,19 @@ interface HolderRead {
   readonly callsBefore: number;
 }
 
+/** A write that lost a race. */
+interface Conflict {
+  /** The holder at the revision at which the comparison failed. */
+  readonly winner: KeyValue | undefined;
+  /** The lease of that write, which was requested before that revision. */
+  readonly lease: Lease;
+}
+
+/** The state of a call across its attempts. */
+interface Extension extends Pick<ReserveOptions, 'owner' | 'ttlMs'> {
+  readonly conflicts: Conflict[];
+}
+
 const pendingCalls = perClient<{ count: number; read?: HolderRead | undefined }>();
 const noCalls = (): { count: number } => ({ count: 0 });
 
@@ -83,11 +99,16 @@ export class Reservations {
     if (this.#waitQueue.delay)
       throw new TypeError(`${what} does not support lockDelayMs. Omit it, and add the delay to ttlMs.`);
     const call = { what, signal: checkSignal(options, what) };
-    return this.#update(call, async (holder, signal) => {
+    const extension: Extension = { owner, ttlMs, conflicts: [] };
+    return this.#update(call, async (holder, wait) => {
       if (holder && this.#ownerOf(holder) !== owner) return undefined;
       if (fencingToken !== undefined && holder?.createRevision !== fencingToken) return undefined;
+      if (holder && this.#isCoveredBy(holder, extension))
+        return serializable({ key: toText(holder.key), fencingToken: holder.createRevision });
       // Both writes share a request slot, because a short lease would expire while its ticket waits behind a burst.
-      return this.#client.store.throttle.run({ signal }, () => this.#write(holder, { owner, ttlMs }, signal));
+      return this.#client.store.throttle.run({ signal: wait.signal }, () =>
+        this.#write(holder, extension, wait),
+      );
     });
   }
 
@@ -97,7 +118,8 @@ export class Reservations {
     encodeName(owner, `${what}: owner`);
     // Like a release, this is cleanup, so a callback that `close` has aborted must be able to call it.
     const call = { what, signal: checkSignal(options, what), outlastsClose: true };
-    return this.#update(call, async (holder, signal) => {
+    let conflicts = 0;
+    return this.#update(call, async (holder, wait) => {
       if (!holder || this.#ownerOf(holder) !== owner) return false;
       const removal = {
         if: [isUnchanged(holder)],
@@ -105,7 +127,11 @@ export class Reservations {
         hasSessionReceipt: true,
         outlastsClose: true,
       };
-      if (!(await removeAllExactlyOnce(this.#client, removal, signal))) throw tryAgain;
+      if (!(await removeAllExactlyOnce(this.#client, removal, wait.signal))) {
+        conflicts++;
+        wait.setReason(contention(conflicts, 'Stop extending the reservation first, or force-release it.'));
+        throw tryAgain;
+      }
       this.#revokeUnused(holder.lease);
       return true;
     });
@@ -115,29 +141,53 @@ export class Reservations {
   #ownerOf(ticket: KeyValue): string | undefined {
     return toText(ticket.key).includes('/', this.#waitQueue.prefix.length)
       ? undefined
-      : reservationOwner(ticket);
+      : reservationOf(ticket)?.owner;
+  }
+
+  /**
+   * Checks whether another extension lasts at least `ttlMs` from this call. A writer reads the previous version
+   * before it requests its lease, so the lease started during this call if that version was written during it.
+   * That is certain only for the versions after a conflict's winner, because a stale read can lose to an old one.
+   */
+  #isCoveredBy(holder: KeyValue, { ttlMs, conflicts }: Extension): boolean {
+    const grantedMs = reservationOf(holder)?.ttlMs ?? 0;
+    if (grantedMs < ttlMs) return false;
+    return conflicts.some(
+      ({ winner, lease }) =>
+        winner?.createRevision === holder.createRevision &&
+        holder.version >= winner.version + 2n &&
+        this.#ageMs(lease) < grantedMs,
+    );
+  }
+
+  /** Uses both clocks, because only the wall clock runs while the machine is suspended. */
+  #ageMs({ sentAt, sentAtWall }: Lease): number {
+    const { runtime } = this.#client;
+    return Math.max(runtime.now() - sentAt, runtime.wallNow() - sentAtWall);
   }
 
   /** Calls `change` with the holder, after the earlier calls for this mutex, until it meets no conflict. */
   #update<T extends Reservation | boolean | undefined>(
     options: Omit<QueuedCall, 'key'>,
-    change: (holder: KeyValue | undefined, signal: AbortSignal) => Promise<T>,
+    change: (holder: KeyValue | undefined, wait: Wait) => Promise<T>,
   ): Promise<T> {
     const client = this.#client;
     const call = { ...options, key: this.#waitQueue.prefix };
     return pendingCalls(client).use(call.key, noCalls, (pending) => {
       const position = pending.count;
       pending.count++;
-      const attempt = async (signal: AbortSignal): Promise<T> => {
+      const attempt = async (wait: Wait): Promise<T> => {
         let { read } = pending;
         pending.read = undefined;
-        if (!read || position >= read.callsBefore) read = await this.#readHolder(pending.count, signal);
-        const result = await change(read.holder, signal);
+        if (!read || position >= read.callsBefore) read = await this.#readHolder(pending.count, wait.signal);
+        const result = await change(read.holder, wait);
         if (!result) pending.read = read; // nothing was written
         return result;
       };
-      return writeInOrder(client, call, ({ signal }) =>
-        client.track(retry(client.runtime, () => attempt(signal), { signal, backoff: fastBackoff })),
+      return writeInOrder(client, call, (wait) =>
+        client.track(
+          retry(client.runtime, () => attempt(wait), { signal: wait.signal, backoff: fastBackoff }),
+        ),
       );
     });
   }
@@ -150,28 +200,38 @@ export class Reservations {
   /** Creates the ticket, or extends `current`. @throws `tryAgain` if the holder has to be read again */
   async #write(
     current: KeyValue | undefined,
-    { owner, ttlMs }: ReserveOptions,
-    signal: AbortSignal,
+    { owner, ttlMs, conflicts }: Extension,
+    wait: Wait,
   ): Promise<Reservation> {
+    const { signal } = wait;
     const waitQueue = this.#waitQueue;
     const session = await raceSignal(this.#client.session(), signal);
     const lease = await this.#grantLease(ttlMs, signal);
     const key = current ? toText(current.key) : waitQueue.keyOf(reservationName(lease.id));
+    const grantedMs = lease.ttlSeconds * 1_000;
+    const since = current ? reservationOf(current)?.since : lease.sentAtWall;
+    const value = encodeReservation({ owner, since, until: lease.sentAtWall + grantedMs, ttlMs: grantedMs });
     const request = {
       if: current ? [isUnchanged(current)] : waitQueue.emptyConditions(),
-      then: [put(key, encodeReservation(owner), { lease: lease.id })],
+      then: [put(key, value, { lease: lease.id })],
+      else: [waitQueue.oldestQuery()],
       hasSessionReceipt: true,
     };
     try {
-      const { isDone, revision } = await withLeaseCapacity(session, { keys: 1, signal }, (writer) =>
-        commitExactlyOnce(writer, request, signal),
+      const { isDone, revision, responses } = await withLeaseCapacity(
+        session,
+        { keys: 1, signal },
+        (writer) => commitExactlyOnce(writer, request, signal),
       );
-      if (!isDone) throw tryAgain;
+      if (!isDone) {
+        conflicts.push({ winner: kvsOf(responses)[0], lease });
+        wait.setReason(
+          contention(conflicts.length, 'Extend less often, and with the same ttlMs everywhere.'),
+        );
+        throw tryAgain;
+      }
       if (current) this.#revokeUnused(current.lease);
-      const { runtime } = this.#client;
-      // Only the wall clock runs while the machine is suspended.
-      const ageMs = Math.max(runtime.now() - lease.sentAt, runtime.wallNow() - lease.sentAtWall);
-      if (ageMs >= lease.ttlSeconds * 1_000)
+      if (this.#ageMs(lease) >= grantedMs)
         throw new OutcomeUnknownError(
           `${waitQueue.title}: tryReserve took longer than its ttlMs of ${ttlMs}, so the reservation may have expired. Call it again with the same owner.`,
         );
@@ -202,6 +262,10 @@ export class Reservations {
     const revoking = Promise.resolve(lease).then((id) => this.#client.store.lease.revoke(id));
     void this.#client.track(revoking.catch(() => {}));
   }
+}
+
+function contention(conflicts: number, advice: string): string {
+  return `${counted(conflicts, 'attempt')} lost a race with another call on this mutex. ${advice}`;
 }
 
 /** With the create revision instead, a delayed request could shorten or end a later extension. */

@@ -183,9 +183,9 @@ const afterFormerWriters = '{"v"';
 /**
  * Builds the value of a downgraded ticket. It starts with the mode, so it sorts before `afterFormerWriters`.
  */
-function formerWriter({ ticket: { session }, heldSince }: Grant): string {
+function formerWriter({ ticket: { session }, times }: Grant): string {
   const { holder, runtime } = session.options;
-  return `{"mode":"read",${encodeTicket(holder, runtime.wallNow(), { heldSince }).slice(1)}`;
+  return `{"mode":"read",${encodeTicket(holder, runtime.wallNow(), times).slice(1)}`;
 }
 
 /** An exclusive hold on a write lock. */

@@ -81,9 +81,9 @@ it('a screen truncates output to fit and overwrites the previous output', () => 
   expect(text).toBe('two\x1b[K\n\x1b[J');
 });
 
-it('conclave ls --watch reports no change when a ticket only gains heldSince', () => {
+it.each(['heldSince', 'maxHoldUntil', 'reservedUntil'])('conclave ls --watch ignores a new %s', (field) => {
   const before = entry('a', 1n, 1);
-  const holders = before.holders.map((ticket) => ({ ...ticket, heldSince: '2026-01-01T00:00:00.000Z' }));
+  const holders = before.holders.map((ticket) => ({ ...ticket, [field]: '2026-01-01T00:00:00.000Z' }));
   expect(changes([before], [{ ...before, holders }])).toEqual([]);
   expect(changes([before], [{ ...before, holders, waiters: [] }])).toHaveLength(1);
 });

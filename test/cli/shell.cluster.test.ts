@@ -128,6 +128,21 @@ it('conclave inspect shows how long a lock has been held and how long its waiter
   });
 });
 
+it('conclave inspect and ls show the remaining time of a reservation, only on a terminal', async () => {
+  await using conclave = await connect(server.address);
+  const cart = conclave.mutex('cart');
+  await cart.tryReserve({ owner: 'checkout', ttlMs: 30 * 86_400_000 });
+  for (const command of ['inspect cart', 'ls']) {
+    await using terminal = new Terminal(command, [server.address]);
+    await terminal.ended;
+    expect(terminal.shown).toMatch(/HELD FOR {2}TIME LEFT\r\n.* \d+ s +≥ 29 d 23 h\r\n/);
+  }
+  expect(await shell('conclave ls')).not.toContain('TIME LEFT');
+  const { reservedUntil } = (await cart.inspect()).holder!;
+  expect(await shell('conclave lock cart --try 2>&1')).toContain(`until at least ${reservedUntil}`);
+  await cart.unreserve('checkout');
+});
+
 describe.each([
   ['config set name -', '"Zoë"\r\n', 'config get name'],
   ['kv txn', '{"then":[{"put":"name","value":"Zoë"}]}\r\n', 'kv get name'],

@@ -43,6 +43,26 @@ it('shows problems first, then the holders and their ages', async () => {
   `);
 });
 
+it('shows the time that a reservation has left at least, and a limited hold at most', async () => {
+  await fixture.api.mutex('cart').tryReserve({ owner: 'checkout', ttlMs: 30 * 86_400_000 });
+  await fixture.api.mutex('late').tryReserve({ owner: 'prolonged', ttlMs: 100_000 });
+  await fixture.api.mutex('report').acquire({ maxHoldMs: 300_000 });
+  await fixture.api.mutex('unlimited').acquire();
+  await fixture.world.advance(60_000);
+  fixture.world.leaderChange();
+  await fixture.world.advance(60_000);
+
+  const lines = await report(terminal);
+
+  expect(lines.slice(-5)).toEqual([
+    'LOCK       HOLDER                HELD FOR  TIME LEFT',
+    'cart       checkout (reserved)   2 m 0 s   ≥ 29 d 23 h',
+    'late       prolonged (reserved)  2 m 0 s   overdue',
+    'report     api                   2 m 0 s   ≤ 3 m 0 s',
+    'unlimited  api                   2 m 0 s',
+  ]);
+});
+
 it('escapes terminal control characters in all names', async () => {
   const name = 'a\x1b[2J\n\r\x9b\u202e';
   const client = await fixture.world.client({ holder: name, namespace: name });

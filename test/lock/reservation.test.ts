@@ -1,5 +1,5 @@
 import { once } from 'node:events';
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import { type Conclave, type ReserveOptions, toText } from '../../src/index.js';
 import type { TxnOp } from '../../src/store/model/operations.js';
 import { World } from '../../src/testing/index.js';
@@ -42,7 +42,7 @@ describe('a reservation', () => {
 
     expect(reservation.fencingToken).toBeGreaterThan(hold.fencingToken);
     expect(JSON.stringify(reservation)).toContain(`"${reservation.fencingToken}"`);
-    expect((await there.inspect()).holder).toEqual({ ...reservation, owner: first.owner });
+    expect((await there.inspect()).holder).toMatchObject({ ...reservation, owner: first.owner });
     expect(await here.tryAcquire()).toBeUndefined();
     expect(await other.multiLock(['m', 'n']).tryAcquire()).toBeUndefined();
     expect(await here.tryReserve(second)).toBeUndefined();
@@ -97,6 +97,26 @@ describe('a reservation', () => {
     expect(await here.tryReserve({ ...first, fencingToken })).toBeUndefined();
     expect((await here.tryReserve(first))!.fencingToken).toBeGreaterThan(fencingToken);
     expect(await here.tryReserve({ ...first, fencingToken })).toBeUndefined();
+  });
+
+  it('shows since when and until when it lasts, also in messages', async () => {
+    await using world = await World.open();
+    const { client, here, there } = await open(world);
+    const start = Date.parse((await here.run(() => here.inspect())).holder!.since!);
+    const at = (ms: number) => new Date(start + ms).toISOString();
+    const reservation = (await here.tryReserve({ ...first, ttlMs: 10_000 }))!;
+    await world.advance(5_000);
+    await there.tryReserve({ ...first, ttlMs: 59_001 });
+    const before = world.calls(client).length;
+
+    const { holder } = await here.inspect();
+
+    const times = { since: at(0), heldSince: at(0), reservedUntil: at(65_000) };
+    expect(holder).toEqual({ ...reservation, owner: first.owner, ...times });
+    expect(world.calls(client).length - before).toBe(1);
+    await expect(world.run(here.acquire({ timeoutMs: 100 }))).rejects.toThrow(
+      `the reservation of "run/1" since ${at(0)} until at least ${at(65_000)}, token`,
+    );
   });
 
   it.each(['pause', 'suspend'] as const)(
@@ -281,6 +301,111 @@ describe('concurrent calls on a reservation', () => {
 
     expect(await world.run(extending)).toBeUndefined();
     expect(await ticketsOf(world, 'm')).toEqual([]);
+  });
+});
+
+// guarantees.md: reservation-lasts
+describe('contended extensions', () => {
+  const grantsOf = (world: World, client: Conclave) =>
+    world.calls(client).filter(({ method }) => method === 'leaseGrant').length;
+
+  /** `here` is 100 ms from etcd, and `there` extends every 50 ms. */
+  async function besideFastExtender(world: World, options: ReserveOptions) {
+    const opened = await open(world);
+    const { client, other, here, there } = opened;
+    await here.run(() => {});
+    const reservation = await there.tryReserve(options);
+    world.latency(client, { requestMs: 100, replyMs: 100 });
+    const extend = async () => {
+      for (;;) await world.sleep(other, 50).then(() => there.tryReserve(options));
+    };
+    void outcome(extend());
+    const run = <T>(call: Promise<T>) => world.run(call).finally(() => world.crash(other));
+    return { ...opened, reservation, run };
+  }
+
+  it('all succeed in 200 processes, with at most three leases each', async () => {
+    await using world = await World.open({ trace: false });
+    const clients = await Promise.all(Array.from({ length: 200 }, () => world.client()));
+    await Promise.all(clients.map((client, i) => client.mutex(`warm/${i}`).run(() => {})));
+    const reservation = (await (await world.client()).mutex('m').tryReserve(first))!;
+    for (const client of clients) world.latency(client, { requestMs: [10, 30], replyMs: [10, 30] });
+    const options = { ...first, fencingToken: reservation.fencingToken };
+
+    const results = await world.run(Promise.all(clients.map((each) => each.mutex('m').tryReserve(options))));
+
+    expect(results).toEqual(Array(200).fill(reservation));
+    expect(Math.max(...clients.map((client) => grantsOf(world, client) - 1))).toBe(3);
+    await world.advance(100);
+    expect(await unusedLeases(world)).toEqual([]);
+  });
+
+  it.each([60_000, 59_001, 2_000])('one of %d ms shares the result of a faster process', async (ttlMs) => {
+    await using world = await World.open();
+    const { client, here, reservation, run } = await besideFastExtender(world, first);
+
+    expect(await run(here.tryReserve({ ...first, ttlMs }))).toEqual(reservation);
+
+    expect(grantsOf(world, client) - 1).toBe(1);
+  });
+
+  it('name the contention if the faster ones are shorter #reservation-shorter', async () => {
+    await using world = await World.open();
+    const { here, run } = await besideFastExtender(world, { ...first, ttlMs: 59_000 });
+
+    const failing = run(here.tryReserve(first));
+
+    await expect(failing).rejects.toMatchObject({ code: 'UNAVAILABLE' });
+    await expect(failing).rejects.toThrow(
+      /^mutex "m": tryReserve: timed out after 5000 ms; \d+ attempts lost a race with another call on this mutex\. Extend less often, and with the same ttlMs everywhere\.$/,
+    );
+  });
+
+  it('make unreserve name the contention', async () => {
+    await using world = await World.open();
+    const { here, run } = await besideFastExtender(world, first);
+
+    const failing = run(here.unreserve(first.owner));
+
+    await expect(failing).rejects.toMatchObject({ code: 'UNAVAILABLE' });
+    await expect(failing).rejects.toThrow(
+      /^mutex "m": unreserve: timed out after 5000 ms; \d+ attempts lost a race with another call on this mutex\. Stop extending the reservation first, or force-release it\.$/,
+    );
+  });
+
+  it('do not share a lease that is older than the call #reservation-older-lease', async () => {
+    await using world = await World.open();
+    const { client, other, here, there } = await open(world);
+    await Promise.all([here.run(() => {}), there.run(() => {})]);
+    await there.tryReserve(first);
+    // Its stale read makes the call lose to a version that is older than the call.
+    const { kv: stale } = (await ticketsOf(world, 'm'))[0]!;
+    await there.tryReserve(first);
+    world.delayRequest(other, { ...write, ms: 3_050, isSilent: true });
+    const slow = there.tryReserve(first);
+    await world.advance(3_000);
+    vi.spyOn(client.store, 'do').mockResolvedValueOnce({ kvs: [stale] } as never);
+    world.delayReply(client, { ...write, ms: 100 });
+
+    await world.run(Promise.all([slow, here.tryReserve(first)]));
+
+    await world.advance(62_900 - world.now());
+    expect(await ticketsOf(world, 'm')).toHaveLength(1);
+  });
+
+  it('do not share an extension that may have expired before its response #reservation-cover-expired', async () => {
+    await using world = await World.open();
+    const short = { ...first, ttlMs: 2_000 };
+    const { client, other, here, reservation } = await besideFastExtender(world, short);
+    const extending = here.tryReserve({ ...short, fencingToken: reservation!.fencingToken });
+    await world.advance(750); // the response to its second read is in flight
+    world.pause(client);
+    world.crash(other);
+    await world.advance(3_000);
+
+    world.resume(client);
+
+    expect(await world.run(extending)).toBeUndefined();
   });
 });
 

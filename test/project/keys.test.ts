@@ -201,7 +201,9 @@ it('the value of a ticket is unchanged, and matches docs/reference/keys.md', () 
 });
 
 it('the value of a reservation is unchanged', () => {
-  expect(encodeReservation('checkout-81')).toBe('{"owner":"checkout-81"}');
+  expect(encodeReservation({ owner: 'checkout-81', since: 5, until: 2_007, ttlMs: 2_000 })).toBe(
+    '{"owner":"checkout-81","since":5,"until":2007,"ttlMs":2000}',
+  );
 });
 
 it('the value of a session message is unchanged, and matches docs/reference/keys.md', () => {

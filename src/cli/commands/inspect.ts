@@ -28,7 +28,8 @@ export const inspect: Command = command({
   description: `Show the holders and waiters of NAME.
 
 Waiters are listed in the order in which they will acquire NAME. SINCE is the time at which a process joined the wait
-queue, so for a holder it can be earlier than the acquisition. On a terminal, HELD FOR shows how long NAME has been held.`,
+queue, so for a holder it can be earlier than the acquisition. On a terminal, HELD FOR shows how long NAME has been held,
+and TIME LEFT shows how long a reservation lasts at least, or a hold with a limit at most.`,
   examples: ['conclave inspect orders/42', 'conclave inspect downloads --kind semaphore'],
   operands: ['NAME'],
   options: { kind: kindOption('all kinds in use, or mutex with --path'), path: pathOption },

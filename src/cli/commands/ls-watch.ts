@@ -102,9 +102,10 @@ export function changes(before: readonly ListEntry[], now: readonly ListEntry[])
   return [...[...old.values()].map((entry) => ({ ...entry, holders: [], waiters: [] })), ...changed];
 }
 
-/** Serializes the holders and waiters for comparison. Recording `heldSince` does not count as a change. */
+/** Serializes the holders and waiters for comparison. A change of a holder's times does not count. */
 function fingerprint({ holders, waiters }: ListEntry): string {
-  return jsonOf([holders.map((ticket) => ({ ...ticket, heldSince: undefined })), waiters]);
+  const times = { heldSince: undefined, maxHoldUntil: undefined, reservedUntil: undefined };
+  return jsonOf([holders.map((ticket) => ({ ...ticket, ...times })), waiters]);
 }
 
 function lineOf({ kind, name, holders, waiters }: ListEntry): string {

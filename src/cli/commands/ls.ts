@@ -49,6 +49,6 @@ function rowsOf({ kind, name, holders, waiters }: ListEntry): (readonly string[]
   const start = [wordFor(kind), name];
   const waiting = String(waiters.length);
   if (holders.length === 0)
-    return [[...start, '', '', '', ...optionalColumns.map(() => ''), waiting, '', '']];
+    return [[...start, '', '', '', ...optionalColumns.map(() => ''), waiting, ...ageColumns.map(() => '')]];
   return holders.map((ticket) => [...start, ...ticketCells(ticket), waiting, ...ageCells(ticket)]);
 }

@@ -155,6 +155,7 @@ async function describeHolders({ name, holders, isDelayed }: Resource): Promise<
   const who = first
     ? ` by ${formatHolder(first.holder, first.owner)}${first.since ? ` since ${first.since}` : ''}`
     : '';
+  const until = first?.reservedUntil === undefined ? '' : ` until at least ${first.reservedUntil}`;
   const more = others.length > 0 ? ` and ${others.length} more` : '';
-  return `${JSON.stringify(name)} is held${who}${more}`;
+  return `${JSON.stringify(name)} is held${who}${until}${more}`;
 }

@@ -1,4 +1,4 @@
-import { durationText } from '../../base/format.js';
+import { durationText, timeLeftText } from '../../base/format.js';
 import { stringifyDeep } from '../../base/json.js';
 import type { Candidate, Holder, NameOrPath, TicketInfo } from '../../index.js';
 import { oneLine } from '../failure.js';
@@ -69,15 +69,17 @@ export function ageOf(since: string | undefined, now: number = Date.now()): stri
 }
 
 /** The columns that appear only on a terminal, so that the columns that scripts parse stay the same. */
-export const ageColumns: readonly string[] = ['HELD FOR', 'QUEUED FOR'];
+export const ageColumns: readonly string[] = ['HELD FOR', 'QUEUED FOR', 'TIME LEFT'];
 
 /**
  * Returns how long the ticket has been held or, if that is not recorded, how long it has been in the wait
- * queue.
+ * queue, and then its remaining time.
  */
-export function ageCells({ since, heldSince }: TicketInfo): readonly string[] {
-  if (!process.stdout.isTTY) return ['', ''];
-  return heldSince === undefined ? ['', ageOf(since)] : [ageOf(heldSince), ''];
+export function ageCells(ticket: TicketInfo): readonly string[] {
+  if (!process.stdout.isTTY) return ageColumns.map(() => '');
+  const { since, heldSince } = ticket;
+  const ages = heldSince === undefined ? ['', ageOf(since)] : [ageOf(heldSince), ''];
+  return [...ages, timeLeftText(ticket, Date.now())];
 }
 
 export function formatHolder(holder: Holder | undefined, owner?: string): string {

@@ -1,5 +1,5 @@
-import type { Timer } from '../../base/runtime.js';
-import { withHeldSince } from '../wait-queue/ticket-value.js';
+import { isTime, type Timer } from '../../base/runtime.js';
+import { type HoldTimes, withHoldTimes } from '../wait-queue/ticket-value.js';
 import { Ticket } from '../wait-queue/ticket.js';
 import type { Note } from '../session/session-monitor.js';
 import { compare, put, txn, type TxnOp } from '../../store/model/operations.js';
@@ -17,6 +17,7 @@ interface HoldLimit {
   readonly maxHoldMs: number;
   /** The time of the limit, on the monotonic clock. */
   readonly endsAt: number;
+  readonly endsAtWall: number;
 }
 
 /**
@@ -28,8 +29,8 @@ const heldSinceDelayMs = 5_000;
 /**
  * An admitted ticket, which lives until the last hold on it is released.
  *
- * As a `Note`, it records on the ticket when the hold started. The ticket's creation time does not show that,
- * because the ticket may have waited.
+ * As a `Note`, it records on the ticket when the hold started, and its limit. The ticket's creation time does not
+ * show the start, because the ticket may have waited.
  */
 export class Grant implements Note {
   readonly ticket: Ticket;
@@ -46,8 +47,8 @@ export class Grant implements Note {
   /** The result of an in-flight transaction that may replace this ticket. */
   #replacing: Promise<Ticket | undefined> | undefined;
   #isReplaced = false;
-  /** True once the ticket records `heldSince`. */
-  #isRecorded = false;
+  /** The times that the ticket is known to have. */
+  #recorded: HoldTimes | undefined;
 
   constructor(ticket: Ticket, waitedMs: number, release: ReleaseTicket) {
     this.ticket = ticket;
@@ -56,20 +57,28 @@ export class Grant implements Note {
     this.#release = release;
   }
 
+  /** The limit is that of the outermost hold, because the limit of a nested hold ends with that hold. */
+  get times(): HoldTimes {
+    const [outermost] = this.#holds;
+    const end = outermost && this.#limits?.get(outermost)?.endsAtWall;
+    return { heldSince: this.heldSince, maxHoldUntil: isTime(end) ? end : undefined };
+  }
+
   get isDue(): boolean {
-    return (
-      !this.#isRecorded && this.ticket.session.options.runtime.wallNow() - this.heldSince >= heldSinceDelayMs
-    );
+    if (this.#exceeded || this.#holds.size === 0) return false; // the ticket is about to be removed
+    if (this.#recorded) return this.#recorded.maxHoldUntil !== this.times.maxHoldUntil;
+    return this.ticket.session.options.runtime.wallNow() - this.heldSince >= heldSinceDelayMs;
   }
 
   /**
-   * Builds the write that records `heldSince`. The write succeeds only if the ticket's mod revision is
+   * Builds the write that records `times`. The write succeeds only if the ticket's mod revision is
    * unchanged. Revisions never repeat, so it has no effect if it arrives twice, or after another write to the
    * ticket.
    */
   writeOn(ticket: KeyValue): TxnOp | undefined {
-    const value = withHeldSince(ticket, this.heldSince);
-    this.#isRecorded = value === undefined;
+    const { times } = this;
+    const value = withHoldTimes(ticket, times);
+    this.#recorded = value === undefined ? times : undefined;
     if (value === undefined) return undefined;
     const { key, modRevision } = ticket;
     return txn({

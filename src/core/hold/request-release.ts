@@ -18,7 +18,7 @@ import {
   describeOwner,
   readContent,
   readTicket,
-  reservationOwner,
+  reservationOf,
   type TicketInfo,
 } from '../wait-queue/ticket-value.js';
 import type { WaitQueue, WaitQueueState } from '../wait-queue/wait-queue.js';
@@ -253,7 +253,7 @@ function checkTicket(ticket: string, waitQueue: WaitQueue, what: string): void {
 
 function foreignTicketError(ticket: KeyValue, waitQueue: WaitQueue): UnsupportedError {
   return new UnsupportedError(
-    `${waitQueue.title}: ticket ${toText(ticket.key)} belongs to ${describeOwner(reservationOwner(ticket))}, which cannot receive release requests. To remove it, pass its key to forceRelease as the ticket option.`,
+    `${waitQueue.title}: ticket ${toText(ticket.key)} belongs to ${describeOwner(reservationOf(ticket)?.owner)}, which cannot receive release requests. To remove it, pass its key to forceRelease as the ticket option.`,
   );
 }
 

@@ -27,6 +27,13 @@ export interface TicketInfo {
    * and for holders that run an older version of Conclave.
    */
   readonly heldSince?: string;
+  /** When `maxHoldMs` will end the hold, in ISO 8601 format. It is recorded together with `heldSince`. */
+  readonly maxHoldUntil?: string;
+  /**
+   * The earliest time at which a reservation expires, in ISO 8601 format, according to the wall clock of the
+   * process that last extended it. Absent if that process runs version 0.4.
+   */
+  readonly reservedUntil?: string;
   /** For a read/write lock, the requested mode. */
   readonly mode?: 'read' | 'write';
   /** For a semaphore, the number of permits requested. */
@@ -43,6 +50,8 @@ const formatVersion = 1;
 export interface TicketFields {
   /** When the hold started, in wall-clock milliseconds. */
   readonly heldSince?: number;
+  /** When `maxHoldMs` ends the hold, in wall-clock milliseconds. */
+  readonly maxHoldUntil?: number | undefined;
   /** For a read/write lock, the requested mode. */
   readonly mode?: 'read' | 'write';
   /** For a semaphore, the number of permits. */
@@ -83,30 +92,47 @@ export function encodeTicket(holder: Holder, wallNow: number, fields: TicketFiel
   return JSON.stringify({ v: formatVersion, holder, since: wallNow, ...fields });
 }
 
-/** The value has no format version, so that earlier releases expect no session behind it, as for etcdctl. */
-export function encodeReservation(owner: string): string {
-  return JSON.stringify({ owner });
+/** The value of a reservation's ticket. Version 0.4 writes only `owner`. Times are in wall-clock milliseconds. */
+export interface ReservationFields {
+  readonly owner: string;
+  /** When the reservation was created. */
+  readonly since?: number | undefined;
+  /** The earliest time at which its lease expires. */
+  readonly until?: number;
+  /** The TTL that etcd granted to its lease. */
+  readonly ttlMs?: number;
 }
 
-/** Returns the owner of a reservation, or undefined for any other ticket. */
-export function reservationOwner({ key, value }: KeyValue): string | undefined {
+/** The value has no format version, so that earlier releases expect no session behind it, as for etcdctl. */
+export function encodeReservation(fields: ReservationFields): string {
+  return JSON.stringify(fields);
+}
+
+/** Returns undefined for a ticket that is not a reservation. */
+export function reservationOf({ key, value }: KeyValue): ReservationFields | undefined {
   if (!reservationKeyPattern.test(toText(key))) return undefined;
   try {
-    const { owner } = JSON.parse(toText(value)) as { readonly owner?: unknown };
-    return typeof owner === 'string' ? owner : undefined;
+    const { owner, since, until, ttlMs } = JSON.parse(toText(value)) as Record<string, unknown>;
+    if (typeof owner !== 'string') return undefined;
+    return {
+      owner,
+      ...(isTime(since) && { since }),
+      ...(isTime(until) && { until }),
+      ...(typeof ttlMs === 'number' && { ttlMs }),
+    };
   } catch {
     return undefined;
   }
 }
 
-/**
- * Returns the ticket's value with `heldSince` added, or undefined if it is already set or this is not a
- * Conclave ticket.
- */
-export function withHeldSince(kv: KeyValue, heldSince: number): string | undefined {
+export type HoldTimes = Required<Pick<TicketFields, 'heldSince' | 'maxHoldUntil'>>;
+
+/** Returns the ticket's value with these times, or undefined if it has them or is not a Conclave ticket. */
+export function withHoldTimes(kv: KeyValue, times: HoldTimes): string | undefined {
   const content = contentOf(kv);
-  if (!content || content.heldSince !== undefined) return undefined;
-  return withFields(kv, { heldSince });
+  if (!content || (content.heldSince !== undefined && content.maxHoldUntil === times.maxHoldUntil))
+    return undefined;
+  return withFields(kv, times);
 }
 
 /** Returns the value of a Conclave ticket with some fields replaced. Unknown fields are preserved. */
@@ -141,19 +167,29 @@ export function contentOf(kv: KeyValue): Content | undefined {
 export function readTicket(kv: KeyValue): TicketInfo {
   const info = { key: toText(kv.key), fencingToken: kv.createRevision };
   const content = readContent(kv);
-  if (!content) {
-    const owner = reservationOwner(kv);
-    return serializable(owner === undefined ? info : { ...info, owner });
-  }
-  const { holder, since, heldSince, mode, weight } = content;
+  if (!content) return serializable({ ...info, ...reservationInfo(kv) });
+  const { holder, since, heldSince, maxHoldUntil, mode, weight } = content;
   return serializable({
     ...info,
     ...(holder && { holder }),
     ...(since !== undefined && { since: isoTime(since) }),
     ...(heldSince !== undefined && { heldSince: isoTime(heldSince) }),
+    ...(maxHoldUntil !== undefined && { maxHoldUntil: isoTime(maxHoldUntil) }),
     ...(mode !== undefined && { mode }),
     ...(weight !== undefined && { permits: weight }),
   });
+}
+
+/** Returns no fields for a ticket that is not a reservation. A reservation holds from its creation. */
+export function reservationInfo(
+  kv: KeyValue,
+): Pick<TicketInfo, 'owner' | 'since' | 'heldSince' | 'reservedUntil'> {
+  const { owner, since, until } = reservationOf(kv) ?? {};
+  return {
+    ...(owner !== undefined && { owner }),
+    ...(since !== undefined && { since: isoTime(since), heldSince: isoTime(since) }),
+    ...(until !== undefined && { reservedUntil: isoTime(until) }),
+  };
 }
 
 /** Describes a ticket for messages. Never throws. Cached, because each waiter calls it after every change. */
@@ -161,9 +197,12 @@ export const describeTicket: (kv: KeyValue) => string = weakMemo(describe);
 
 function describe(kv: KeyValue): string {
   const content = parse(kv.value);
-  const owner = content?.holder ? describeHolder(content.holder) : describeOwner(reservationOwner(kv));
-  const since = content?.since === undefined ? '' : ` since ${isoTime(content.since)}`;
-  return `${owner}${since}, token ${kv.createRevision}`;
+  const reservation = reservationOf(kv);
+  const owner = content?.holder ? describeHolder(content.holder) : describeOwner(reservation?.owner);
+  const createdAt = (content ?? reservation)?.since;
+  const since = createdAt === undefined ? '' : ` since ${isoTime(createdAt)}`;
+  const until = reservation?.until === undefined ? '' : ` until at least ${isoTime(reservation.until)}`;
+  return `${owner}${since}${until}, token ${kv.createRevision}`;
 }
 
 /** Describes who has a ticket that names no process. */
@@ -185,14 +224,16 @@ function parse(bytes: Uint8Array): Content | undefined {
   try {
     const content: unknown = JSON.parse(toText(bytes));
     if (typeof content !== 'object' || content === null) return undefined;
-    const { v, holder, since, heldSince, mode, weight, rule, worker, progress, parties, entered, backup } =
+    const { v, holder, mode, weight, rule, worker, progress, parties, entered, backup } =
       content as UncheckedFields;
+    const { since, heldSince, maxHoldUntil } = content as UncheckedFields;
     if (typeof v !== 'number') return undefined;
     return {
       v,
       ...(isHolder(holder) && { holder }),
       ...(isTime(since) && { since }),
       ...(isTime(heldSince) && { heldSince }),
+      ...(isTime(maxHoldUntil) && { maxHoldUntil }),
       ...((mode === 'read' || mode === 'write') && { mode }),
       ...(typeof weight === 'number' && weight >= 1 && { weight }),
       ...(typeof rule === 'string' && { rule }),

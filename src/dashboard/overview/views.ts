@@ -98,6 +98,10 @@ export interface TicketView {
   readonly since?: string;
   /** When a holder acquired the lock, if that is known. */
   readonly heldSince?: string;
+  /** When `maxHoldMs` will end the hold, if that is known. */
+  readonly maxHoldUntil?: string;
+  /** The earliest time at which a reservation expires, if that is known. */
+  readonly reservedUntil?: string;
   readonly mode?: 'read' | 'write';
   /** The permits of a semaphore, or the tokens of a rate limiter. */
   readonly permits?: number;

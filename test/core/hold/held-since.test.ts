@@ -109,3 +109,55 @@ it('the value of a candidate by path is never rewritten, even if it resembles a 
   const { kvs } = await world.store.get(prefix('/e/'));
   expect(kvs.map((kv) => toText(kv.value))).toEqual([value]);
 });
+
+describe('maxHoldUntil', () => {
+  const at = (ms: number) => new Date(start + ms).toISOString();
+  const maxHoldMs = 900_000;
+
+  it.each([
+    [maxHoldMs, at(maxHoldMs)],
+    [Number.MAX_SAFE_INTEGER, undefined],
+  ])('of a limit of %d ms is recorded by the write of heldSince', async (maxHoldMs, expected) => {
+    await using world = await World.open();
+    await (await world.client()).mutex('a').acquire({ maxHoldMs });
+    const before = world.revision;
+
+    await world.advance(600_000);
+
+    expect(world.revision).toBe(before + 1n);
+    expect((await inspectOnly(world)).holders[0]!.maxHoldUntil).toBe(expected);
+  });
+
+  it.each([1_000, 30_000])('stays after a downgrade at %d ms, without another write', async (ms) => {
+    await using world = await World.open();
+    const writer = await (await world.client()).rwLock('a').write.acquire({ maxHoldMs });
+    await world.advance(ms);
+    await writer.downgrade();
+    const before = world.revision;
+
+    await world.advance(60_000);
+
+    expect(world.revision).toBe(before);
+    expect((await inspectOnly(world, 'rwLock')).holders[0]!.maxHoldUntil).toBe(at(maxHoldMs));
+  });
+
+  it('is that of the outermost hold that remains', async () => {
+    await using world = await World.open();
+    const client = await world.client();
+    const mutex = client.mutex('a', { reentrant: true });
+    let nested!: Hold;
+    const work = async () => {
+      nested = await mutex.acquire({ maxHoldMs: 2 * maxHoldMs });
+      await world.sleep(client, 30_000);
+    };
+    const running = mutex.run(work, { maxHoldMs });
+    await world.advance(25_000);
+    expect((await inspectOnly(world)).holders[0]!.maxHoldUntil).toBe(at(maxHoldMs));
+
+    await world.advance(40_000);
+
+    await running;
+    expect((await inspectOnly(world)).holders[0]!.maxHoldUntil).toBe(at(2 * maxHoldMs));
+    await nested.release();
+  });
+});

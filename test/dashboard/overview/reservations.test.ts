@@ -13,10 +13,14 @@ beforeEach(async () => {
   ticket = { key, fencingToken: String(fencingToken) };
 });
 
+const firstProblem = async () => (await fixture.read({ view: 'home' })).summary.problems[0]!;
+
 it('shows and finds a reservation by its owner, without a session', async () => {
   await fixture.worker.mutex('other').acquire();
   const { page } = await fixture.read({ view: 'locks', search: 'run-7' });
-  expect(page.rows.map(({ holders }) => holders)).toEqual([[{ ...ticket, owner }]]);
+  const since = '2023-11-14T22:13:20.000Z';
+  const times = { since, heldSince: since, reservedUntil: '2023-11-14T23:13:20.000Z' };
+  expect(page.rows.map(({ holders }) => holders)).toEqual([[{ ...ticket, owner, ...times }]]);
 });
 
 it('counts a reservation as a holder, but neither it nor its receipt as a session or process', async () => {
@@ -55,6 +59,33 @@ it('names the owner for a blocked job and its process, and advises no release re
   expect(problem!.advice).not.toMatch(/request/i);
   const { process } = await fixture.read({ view: 'process', process: problem!.processes[0]! });
   expect(process.waits).toMatchObject([{ owner, holders: [] }]);
+});
+
+it('says how long a reservation with waiters lasts, and when an election has prolonged it', async () => {
+  await fixture.wait(fixture.worker.mutex('m').acquire());
+  await fixture.world.advance(600_000);
+  const held = 'held by the reservation of "Run-7" for';
+  expect((await firstProblem()).text).toContain(`${held} 10 m. It lasts at least 50 m more`);
+
+  fixture.world.leaderChange();
+  await fixture.world.advance(3_300_000);
+
+  expect((await firstProblem()).text).toContain(
+    `${held} 1 h. Its time ran out 5 m ago, but every etcd election or restart restarts it`,
+  );
+});
+
+it('advises no force-release for a hold that its maxHoldMs will end', async () => {
+  await fixture.api.mutex('limited').acquire({ maxHoldMs: 300_000 });
+  await fixture.wait(fixture.worker.mutex('limited').acquire());
+  await fixture.world.advance(100_000);
+
+  const problem = await firstProblem();
+
+  expect(problem.text).toContain('held by api for 1 m. Its maxHoldMs ends the hold in 3 m');
+  expect(problem.advice).toBe('If you cannot wait that long, check on api and request a release.');
+  const { page } = await fixture.read({ view: 'locks', search: 'limited' });
+  expect(page.rows[0]!.holders[0]!.maxHoldUntil).toBe('2023-11-14T22:18:20.000Z');
 });
 
 it('sees no deadlock through the process that made the reservation', async () => {

@@ -25,7 +25,7 @@ import { priorityQueue } from '../workload/priority-queue.js';
 import { queue } from '../workload/queue.js';
 import { rate } from '../workload/rate.js';
 import { recipeQueues } from '../workload/recipe-queues.js';
-import { reservation } from '../workload/reservation.js';
+import { reservation, sharedReservation } from '../workload/reservation.js';
 import { resizedSemaphore } from '../workload/resized-semaphore.js';
 import { retryQueue } from '../workload/retry-queue.js';
 import { rwLock } from '../workload/rw-lock.js';
@@ -85,6 +85,7 @@ export const workloads: readonly Workload[] = [
   ...applicationHolders,
   ...applicationBarriers,
   ...maxHoldWorkloads,
+  sharedReservation,
 ];
 
 export const simulatedWorkloads: readonly SimulatedWorkload[] = [

@@ -38,6 +38,36 @@ export const reservation: Workload = {
   ],
 };
 
+/** Many processes with one owner extend a reservation in bursts, and let it expire after each burst. */
+export const sharedReservation: Workload = {
+  name: 'shared-reservation',
+  clients: 8,
+  latencyMs: 20,
+  needsNoSession: true,
+
+  async runRound(context) {
+    const { conclave, random, signal } = context;
+    const mutex = conclave.mutex(name);
+    let fencingToken: bigint | undefined;
+    for (let calls = randomInt(context, 1, 3); calls > 0; calls--) {
+      const ttlMs = random.next() < 0.9 ? 2_000 : 3_000;
+      fencingToken = (await tryReserve(context, 'x', fencingToken, ttlMs))?.fencingToken;
+      await context.pause(random.between(0, 100));
+    }
+    if (random.next() < 0.05) await unreserve(context, 'x');
+    // The expiry starts the next burst in all clients.
+    for (let polls = 0; polls < 40 && !signal.aborted; polls++) {
+      const { holder } = await context.call('inspect', name, {}, () => mutex.inspect());
+      if (!holder || (fencingToken !== undefined && holder.fencingToken !== fencingToken)) return;
+      await context.pause(200);
+    }
+  },
+
+  sometimes: ['tryReserve: ok', 'tryReserve: OUTCOME_UNKNOWN', 'unreserve: ok'],
+
+  check: (evidence) => checkReservations(evidence, `${evidence.namespace}/lock/${name}/`),
+};
+
 /** Reserves and extends, and then unreserves, force-releases, or lets the reservation expire. */
 async function actAsOwner(context: WorkloadContext): Promise<void> {
   const { conclave, random } = context;
@@ -52,23 +82,29 @@ async function actAsOwner(context: WorkloadContext): Promise<void> {
   await pause();
   const roll = random.next();
   if (roll < 0.7) {
-    const unreserve = (): Promise<boolean> =>
-      conclave.mutex(name).unreserve(owner, { signal: sometimesAborting(context) });
-    await context.call('unreserve', name, { owner }, unreserve, (hasEnded) => ({ hasEnded }));
+    await unreserve(context, owner);
   } else if (roll < 0.8 && first) {
     const options = { ticket: first.key };
     await context.call('forceRelease', name, options, () => conclave.forceRelease('mutex', name, options));
   }
 }
 
+function unreserve(context: WorkloadContext, owner: string): Promise<boolean> {
+  const call = (): Promise<boolean> =>
+    context.conclave.mutex(name).unreserve(owner, { signal: sometimesAborting(context) });
+  return context.call('unreserve', name, { owner }, call, (hasEnded) => ({ hasEnded }));
+}
+
+/** @param givenTtlMs @default a random duration */
 function tryReserve(
   context: WorkloadContext,
   owner: string,
   fencingToken?: bigint,
+  givenTtlMs?: number,
 ): Promise<Reservation | undefined> {
   const { conclave } = context;
   const signal = sometimesAborting(context);
-  const ttlMs = randomInt(context, 1, 4_000);
+  const ttlMs = givenTtlMs ?? randomInt(context, 1, 4_000);
   return context.call(
     'tryReserve',
     name,

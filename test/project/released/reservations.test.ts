@@ -66,6 +66,23 @@ describe.each(releasesSince())('%s beside reservations', (commit, release) => {
     expect(await mutex.tryReserve({ ...options, fencingToken })).toBeUndefined();
   });
 
+  if (release.isAtLeast('12a7474')) {
+    it('extends and ends a reservation, and the reverse, without leaving outdated times', async () => {
+      const old = released.mutex('m');
+      const reservation = (await mutex.tryReserve(options))!;
+      expect(await world.run(old.tryReserve(options))).toEqual(reservation);
+      expect((await mutex.inspect()).holder).toEqual({ ...reservation, owner: 'run-7' });
+
+      expect(await mutex.tryReserve(options)).toEqual(reservation);
+
+      const reservedUntil = expect.any(String) as string;
+      expect((await mutex.inspect()).holder).toEqual({ ...reservation, owner: 'run-7', reservedUntil });
+      expect(await world.run(old.unreserve('run-7'))).toBe(true);
+      await world.run(old.tryReserve(options));
+      expect(await mutex.unreserve('run-7')).toBe(true);
+    });
+  }
+
   if (release.entryPoints.has('conclave/ui'))
     it('counts one holder, one session and no problem in its dashboard', async () => {
       await mutex.tryReserve(options);

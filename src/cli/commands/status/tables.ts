@@ -1,4 +1,4 @@
-import { exactDurationText, numberText } from '../../../base/format.js';
+import { exactDurationText, numberText, timeLeftText } from '../../../base/format.js';
 import type {
   BarrierView,
   TopRows,
@@ -55,6 +55,7 @@ export function tablesOf(
       KIND: ({ kind }) => (kind === 'mutex' ? '' : wordFor(kind)),
       HOLDER: holdersOf,
       'HELD FOR': (lock) => heldFor(lock, now),
+      'TIME LEFT': (lock) => timeLeftText(lock.holders[0] ?? {}, now),
       WAITERS: (lock) => waitersOf(lock, now),
     }),
     table('queue', first.queues, {

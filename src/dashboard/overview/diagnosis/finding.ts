@@ -1,5 +1,5 @@
 import { counted, durationText, numberText, plural } from '../../../base/format.js';
-import { contentOf, describeOwner, reservationOwner } from '../../../core/wait-queue/ticket-value.js';
+import { contentOf, describeOwner, reservationOf } from '../../../core/wait-queue/ticket-value.js';
 import type { KeyValue } from '../../../store/model/results.js';
 import type { Problem, QueueView, Symptom } from '../views.js';
 
@@ -27,7 +27,9 @@ export interface Finding
 /** Returns the name of a ticket's owner. */
 export function ownerName(ticket: KeyValue): string {
   const content = contentOf(ticket);
-  return content?.holder?.name ?? (content ? 'an unnamed process' : describeOwner(reservationOwner(ticket)));
+  return (
+    content?.holder?.name ?? (content ? 'an unnamed process' : describeOwner(reservationOf(ticket)?.owner))
+  );
 }
 
 /** Formats an age coarsely, so that the text of a problem does not change every second. */

@@ -1,5 +1,5 @@
 import { counted } from '../../../base/format.js';
-import { contentOf, reservationOwner } from '../../../core/wait-queue/ticket-value.js';
+import { contentOf, reservationOf } from '../../../core/wait-queue/ticket-value.js';
 import type { KeyValue } from '../../../store/model/results.js';
 import { idOf, isSameResource, processKey } from '../resource-id.js';
 import type { DecodedWaitQueue } from '../resources/wait-queues.js';
@@ -132,7 +132,9 @@ function describeHolders(
     };
   const names = others.length === 0 ? ownerName(holder) : listText(waitQueue.holders.map(ownerName));
   // Several holders have held the lock for different times.
-  const heldSince = others.length === 0 ? contentOf(holder)?.heldSince : undefined;
+  const content = others.length === 0 ? contentOf(holder) : undefined;
+  const reservation = reservationOf(holder);
+  const heldSince = content?.heldSince ?? reservation?.since;
   const heldBy = waitQueue.kind === 'semaphore' ? 'whose permits are held by' : 'held by';
   const held = `${heldBy} ${names}${heldSince === undefined ? '' : ` for ${ageText(activities.now - heldSince)}`}`;
   if (holder.lease === 0n)
@@ -142,11 +144,18 @@ function describeHolders(
       text: `${held}. The holder's key has no lease and will never expire`,
       advice: 'If no process is using the lock, force-release it.',
     };
-  if (reservationOwner(holder) !== undefined)
+  if (reservation)
     return {
       title: 'Long wait for a reserved lock',
-      text: held,
-      advice: 'Wait for the reservation to expire. If its work was abandoned, force-release the lock.',
+      text: `${held}${reservedText(reservation.until, activities.now)}`,
+      advice: 'If its work was abandoned and you cannot wait for it to expire, force-release the lock.',
+    };
+  const leftMs = (content?.maxHoldUntil ?? 0) - activities.now;
+  if (leftMs > 0)
+    return {
+      title: 'Long wait for a lock',
+      text: `${held}. Its maxHoldMs ends the hold in ${ageText(leftMs)}`,
+      advice: `If you cannot wait that long, check on ${names} and request a release.`,
     };
   // Any holder that is still working may release the lock.
   const blocker = others.every((each) => blockerOf(each, waitQueue, activities))
@@ -162,6 +171,12 @@ function describeHolders(
     causedBy: blocker?.condition,
     resources: blocker ? [blocker.resource] : [],
   };
+}
+
+function reservedText(until: number | undefined, now: number): string {
+  if (until === undefined) return '';
+  if (until > now) return `. It lasts at least ${ageText(until - now)} more`;
+  return `. Its time ran out ${ageText(now - until)} ago, but every etcd election or restart restarts it`;
 }
 
 /** Finds what probably keeps a holder from releasing: a later wait of its process, or an earlier hung job. */

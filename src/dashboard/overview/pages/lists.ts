@@ -1,4 +1,4 @@
-import { reservationOwner } from '../../../core/wait-queue/ticket-value.js';
+import { reservationOf } from '../../../core/wait-queue/ticket-value.js';
 import type { KeyValue } from '../../../store/model/results.js';
 import { compareIds, compareStrings, idOf, processKey } from '../resource-id.js';
 import { barrierView } from '../resources/barriers.js';
@@ -156,7 +156,7 @@ function listsOf(snapshot: Snapshot, { namespace, search = '' }: ListRequest, se
 }
 
 function namesIn(tickets: readonly KeyValue[]): readonly (string | undefined)[] {
-  return tickets.map((ticket) => holderOf(ticket)?.name ?? reservationOwner(ticket));
+  return tickets.map((ticket) => holderOf(ticket)?.name ?? reservationOf(ticket)?.owner);
 }
 
 function followsResource(cursor: string): (item: ResourceId) => boolean {

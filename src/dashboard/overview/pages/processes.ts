@@ -1,5 +1,5 @@
 import { isoTime } from '../../../base/runtime.js';
-import { reservationOwner } from '../../../core/wait-queue/ticket-value.js';
+import { reservationOf } from '../../../core/wait-queue/ticket-value.js';
 import type { KeyValue } from '../../../store/model/results.js';
 import { problemOf } from '../diagnosis/root-causes.js';
 import type { ObservedWait } from '../diagnosis/waits.js';
@@ -91,7 +91,7 @@ export function processDetails(snapshot: Snapshot, { name, host, pid }: ProcessI
 
 export function waitView({ problemsOf }: Snapshot, { resource, since, holders }: ObservedWait): WaitView {
   const [problem] = problemsOf(resource);
-  const owner = holders[0] && reservationOwner(holders[0]);
+  const owner = holders[0] && reservationOf(holders[0])?.owner;
   return {
     resource: resourceOf(resource),
     since: isoTime(since),

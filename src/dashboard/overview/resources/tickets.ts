@@ -1,5 +1,5 @@
 import { toText } from '../../../base/bytes.js';
-import { contentOf, readTicket, reservationOwner } from '../../../core/wait-queue/ticket-value.js';
+import { contentOf, readTicket, reservationInfo } from '../../../core/wait-queue/ticket-value.js';
 import type { Holder } from '../../../core/session/holder.js';
 import type { KeyValue } from '../../../store/model/results.js';
 import type { ResourceKind, TicketView } from '../views.js';
@@ -11,7 +11,7 @@ const maxValueLength = 200;
 export function ticketView(kind: ResourceKind, ticket: KeyValue): TicketView {
   const content = contentOf(ticket);
   const info = content && readTicket(ticket);
-  const owner = reservationOwner(ticket);
+  const reservation = reservationInfo(ticket);
   // A Go client stores only the value of the candidate.
   let value: string | undefined;
   if (kind === 'election') value = content ? content.value : toText(ticket.value);
@@ -19,9 +19,10 @@ export function ticketView(kind: ResourceKind, ticket: KeyValue): TicketView {
     key: toText(ticket.key),
     fencingToken: String(ticket.createRevision),
     ...(info?.holder && { holder: info.holder }),
-    ...(owner === undefined ? ticket.lease !== 0n && { lease: leaseOf(ticket) } : { owner }),
+    ...(reservation.owner === undefined ? ticket.lease !== 0n && { lease: leaseOf(ticket) } : reservation),
     ...(info?.since !== undefined && { since: info.since }),
     ...(info?.heldSince !== undefined && { heldSince: info.heldSince }),
+    ...(info?.maxHoldUntil !== undefined && { maxHoldUntil: info.maxHoldUntil }),
     ...(info?.mode && { mode: info.mode }),
     ...(info?.permits !== undefined && { permits: info.permits }),
     ...(value !== undefined && { value: value.slice(0, maxValueLength) }),

@@ -1,6 +1,6 @@
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
-import { durationText } from '../../../base/format.js';
+import { durationText, type HoldBounds, timeLeftText } from '../../../base/format.js';
 import type { Summary } from '../../overview/views.js';
 
 /**
@@ -60,6 +60,17 @@ export function Until({ time }: { readonly time: string }): JSX.Element {
       {Date.parse(time) > now() ? 'in ' : 'overdue by '}
       <Age since={time} />
     </span>
+  );
+}
+
+/** Shows how long a reservation lasts at least, or a hold with a limit at most. */
+export function TimeLeft({ of: holder }: { readonly of: HoldBounds }): JSX.Element {
+  useEverySecond();
+  const end = holder.reservedUntil ?? holder.maxHoldUntil;
+  return (
+    <time class="nowrap" dateTime={end} title={end && new Date(end).toLocaleString()}>
+      {timeLeftText(holder, now())}
+    </time>
   );
 }
 

@@ -5,7 +5,7 @@ import type { UiTarget } from '../action.js';
 import { Age } from './age.js';
 import { blockingChain, WaitChain, WaitCycles, hasLease } from './wait-chain.js';
 import { ActionButton } from './confirmation.js';
-import { HeldFor, permitsText, ticketKey } from './locks.js';
+import { HeldFor, permitsText, ticketKey, timeLeftColumn } from './locks.js';
 import { HolderName, kindLabels, Name, ResourceLink } from './names.js';
 import { ProblemList } from './problems.js';
 import { Section } from './section.js';
@@ -120,6 +120,7 @@ function holderColumns(lock: LockView, others: readonly LockView[]): Column<Tick
   return [
     { title: 'Holder', cell: ({ holder, owner }) => <HolderName holder={holder} owner={owner} /> },
     { title: 'Held for', cell: (ticket) => <HeldFor ticket={ticket} /> },
+    ...timeLeftColumn(lock.holders, (ticket) => ticket),
     ...kindColumns(lock),
     { title: 'Other locks', cell: (ticket) => otherLocks(ticket, others) },
     { title: 'Fencing token', isNumber: true, cell: ({ fencingToken }) => fencingToken },

@@ -1,7 +1,7 @@
 import type { JSX } from 'preact';
 import { counted, numberText } from '../../../base/format.js';
 import type { LockView, TicketView } from '../../overview/views.js';
-import { Age } from './age.js';
+import { Age, TimeLeft } from './age.js';
 import { HolderName, kindLabels, ResourceLink } from './names.js';
 import { whyColumn } from './problems.js';
 import { resourceKey } from './route.js';
@@ -49,8 +49,21 @@ function columns(
     ...whyColumn(rows),
     { title: holder, cell: (lock) => <HeldBy lock={lock} /> },
     { title: 'Held for', cell: ({ holders: [first] }) => <HeldFor ticket={first} /> },
+    ...timeLeftColumn(rows, ({ holders: [first] }) => first),
     { title: waiters, cell: (lock) => lock.waiterCount > 0 && <Waiters of={lock} /> },
   ];
+}
+
+/** Returns a column for the remaining time of holders, unless no holder has a bound. */
+export function timeLeftColumn<Row>(
+  rows: readonly Row[],
+  holderOf: (row: Row) => TicketView | undefined,
+): Column<Row>[] {
+  const cell = (row: Row): JSX.Element | undefined => {
+    const holder = holderOf(row);
+    return holder && (holder.reservedUntil ?? holder.maxHoldUntil) ? <TimeLeft of={holder} /> : undefined;
+  };
+  return rows.some(cell) ? [{ title: 'Time left', cell }] : [];
 }
 
 /** Returns a string that identifies a ticket, for use as a list key. */

@@ -81,20 +81,50 @@ function* earlyEnds({ writes, operations, confirmed, entries }: History): Genera
     const mayBeUnreserved = end.client !== undefined || wasInjected(entries, 'noSpace');
     if (isForced || isRevoked || (mayBeUnreserved && causesOf(end).length > 0)) continue;
     const last = writes.findLast(({ type, ticket }) => type === 'put' && ticket === end.ticket);
-    const promises = (last ? causesOf(last) : []).map(
-      ({ invokedAt, input }) => invokedAt + numberOf(input, 'ttlMs'),
+    if (!last) continue;
+    const causes = causesOf(last);
+    // Only a shorter extension that did not precede a call releases the reservation from that call's promise.
+    const resolved = operations.filter(
+      (call) =>
+        returns(call, last) && (last.at < call.invokedAt || ttlOf(last) >= numberOf(call.input, 'ttlMs')),
     );
-    const earlyMs = Math.min(...promises) - end.at;
-    if (promises.length > 0 && earlyMs > roundingMs)
-      yield `${end.key} ends ${earlyMs} ms early, at revision ${end.revision}`;
+    const promises = [
+      ...resolved.map(promiseOf),
+      ...(causes.length > 0 ? [Math.min(...causes.map(promiseOf))] : []),
+    ];
+    const earlyMs = Math.max(...promises) - end.at;
+    if (earlyMs > roundingMs) yield `${end.key} ends ${earlyMs} ms early, at revision ${end.revision}`;
   }
 }
 
-function* falseSuccesses({ operations, confirmed }: History): Generator<string> {
+function promiseOf({ invokedAt, input }: Operation): number {
+  return invokedAt + numberOf(input, 'ttlMs');
+}
+
+/** Returns the TTL of an extension's lease, or 0 if its release does not record it. */
+function ttlOf({ value }: Write): number {
+  return Number(parseFacts(value)['ttlMs'] ?? 0);
+}
+
+function returns({ call, output }: Operation, { key, ticket }: Write): boolean {
+  return call === 'tryReserve' && output['key'] === key && output['token'] === ticket.createRevision;
+}
+
+/** A call without a write needs two during the call, because only the second one's lease is certainly newer. */
+function* falseSuccesses({ operations, confirmed, writes }: History): Generator<string> {
   const explained = new Set(confirmed.values());
-  for (const call of operations)
-    if (reportsWrite(call) && !explained.has(call))
-      yield `${describe(call)} succeeds without a write of its own`;
+  for (const call of operations) {
+    if (!reportsWrite(call) || explained.has(call)) continue;
+    const during = writes.filter(
+      (write) =>
+        write.type === 'put' &&
+        returns(call, write) &&
+        write.at >= call.invokedAt &&
+        write.at <= call.returnedAt,
+    );
+    if (!during.slice(1).some((write) => ttlOf(write) >= numberOf(call.input, 'ttlMs')))
+      yield `${describe(call)} succeeds without a write of its own, or an extension that covers it`;
+  }
 }
 
 /** An owner can extend or end a reservation that outlasts the call, and can reserve a mutex that stays free. */
