@@ -121,10 +121,12 @@ export function Waiters({
         {numberText(waiterCount)}
       </span>
       {first?.since !== undefined && (
-        <small class="nowrap">
+        <>
           {' '}
-          longest <Age since={first.since} />
-        </small>
+          <small class="nowrap">
+            longest <Age since={first.since} />
+          </small>
+        </>
       )}
     </>
   );

@@ -73,7 +73,7 @@ export interface HolderProps {
 export function HolderName({ holder, owner }: HolderProps): JSX.Element {
   if (owner !== undefined)
     return (
-      <span class="holder">
+      <span class="holder reservation" title={owner}>
         the reservation of <Name>{owner}</Name>
       </span>
     );

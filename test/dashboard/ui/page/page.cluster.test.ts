@@ -52,6 +52,25 @@ describe('the home page', () => {
     await expect.poll(() => page.title()).toBe('(3) Conclave');
   });
 
+  it.each([1400, 700, 360])(
+    'shows the time left, and a whole name beside a long owner, at %d px',
+    async (width) => {
+      const inDays = (days: number) => new Date(Date.now() + days * 86_400_000 + 1_800_000).toISOString();
+      const owner = 'workflow/run/'.repeat(30);
+      const reserved = { key: 'k', fencingToken: '7', owner, reservedUntil: inDays(30) };
+      const limited = { ...ticket('api-7', 10), maxHoldUntil: inDays(1) };
+      const locks = pageOf(lock('datasets/orders-2026', [reserved]), lock('report', [limited]));
+      ui.server.show(() => sample.home({ locks, processes: sample.busyHome().first.processes }));
+      const page = await ui.open('', { width, height: 800 });
+
+      await expect.poll(() => row(page, 'datasets').innerText()).toContain('≥ 30 d 0 h');
+      expect(await row(page, 'report').innerText()).toContain('≤ 1 d 0 h');
+      const name = row(page, 'datasets').locator('.resource .name');
+      expect(await name.evaluate((element) => element.getClientRects().length)).toBe(1);
+      expect(await overflow(page)).toBeLessThanOrEqual(0);
+    },
+  );
+
   it('shows the processes and locks of a deadlock', async () => {
     ui.server.show(() => sample.busyHome());
     const page = await ui.open();
