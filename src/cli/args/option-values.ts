@@ -1,5 +1,6 @@
 import type { Rate } from '../../index.js';
 import { type Failure, usageError } from '../failure.js';
+import { warn } from '../io/printing.js';
 
 const unitMs: Readonly<Record<string, number>> = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 };
 const unit = /ms|s(?:ec(?:ond)?s?)?|m(?:in(?:ute)?s?)?|h(?:(?:ou)?rs?)?|d(?:ays?)?/;
@@ -29,6 +30,33 @@ export function parseDuration(text: string, option: string): number {
   throw unexpected(option, 'a whole number of milliseconds', text);
 }
 
+/** Parses an age or a lifetime after which data is deleted. It rejects `1M`, which may mean a month. */
+export function parseRetention(text: string, option: string): number {
+  const ms = parseDuration(text, option);
+  const readings = readingsOfM(text);
+  if (!readings) return ms;
+  throw usageError(
+    `${option}: ${text} is ambiguous, and this option deletes data. Use ${readings.minutes} for minutes, or ${readings.days} for months`,
+  );
+}
+
+/** Parses a duration for which months are plausible. It warns that `1M` is a minute. */
+export function parseDelay(text: string, option: string): number {
+  const ms = parseDuration(text, option);
+  const readings = readingsOfM(text);
+  if (readings)
+    warn(
+      `${option}: M is read as minutes. Use ${readings.minutes} for minutes, or ${readings.days} for months`,
+    );
+  return ms;
+}
+
+/** Spells out both meanings of `1M`, a month for systemd and rclone. In `1H30M` and `1M30S`, it has only one. */
+function readingsOfM(text: string): { readonly minutes: string; readonly days: string } | undefined {
+  const count = Number(/^([\d.]+)\s*M(?![a-zA-Z]|\s*[\d.]+\s*[sS])/.exec(text)?.[1]);
+  return count > 0 ? { minutes: `${count}m`, days: `${Number((count * 30).toFixed(3))}d` } : undefined;
+}
+
 /** Parses a duration that must fit in a Node timer. */
 export function parseTimeout(text: string, option: string): number {
   const ms = parseDuration(text, option);
@@ -36,9 +64,9 @@ export function parseTimeout(text: string, option: string): number {
   throw unexpected(option, 'at most 24 days', text);
 }
 
-/** Parses a duration as whole seconds, the unit of a lease TTL. */
+/** Parses the lifetime of a key as whole seconds, the unit of a lease TTL. */
 export function parseSeconds(text: string, option: string): number {
-  const seconds = parseDuration(text, option) / 1_000;
+  const seconds = parseRetention(text, option) / 1_000;
   if (Number.isInteger(seconds) && seconds > 0) return seconds;
   throw unexpected(option, 'a whole number of seconds, at least 1s', text);
 }
@@ -47,11 +75,11 @@ export function parseSeconds(text: string, option: string): number {
 export function parseRate(text: string, option: string): Rate {
   const [, max, window] = /^(\d+)\s*\/\s*(.+)$/.exec(text) ?? [];
   if (!max || !window) throw unexpected(option, 'a count per duration, such as 10/s or 100/5m', text);
-  const perMs = parseDuration(
-    /^[a-z]/i.test(window) && duration.test(`1${window}`) ? `1${window}` : window,
-    option,
-  );
+  const per = /^[a-z]/i.test(window) && duration.test(`1${window}`) ? `1${window}` : window;
+  const perMs = parseDuration(per, option);
   if (perMs === 0 || perMs > 7 * 86_400_000) throw unexpected(option, 'a duration from 1ms to 7d', window);
+  if (readingsOfM(per))
+    warn(`${option}: M is read as minutes. Use m for minutes, or a duration of at most 7d instead of months`);
   return { max: parseCount(max, option), perMs };
 }
 

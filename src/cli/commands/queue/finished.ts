@@ -1,5 +1,5 @@
 import { counted, shellWord } from '../../../base/format.js';
-import { integerFrom, oneOf, parseDuration } from '../../args/option-values.js';
+import { integerFrom, oneOf, parseRetention } from '../../args/option-values.js';
 import { defined } from '../../args/option.js';
 import { type Command, command } from '../../command.js';
 import { warnIfUnknown } from '../../hints/unknown-resource.js';
@@ -70,7 +70,7 @@ outcomes that a held or dead job depends on. This command works even while etcd 
     'older-than': {
       value: 'TIME',
       description: 'delete only jobs that finished at least this long ago',
-      parse: parseDuration,
+      parse: parseRetention,
     },
   },
   async run(conclave, { operands: [name], options: { 'older-than': olderThanMs } }, context) {

@@ -5,7 +5,7 @@ import { type Command, command, type Context } from '../../command.js';
 import { usageError } from '../../failure.js';
 import { defined } from '../../args/option.js';
 import { parseJson } from '../../io/json.js';
-import { oneOf, parseCount, parseDuration, unexpected } from '../../args/option-values.js';
+import { oneOf, parseCount, parseDelay, unexpected } from '../../args/option-values.js';
 import { warn, wording } from '../../io/printing.js';
 import { progressBar, StatusLine } from '../../io/status-line.js';
 import { isStdinRedirected, stdinLines } from '../../io/stdin.js';
@@ -49,7 +49,7 @@ the ID of each job. On failure, reports on stderr how many jobs were enqueued.`,
     delay: {
       value: 'DURATION',
       description: 'delay the job by this duration, measured by the clock of this machine',
-      parse: parseDuration,
+      parse: parseDelay,
     },
     group: { value: 'G', description: 'job group, such as a tenant; by default, its jobs run one at a time' },
     attempts: { value: 'N', description: 'maximum number of attempts (default 3)', parse: parseCount },
