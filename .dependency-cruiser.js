@@ -45,6 +45,7 @@ const layers = {
     'base/keys.ts',
     'base/kill-windows-tree.ts',
     'base/lookalikes.ts',
+    'base/namespace-warning.ts',
     'base/process-signals.ts',
     'base/quota.ts',
     'queue/manage/bulk-scan.ts',

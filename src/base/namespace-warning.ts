@@ -8,12 +8,18 @@ const reported = new Set<string>();
 
 /** Warns once per namespace. Removing the characters instead would strand the data that is stored under them. */
 export function warnOfStrayCharacters(namespace: string, reporter: Reporter): void {
-  if (!strayCharacters.test(namespace) || reported.has(namespace) || reported.size === maxWarnings) return;
+  const problem = describeStrayCharacters(namespace);
+  if (problem === undefined || reported.has(namespace) || reported.size === maxWarnings) return;
   reported.add(namespace);
-  const escape = (invisible: string): string => `\\u${invisible.charCodeAt(0).toString(16).padStart(4, '0')}`;
   const message =
-    `The namespace ${JSON.stringify(namespace).replace(/\p{Cc}|[^\S ]/gu, escape)} has control characters, a byte order mark, ` +
-    'or surrounding spaces or quotes, so it shares no locks or queues with the namespace without them. ' +
+    `The namespace ${problem}, so it shares no locks or queues with the namespace without them. ` +
     'Check the line endings and quotes of your env file. Correcting the namespace does not move its data, so drain its queues first.';
   reporter.warn(message);
+}
+
+/** Returns a clause that shows the stray characters of a name, or undefined if it has none. */
+export function describeStrayCharacters(name: string): string | undefined {
+  if (!strayCharacters.test(name)) return undefined;
+  const escape = (invisible: string): string => `\\u${invisible.charCodeAt(0).toString(16).padStart(4, '0')}`;
+  return `${JSON.stringify(name).replace(/\p{Cc}|[^\S ]/gu, escape)} has control characters, a byte order mark, or surrounding spaces or quotes`;
 }

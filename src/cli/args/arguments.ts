@@ -1,10 +1,11 @@
 import { parseArgs } from 'node:util';
 import { didYouMean } from '../../base/did-you-mean.js';
 import type { NameOrPath } from '../../index.js';
-import { commonOptions, type CommonValues } from './connection.js';
+import { commonOptions, type CommonValues, variables } from './connection.js';
 import { oneLine, usageError } from '../failure.js';
 import { warn } from '../io/printing.js';
 import type { Option, Options, OptionValues } from './option.js';
+import { type Input, warnOfSplitLists, warnOfStrayNames } from './script-mistakes.js';
 
 /** The syntax of a command: its name, operands and options. */
 export interface Syntax<
@@ -70,17 +71,38 @@ export function parseArguments<const Operands extends readonly string[], const O
     for (const ignored of overrides)
       if (values[ignored] !== undefined) warn(`--${ignored} has no effect with --${name}`);
   }
+  warnOfSplitLists(inputsOf(known, values), before);
   const isEmpty = command.length === 0 || command[0] === '';
   if (isEmpty && (end >= 0 || child === 'required'))
     throw usageError(`missing the command to run. ${usageOf(syntax)}`);
+  const common = readOptions(syntax, commonOptions, values);
+  const operands = readOperands(syntax, positionals, values['path']);
+  const own = readOptions(syntax, options, values);
+  const { namespace: _, ...checked } = known; // the library warns about the namespace
+  warnOfStrayNames([
+    ...syntax.operands.map((label, i) => {
+      const source = label.replace(/\W/g, '');
+      return { source, placeholder: source, value: operands[i] };
+    }),
+    ...inputsOf(checked, { ...common, ...own }),
+  ]);
   return {
-    common: readOptions(syntax, commonOptions, values),
-    own: {
-      operands: readOperands(syntax, positionals, values['path']) as Arguments<Operands, Own>['operands'],
-      options: readOptions(syntax, options, values),
-      child: command,
-    },
+    common,
+    own: { operands: operands as Arguments<Operands, Own>['operands'], options: own, child: command },
   };
+}
+
+/** Returns the value of each option, or of the environment variable that replaces it. */
+function inputsOf(options: Options, values: Readonly<Record<string, unknown>>): readonly Input[] {
+  const variableOf: Readonly<Record<string, string>> = variables;
+  return Object.entries(options).map(([name, { value: placeholder }]) => {
+    const variable = values[name] === undefined ? variableOf[name] : undefined;
+    return {
+      source: variable ?? `--${name}`,
+      placeholder,
+      value: variable ? process.env[variable] : values[name],
+    };
+  });
 }
 
 function scan(
