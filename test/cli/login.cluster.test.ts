@@ -72,6 +72,18 @@ it('exits with 77 for a wrong password, missing credentials or a user without pe
   expect(guest.stderr).toContain('permission denied');
 });
 
+it('mentions a carriage return in a rejected password, without printing the password', async () => {
+  const { status, stderr } = await ls(['--username', 'root'], { CONCLAVE_PASSWORD: `${password}\r` });
+  expect(status).toBe(77);
+  expect(stderr).toContain(
+    'wrong user name or password. The password contains a carriage return (\\r), so check the line endings of the file that sets it',
+  );
+  expect(stderr).not.toContain(password);
+  // This line ending is removed, so it is not the cause.
+  const wrong = await ls(['--username', 'root'], { CONCLAVE_PASSWORD: 'wrong\r\n' });
+  expect(wrong.stderr).not.toContain('carriage return');
+});
+
 it('exits with 77 for an untrusted certificate', async () => {
   const { status, stderr } = await conclave(['ls', '--endpoints', cluster.endpoints.join(',')]);
   expect(status).toBe(77);

@@ -83,6 +83,12 @@ const knownErrors: readonly KnownError[] = [
     meaning: "permission denied; the user's roles do not allow this request",
   },
   { pattern: /\(empty password\)/, error: denied, meaning: 'the password is empty, and etcd rejected it' },
+  {
+    pattern: /\(password with a carriage return\)/,
+    error: denied,
+    meaning:
+      'wrong user name or password. The password contains a carriage return (\\r), so check the line endings of the file that sets it',
+  },
   { pattern: /invalid user ID or password/, error: denied, meaning: 'wrong user name or password' },
   { pattern: /user name is empty/, error: denied, meaning: 'etcd requires a user name and password' },
   {

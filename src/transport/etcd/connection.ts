@@ -315,8 +315,9 @@ async function logIn(given: string, send: (password: string) => Promise<Token>):
     if (error instanceof TransportError && error.detail === 'etcdserver: authentication is not enabled')
       return undefined; // allows credentials to be deployed before authentication is enabled
     // An empty password is not rejected in advance, because etcd may have authentication disabled.
-    if (trimmed !== '' || !isWrongPassword(error)) throw error;
-    throw new TransportError(error.status, `${error.detail} (empty password)`, { cause: error });
+    if (!isWrongPassword(error) || (trimmed !== '' && !trimmed.includes('\r'))) throw error;
+    const flaw = trimmed === '' ? 'empty password' : 'password with a carriage return';
+    throw new TransportError(error.status, `${error.detail} (${flaw})`, { cause: error });
   }
 }
 
