@@ -7,7 +7,7 @@ import { parseInt64 } from '../args/option-values.js';
 import { nameOf, warn } from '../io/printing.js';
 import { readStdinText } from '../io/stdin.js';
 import { namespaceHint } from '../hints/other-namespaces.js';
-import { warnIfUnknown } from '../hints/unknown-resource.js';
+import { warnIfSetting, warnIfUnknown } from '../hints/unknown-resource.js';
 import { retrying } from '../retrying.js';
 
 const path = {
@@ -36,10 +36,12 @@ const get = command({
     const value = conclave.config(place);
     await value.ready({ signal: signals.interruption() }).catch(async (error: unknown) => {
       if (!isConclaveError(error, 'NOT_FOUND')) throw error;
+      await warnIfSetting(conclave, place, 'get --path KEY');
       const where = typeof place === 'string' ? ` ${await namespaceHint(conclave)}` : '';
       const text = `configuration value ${JSON.stringify(nameOf(place))} not found${where}`;
       throw new Failure(exitStatus.missing, text, { cause: error });
     });
+    if (nameOf(place).includes('/')) await warnIfSetting(conclave, place, 'get --path KEY');
     const json = await jsonOf(conclave, value, value.current);
     printValue(isJson ? `{"value":${json},"revision":"${value.revision}"}` : json);
   },
@@ -50,7 +52,11 @@ const set = command({
   description: `Set a configuration value.
 
 Running applications that watch the value receive the update. VALUE must be JSON. Use - to read it from stdin.`,
-  examples: [`conclave config set limits '{"perSecond":5}'`, 'conclave config set limits - < limits.json'],
+  examples: [
+    `conclave config set limits '{"perSecond":5}'`,
+    'conclave config set limits - < limits.json',
+    'conclave config set --path conclave/config/limits/rate 20',
+  ],
   operands: ['NAME', 'VALUE'],
   options: { 'if-revision': ifRevision, path },
   statuses: { 65: 'VALUE is not valid JSON', ...writing.statuses },
@@ -61,6 +67,7 @@ Running applications that watch the value receive the update. VALUE must be JSON
     return { place, value: parseJson(json, source, exitStatus.badData), options };
   },
   async run(conclave, { place, value, options }, { print }) {
+    await warnIfSetting(conclave, place, 'set --path KEY VALUE');
     print({ revision: await conclave.config(place).set(value, condition(options['if-revision'])) });
   },
 });
@@ -73,6 +80,7 @@ const remove = command({
   options: { 'if-revision': ifRevision, path },
   ...writing,
   async run(conclave, { operands: [place], options }) {
+    await warnIfSetting(conclave, place, 'delete --path KEY');
     await warnIfUnknown(conclave, { kind: 'config', place });
     await conclave.config(place).clear(condition(options['if-revision']));
   },
@@ -88,6 +96,7 @@ Runs until SIGINT or SIGTERM. Stored values that are not valid JSON are reported
   options: { path },
   async run(conclave, { operands: [place] }, { isJson, signals }) {
     const value = conclave.config(place);
+    await warnIfSetting(conclave, place, 'watch --path KEY');
     await signals.untilStopped(async (signal) => {
       const reporting = (async () => {
         for await (const problem of value.errors({ signal })) warn(problem);

@@ -1,3 +1,4 @@
+import { shellWord } from '../../base/format.js';
 import { configKey, folderPrefix, gateKey, waitQueuePrefix } from '../../base/keys.js';
 import { type Conclave, type KeyRange, type NameOrPath, prefix, range } from '../../index.js';
 import { QueueLayout } from '../../queue/model/keys.js';
@@ -28,6 +29,26 @@ interface Lookup {
 export async function warnIfUnknown(conclave: Conclave, resource: Resource): Promise<void> {
   const text = await describeIfUnknown(conclave, resource);
   if (text !== undefined) warn(text);
+}
+
+/** Warns if a config name may be meant for a settings tree, and never rejects. `usage` has `KEY` for the key. */
+export async function warnIfSetting(conclave: Conclave, place: NameOrPath, usage: string): Promise<void> {
+  if (typeof place !== 'string') return;
+  const tree = await treeMeantBy(conclave, place).catch(() => undefined);
+  if (tree === undefined) return;
+  const key = `${configKey(conclave.namespace, tree)}/${place.slice(tree.length + 1) || 'SETTING'}`;
+  warn(
+    `this command uses config(${JSON.stringify(place)}), which is separate from settings(${JSON.stringify(tree)}). If you mean a setting, run: conclave config ${usage.replace('KEY', () => shellWord(key))}`,
+  );
+}
+
+/** Returns the longest existing tree that `name` starts with. A new name with a slash may mean an empty tree. */
+async function treeMeantBy(conclave: Conclave, name: string): Promise<string | undefined> {
+  const keyOf = (each: string): string => configKey(conclave.namespace, each);
+  const parents = [...name.matchAll(/(?<=.)\/(?=.)/g)].map(({ index }) => name.slice(0, index));
+  for (const tree of [name, ...parents.toReversed()])
+    if (!(await areEmpty(conclave, [prefix(`${keyOf(tree)}/`)]))) return tree;
+  return parents.length > 0 && (await areEmpty(conclave, [keyOf(name)])) ? parents[0] : undefined;
 }
 
 /** Like `notFoundFailure`, for a job or schedule. It also reports if the whole queue is unknown. */
