@@ -399,7 +399,7 @@ describe('contended extensions', () => {
     const { client, other, here, reservation } = await besideFastExtender(world, short);
     const extending = here.tryReserve({ ...short, fencingToken: reservation!.fencingToken });
     await world.advance(750); // the response to its second read is in flight
-    world.pause(client);
+    world.suspend(client);
     world.crash(other);
     await world.advance(3_000);
 
