@@ -48,6 +48,7 @@ const verifyOnly = Object.values(verify).flat();
 /** These call `selectVersions`: `.ci/run` runs them on the installed etcd, and `npm run verify` on the newer ones. */
 const multiVersion = clusterTests(
   'security/hand-over',
+  'security/rejected-certificates',
   'transport/memory/alarm-and-expiry',
   'transport/memory/differential',
   'cli/unconfirmed-release',

@@ -86,13 +86,21 @@ function toConnectError(error: unknown, where: string): unknown {
   const reason = error.cause instanceof TransportError ? error.cause.detail : error.message;
   const advice = hasConflictingClusters(error)
     ? ' Use the endpoints of a single cluster.'
-    : `${schemeAdvice(reason)} Is etcd running there?`;
+    : adviceFor(reason);
   const text = `cannot connect to ${where}: ${reason}.${advice}`;
   return new UnavailableError(text, { cause: error });
 }
 
-/** Returns a hint for errors that suggest a wrong address, such as when only one side uses TLS. */
-function schemeAdvice(reason: string): string {
+function adviceFor(reason: string): string {
+  if (reason.startsWith('failed to read the ')) return ''; // a `tls` or `password` function failed
+  // Over TLS 1.2, a missing client certificate and a lack of common ciphers cause the same alert.
+  if (/ alert (handshake failure|decode error|protocol version)/.test(reason))
+    return ' The server rejected the TLS handshake. Check which client certificate, TLS version and ciphers it requires.';
+  return `${setupHint(reason)} Is etcd running there?`;
+}
+
+/** Returns a hint for errors that suggest a wrong setup, such as when only one side uses TLS. */
+function setupHint(reason: string): string {
   if (
     reason.includes('before secure TLS connection was established') ||
     reason.includes('wrong version number')
@@ -100,6 +108,9 @@ function schemeAdvice(reason: string): string {
     return ' If the server does not use TLS, start the address with http://.';
   if (reason.includes('closed the connection before the HTTP/2 handshake'))
     return ' If the server uses TLS, start the address with https://.';
+  // etcd sends no alert for a revoked certificate, and Bun 1.3 reports no alerts at all.
+  if (reason.includes('after the TLS handshake'))
+    return ' Check that the client certificate is valid and not revoked.';
   if (reason.includes('connect ENOENT')) return ' The socket file does not exist.';
   return '';
 }

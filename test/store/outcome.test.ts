@@ -179,6 +179,8 @@ describe('a rejected certificate', () => {
     'No connection established. Last error: unable to verify the first certificate',
     "Hostname/IP does not match certificate's altnames: Host: localhost",
     'UNABLE_TO_GET_ISSUER_CERT_LOCALLY',
+    'SSL routines: tlsv1 alert unknown ca',
+    'error:10000418:SSL routines:OPENSSL_internal:TLSV1_ALERT_UNKNOWN_CA',
   ])('is an AuthError that names the option to check: %s', (detail) => {
     const error = new TransportError('unavailable', detail, { neverSent: true });
     expect(toConclaveError(error, 'get "a"', false)).toMatchObject({

@@ -169,7 +169,7 @@ export function toConclaveError(error: TransportError, what: string, isMutation:
 /** Returns whether either side rejected the other's certificate. */
 export function isUntrusted({ neverSent, detail }: Pick<TransportError, 'neverSent' | 'detail'>): boolean {
   if (!neverSent || detail.startsWith(fromProxy)) return false;
-  return /certificate|altname|self.signed|unable to verify|UNABLE_TO_/i.test(detail);
+  return /certificate|altname|self.signed|unable to verify|UNABLE_TO_|alert.{1,2}unknown.?ca/i.test(detail);
 }
 
 function unknownError(error: TransportError, what: string, reason: string): ConclaveError {

@@ -48,8 +48,8 @@ export class GrpcCall implements StreamReceiver {
         'content-type': contentType,
         te: 'trailers',
         'user-agent': userAgent,
-        token,
-        hasleader: requireLeader ? 'true' : undefined,
+        ...(token !== undefined && { token }),
+        ...(requireLeader && { hasleader: 'true' }),
         'x-envoy-max-retries': '0', // Envoy honors it only from addresses that it treats as internal
       },
       this,
