@@ -124,3 +124,31 @@ it('blames a client certificate only outside its validity', async () => {
   vi.setSystemTime(0);
   expect(await clientCertificateProblem(tls)).toContain('is not valid until');
 });
+
+it('reads PEM files that are indented or quoted', async () => {
+  await using certificates = await Certificates.create();
+  const { authority, client } = certificates;
+  await using cluster = await Cluster.start({ certificates, clientCertificates: true });
+  writeFileSync(`${authority.certFile}.pasted`, authority.cert.replaceAll(/^/gm, '  '));
+  writeFileSync(client.certFile, `"${client.cert.trim()}"`);
+  const files = ['--ca', `${authority.certFile}.pasted`, '--key', client.keyFile];
+  // `doctor` also uses the administration calls, which have their own connections.
+  const { stdout } = await conclave(['doctor', '--endpoints', cluster.endpoints.join(), ...files], {
+    CONCLAVE_CERT_FILE: client.certFile,
+  });
+  expect(stdout.match(/ certificates .* expires in /g)).toHaveLength(3);
+});
+
+it('does not print a key that was given instead of its path', async () => {
+  const key = '-----BEGIN PRIVATE KEY-----\nsecret\n-----END PRIVATE KEY-----\n';
+  const results = await Promise.all([
+    conclave(['ls', '--endpoints=memory:', `--key=${key}`]),
+    conclave(['ls', '--endpoints=memory:'], { CONCLAVE_KEY_FILE: btoa(key) }),
+  ]);
+  expect(results).toMatchObject(
+    ['--key', 'CONCLAVE_KEY_FILE'].map((source) => ({
+      status: 64,
+      stderr: `conclave: ${source} must be the path of a PEM file, not its contents\n`,
+    })),
+  );
+});

@@ -59,6 +59,9 @@ function tlsOf(values: Values, sourceOf: SourceOf): Pick<ConnectOptions, 'tls'> 
   const read = (name: 'ca' | 'cert' | 'key'): string | undefined => {
     const file = values[name];
     if (file === undefined) return undefined;
+    // The error for a missing file would print the value, which may be a private key.
+    if (/-----BEGIN |^LS0tLS1CRUdJT/.test(file))
+      throw usageError(`${sourceOf(name)} must be the path of a PEM file, not its contents`);
     const bytes = readBytes(file, sourceOf(name));
     const problem = binaryProblem(bytes, name === 'key' ? 'private key' : 'certificate');
     if (problem !== undefined) throw new Failure(exitStatus.badData, `${nameOf(name)} ${problem}`);

@@ -14,10 +14,19 @@ export function pemProblem(bytes: Uint8Array, kind: PemKind): string | undefined
   if (labels.length === 0) return binaryProblem(bytes, kind) ?? textProblem(text, kind);
   if (!labels.some((label) => labelsOfKind[kind].test(label)))
     return `is not a ${kind}: its PEM label is ${labels.join(', ')}`;
-  if (text.includes('-----\\n')) return 'contains literal \\n sequences: replace them with real line breaks';
+  if (/-----(\\r)?\\n/.test(text))
+    return 'contains literal \\n sequences: replace them with real line breaks';
   if (!text.includes('-----END')) return 'is truncated: it has no -----END line';
   if (!text.trim().includes('\n')) return 'has lost its line breaks: PEM cannot be written on one line';
   return undefined;
+}
+
+/**
+ * Removes indentation, blank lines and surrounding quotes, and separates blocks that share a line. OpenSSL
+ * silently skips an indented block. A block that is commented out stays so.
+ */
+export function tidyPem(text: string): string {
+  return text.replaceAll(/(-----END [A-Z0-9 ]+-----)(?=.)/g, '$1\n').replaceAll(/(?<=^|\n)[\s"'`]+/g, '');
 }
 
 /** Recognizes the binary formats, which start with an ASN.1 sequence. */
@@ -33,8 +42,7 @@ export function binaryProblem(bytes: Uint8Array, kind: PemKind): string | undefi
 }
 
 /** Explains why a key that looks like PEM could not be loaded. */
-export function keyProblem(bytes: Uint8Array): string | undefined {
-  const text = latin1(bytes);
+export function keyProblem(text: string): string | undefined {
   if (/BEGIN ENCRYPTED PRIVATE KEY|Proc-Type: 4,ENCRYPTED/.test(text))
     return 'is encrypted, and passphrases are not supported: decrypt it with openssl pkey -in FILE';
   if (text.includes('BEGIN OPENSSH')) return 'is an SSH key: use the key of the client certificate';

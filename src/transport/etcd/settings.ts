@@ -100,8 +100,8 @@ function checkHost(endpoint: string): void {
 
 function toTlsReader(tls: EtcdTransportOptions['tls'] = {}): TransportSettings['tls'] {
   if (typeof tls === 'function') return AsyncResource.bind(async () => checkedTls(await tls()));
-  const checked = checkedTls(tls);
-  return () => checked;
+  checkedTls(tls);
+  return () => checkedTls(tls); // the caller may have replaced a certificate in the object
 }
 
 function toLogin(

@@ -1,7 +1,8 @@
+import { X509Certificate } from 'node:crypto';
 import { createSecureContext } from 'node:tls';
 
 import { warnOnce } from '../../base/warnings.js';
-import { keyProblem, type PemKind, pemProblem } from './pem.js';
+import { keyProblem, type PemKind, pemProblem, tidyPem } from './pem.js';
 import { connectionErrorText } from './transport-error.js';
 
 /** TLS settings. Certificates and keys must be in PEM format, and the key must not be encrypted. */
@@ -29,27 +30,51 @@ type NameOf = (option: 'ca' | 'cert' | 'key') => string;
 
 /**
  * @param nameOf returns what to call an option in a message
+ * @returns the options with their PEM in a form that OpenSSL reads completely
  * @throws TypeError for an invalid certificate or key, or if only one of `cert` and `key` is set
  */
 export function checkedTls(tls: TlsOptions, nameOf: NameOf = (option) => `tls.${option}`): TlsOptions {
-  const { ca, cert, key } = tls;
+  const { ca, cert, key, serverName } = tls;
   for (const [name, value] of Object.entries(tls))
     if (value !== undefined && !knownOptions.includes(name))
       warnOnce(`connect: tls.${name} is ignored. The supported options are ${knownOptions.join(', ')}`);
   if ((cert === undefined) !== (key === undefined))
     throw new TypeError(`${nameOf('cert')} and ${nameOf('key')} must be specified together`);
-  // Node treats an invalid CA as an empty list, and then reports the server certificate as untrusted.
-  if (ca !== undefined) checkedPem(nameOf('ca'), ca, 'certificate');
-  if (cert !== undefined && key !== undefined)
-    checkIdentity(
-      checkedPem(nameOf('cert'), cert, 'certificate'),
-      checkedPem(nameOf('key'), key, 'private key'),
-      nameOf,
-    );
-  return tls;
+  const server = { serverName, ca: ca === undefined ? undefined : checkedAuthorities(nameOf('ca'), ca) };
+  if (cert === undefined || key === undefined) return server;
+  const client = {
+    cert: checkedPem(nameOf('cert'), cert, 'certificate'),
+    key: checkedPem(nameOf('key'), key, 'private key'),
+  };
+  checkIdentity(client.cert, client.key, nameOf);
+  return { ...server, ...client };
 }
 
-function checkedPem(name: string, value: string | Uint8Array, kind: PemKind): Buffer {
+/** Omits damaged certificates, because Node stops reading at the first one and then blames the server. */
+function checkedAuthorities(name: string, value: string | Uint8Array): string {
+  const blocks = checkedPem(name, value, 'certificate')
+    .split(/^(?=-----BEGIN )/m)
+    .filter((block) => /^-----BEGIN (X509 |TRUSTED )?CERTIFICATE-----/.test(block));
+  const readable = blocks.filter(isCertificate);
+  if (readable.length === 0)
+    throw new TypeError(`${name} has no readable certificate: copy it again from the original PEM file`);
+  for (const [index, block] of blocks.entries())
+    if (!readable.includes(block))
+      warnOnce(
+        `${name}: certificate ${index + 1} of ${blocks.length} is damaged and is ignored. Replace or remove it`,
+      );
+  return readable.join('');
+}
+
+function isCertificate(block: string): boolean {
+  try {
+    return new X509Certificate(block).raw.length > 0;
+  } catch {
+    return false;
+  }
+}
+
+function checkedPem(name: string, value: string | Uint8Array, kind: PemKind): string {
   if (typeof value !== 'string' && !ArrayBuffer.isView(value))
     throw new TypeError(
       `${name} must be a string or a Buffer in PEM format. Join several certificates into one`,
@@ -57,10 +82,10 @@ function checkedPem(name: string, value: string | Uint8Array, kind: PemKind): Bu
   const bytes = toBuffer(value);
   const problem = pemProblem(bytes, kind);
   if (problem !== undefined) throw new TypeError(`${name} ${problem}`);
-  return bytes;
+  return tidyPem(bytes.toString());
 }
 
-function checkIdentity(cert: Buffer, key: Buffer, nameOf: NameOf): void {
+function checkIdentity(cert: string, key: string, nameOf: NameOf): void {
   try {
     createSecureContext({ cert });
   } catch (cause) {

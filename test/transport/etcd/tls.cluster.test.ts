@@ -54,6 +54,44 @@ describe('with TLS', () => {
     expect(await client.call('get', get('k'))).toMatchObject({ count: 0 });
   });
 
+  it.each<[string, (pem: string) => string]>([
+    ['indented', (pem) => `\n${pem}`.replaceAll('\n', '\n    ')],
+    ['indented with tabs and CRLF', (pem) => `\t${pem.replaceAll('\n', '\r\n\t')}`],
+    ['indented with no-break spaces', (pem) => pem.replaceAll(/^/gm, '\u00a0')],
+    ['in double quotes', (pem) => `"${pem.trim()}"`],
+    ['in single quotes', (pem) => `'${pem}'`],
+    ['double-spaced', (pem) => pem.replaceAll('\n', '\n\n')],
+    ['with CRLF and a byte order mark', (pem) => `\ufeff${pem.replaceAll('\n', '\r\n')}`],
+    ['with comments', (pem) => `# the team's\nBag Attributes\n    localKeyID: 01\n${pem}# end`],
+    ['joined without a line break', (pem) => pem.trim() + theirs.authority.cert],
+    ['with the key and the certificate in one file', (pem) => ours.client.key + pem + ours.client.cert],
+  ])('PEM works %s', async (_, paste) => {
+    const tls = {
+      ca: paste(ours.authority.cert),
+      cert: paste(ours.client.cert),
+      key: paste(ours.client.key),
+    };
+    await using client = new Client(endpoint, { tls });
+    expect(await client.call('get', get('k'))).toMatchObject({ count: 0 });
+  });
+
+  it('a damaged certificate in a bundle causes one warning, and does not hide the later ones', async () => {
+    using emit = vi.spyOn(process, 'emitWarning').mockReturnValue();
+    const ca = `${theirs.authority.cert}${theirs.server.cert.slice(0, 200)}\n${ours.authority.cert}`;
+    await using client = new Client(endpoint, { tls: { ca, ...identity() } });
+    expect(await client.call('get', get('k'))).toMatchObject({ count: 0 });
+    expect(emit.mock.calls.map(([message]) => message)).toEqual([
+      'tls.ca: certificate 2 of 3 is damaged and is ignored. Replace or remove it',
+    ]);
+  });
+
+  it('a new connection uses a certificate that was replaced in the options object', async () => {
+    const tls = { ca: theirs.authority.cert, ...identity() };
+    await using client = new Client(endpoint, { tls });
+    tls.ca = ours.authority.cert;
+    expect(await client.call('get', get('k'))).toMatchObject({ count: 0 });
+  });
+
   it('an environment variable can specify the CAs, and requests use the https scheme', async () => {
     const received: unknown[] = [];
     const { cert, key } = ours.server;

@@ -50,17 +50,18 @@ it.each<[string, object, readonly string[]]>([
   ['a truncated file', { ca: cert.slice(0, 200) }, ['tls.ca', 'truncated']],
   ['a damaged certificate', { cert: withoutSecondLine(cert), key }, ['tls.cert']],
   ['a damaged key', { cert, key: withoutSecondLine(key) }, ['tls.key']],
+  ['literal \\n', { ca: JSON.stringify(cert) }, ['tls.ca', 'literal']],
+  ['literal \\r\\n', { cert, key: key.replaceAll('\n', '\\r\\n') }, ['tls.key', 'literal']],
+  ['a damaged CA', { ca: withoutSecondLine(cert) }, ['tls.ca has no readable certificate']],
+  ['a CA that is commented out', { ca: `# ${cert}` }, ['tls.ca has no readable certificate']],
   ['an array', { ca: [cert] }, ['tls.ca', 'string']],
 ])('the error for %s names the option and the cause', (_what, tls, parts) => {
   expect(() => checkedTls(tls)).toThrow(mentioning(...parts));
 });
 
-it.each<[string, TlsOptions]>([
-  ['a bundle with comments', { ca: `# first\n${certificates.authority.cert}# second\n${cert}` }],
-  ['Windows line endings and a byte order mark', { ca: `\ufeff${cert.replaceAll('\n', '\r\n')}` }],
-  ['the key and the certificate in one file', { ca: key + cert, cert: key + cert, key: cert + key }],
-])('accepts %s', (_what, tls) => {
-  expect(checkedTls(tls)).toBe(tls);
+it('does not trust a certificate that is commented out', () => {
+  const { authority } = certificates;
+  expect(checkedTls({ ca: `#${cert}${authority.cert}` }).ca).toBe(authority.cert);
 });
 
 it('warns about an option that it ignores', () => {
