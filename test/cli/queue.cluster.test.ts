@@ -223,6 +223,18 @@ describe('conclave queue work', () => {
     expect((await worker.ended).status).toBe(0);
   });
 
+  it.each([false, true])('reports the timeout of a job once (canceled before: %s)', async (isCanceled) => {
+    await queue.enqueue('x', { id: 'one', attempts: 1, timeoutMs: 1_000 });
+    await using worker = work('--until-empty', '--', 'sh', '-c', 'trap "" TERM; echo began; exec sleep 1000');
+    await Promise.race([worker.printed('began'), worker.ended]);
+    if (isCanceled) await queue.cancel('one');
+    const { status, stderr } = await worker.ended;
+    expect(stderr.replace(/^.*: cancelled: sending SIGTERM to sh\n/, '')).toBe(
+      'conclave: job "one" did not finish within its timeoutMs of 1000; sending SIGKILL to sh\n',
+    );
+    expect(status).toBe(0);
+  });
+
   it('kills the command of a lost job and keeps working', async () => {
     await queue.enqueue('x', { id: 'one', backoff: { minMs: 1 } });
     const script = '[ $CONCLAVE_JOB_ATTEMPT = 1 ] || exit 0; echo began; exec sleep 1000';

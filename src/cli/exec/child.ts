@@ -42,7 +42,7 @@ export interface ChildOptions {
  * @throws Failure if the command cannot be started
  */
 export async function runChild(
-  hold: Hold,
+  hold: Hold & { readonly timeoutError?: Error | undefined },
   { command, signals, noun, ttlMs, input, env, stop: stopSignal }: ChildOptions,
 ): Promise<number> {
   hold.assertHeld();
@@ -74,7 +74,7 @@ export async function runChild(
     }
     const graceMs = isKnownGone(reason) ? 0 : Math.max(ttlMs / 5, 500);
     const how = graceMs > 0 ? `SIGTERM (then SIGKILL in ${graceMs} ms)` : 'SIGKILL';
-    warn(`lost the ${noun}; sending ${how} to ${program}`);
+    warn(`${hold.timeoutError?.message ?? `lost the ${noun}`}; sending ${how} to ${program}`);
     if (wasForceReleased(reason)) processes.killAfterTakeover();
     else killer = stop(processes, graceMs);
   };

@@ -207,6 +207,7 @@ class Work {
   }
 
   async #settle(delivery: Delivery, status: number): Promise<void> {
+    if (delivery.timeoutError) return; // the timeout has settled the job, and `runChild` has reported it
     const isShuttingDown = this.#draining.signal.aborted && !delivery.isCancelled;
     if (status === exitStatus.ok) await delivery.ack();
     else if (status === exitStatus.badData) await delivery.fail(describeExit(status));
