@@ -98,6 +98,31 @@ it('kills the command itself if taskkill fails, and warns once', async () => {
   expect(stderr).toHaveBeenCalledExactlyOnceWith(expect.stringContaining('Access is denied'));
 });
 
+const missed = (pid: number, parent: number): string =>
+  `FEHLER: Der Prozess mit PID ${pid} (untergeordnetem Prozess von PID ${parent}) konnte nicht beendet werden.`;
+
+it.each<[string, number | null, string, Record<number, string>, boolean]>([
+  ['the command exited first', 128, 'ERROR: The process "42" not found.', {}, false],
+  ['a shell exited with its child', 255, missed(42, process.pid), {}, false],
+  ['a subprocess exited first', 128, missed(44, 42), {}, false],
+  ['a subprocess survived', 255, missed(44, 42), { 44: 'running' }, true],
+  ['an elevated subprocess survived', 128, missed(44, 42), { 44: 'EPERM' }, true],
+  ['the command survived', 128, missed(48, 44), { 42: 'running' }, true],
+  ['it names no process', 128, 'ERROR: Not found', {}, true],
+  ['it timed out', null, missed(44, 42), {}, true],
+])('warns only about possible survivors if taskkill fails: %s', async (_, code, stderr, states, warns) => {
+  simulateWindows();
+  taskkillError = Object.assign(new Error(stderr), { code, stderr });
+  vi.spyOn(process, 'kill').mockImplementation((pid) => {
+    if (pid === process.pid || states[pid] === 'running') return true;
+    throw Object.assign(new Error('kill'), { code: states[pid] ?? 'ESRCH' });
+  });
+  const warn = vi.fn();
+  await killWindowsTree(Object.assign(spawn('cmd'), { spawnfile: 'cmd' }), warn);
+  const warning = `subprocesses of cmd may still be running, so check for them and stop them. ${stderr}`;
+  expect(warn.mock.calls).toEqual(warns ? [[warning]] : []);
+});
+
 it('does not kill the pid of a child that has exited', async () => {
   await killWindowsTree(Object.assign(spawn('cmd'), { exitCode: 0 }), () => {});
   expect(execFile).not.toHaveBeenCalled();

@@ -12,7 +12,10 @@ const tree = [];
 for (const [, parent, pid] of readFileSync(file, 'utf16le').matchAll(/^(\d+) +(\d+)/gm))
   if (pid === root || (flags.includes('/t') && tree.includes(parent))) tree.unshift(pid);
 
-if (tree.length === 0) throw new Error(`process ${root} was not found`);
+if (tree.length === 0) {
+  console.error(`ERROR: The process "${root}" not found.`);
+  process.exitCode = 128;
+}
 for (const pid of tree) {
   try {
     process.kill(Number(pid));
