@@ -1,5 +1,6 @@
 // Runs the last commit on Node for Windows, from a clone like those that Git for Windows makes.
 import { spawn } from 'node:child_process';
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 import { root, run } from '../project/program.js';
@@ -40,15 +41,23 @@ it('prompts for a password on a console, and then lets Ctrl-C stop the command',
   const command = `node -e "console.log(6 * 7 + 'nd'); setTimeout(() => {}, 100_000)"`;
   const conclave = `wine node dist/cli/main.js lock x --username root --endpoints ${cluster.endpoints[0]} -- ${command}`;
   // Wine turns a pseudo-terminal into a console.
-  const terminal = spawn('script', ['-qec', `stty cols 200 rows 50; exec ${conclave}`, '/dev/null'], {
-    cwd: clone,
-    env: wine.env,
-  });
+  const terminal = spawn(
+    'script',
+    ['-qec', `stty cols 200 rows 50; tty >../tty; exec ${conclave}`, '/dev/null'],
+    {
+      cwd: clone,
+      env: wine.env,
+    },
+  );
   onTestFinished(() => void terminal.kill());
   let shown = '';
   terminal.stdout.on('data', (text) => (shown += String(text)));
 
   await expect.poll(() => shown).toContain('root:');
+  // Wine turns off the pseudo-terminal's own echo on a thread that starts only after the first read, regardless of
+  // the console's mode. From then on, that mode decides whether input is echoed, as on Windows.
+  const device = readFileSync(join(clone, '../tty'), 'utf8').trim();
+  await expect.poll(() => run('stty', ['-F', device, '-a'], { cwd: clone })).toMatch(/-echo\s/);
   terminal.stdin.write('secret\r');
   await expect.poll(() => shown).toContain('42nd');
   expect(shown).not.toContain('secret');
