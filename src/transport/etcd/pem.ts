@@ -14,8 +14,7 @@ export function pemProblem(bytes: Uint8Array, kind: PemKind): string | undefined
   if (labels.length === 0) return binaryProblem(bytes, kind) ?? textProblem(text, kind);
   if (!labels.some((label) => labelsOfKind[kind].test(label)))
     return `is not a ${kind}: its PEM label is ${labels.join(', ')}`;
-  if (/-----(\\r)?\\n/.test(text))
-    return 'contains literal \\n sequences: replace them with real line breaks';
+  if (text.includes('-----\\n')) return 'contains literal \\n sequences: replace them with real line breaks';
   if (!text.includes('-----END')) return 'is truncated: it has no -----END line';
   if (!text.trim().includes('\n')) return 'has lost its line breaks: PEM cannot be written on one line';
   return undefined;

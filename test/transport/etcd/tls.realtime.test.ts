@@ -51,7 +51,7 @@ it.each<[string, object, readonly string[]]>([
   ['a damaged certificate', { cert: withoutSecondLine(cert), key }, ['tls.cert']],
   ['a damaged key', { cert, key: withoutSecondLine(key) }, ['tls.key']],
   ['literal \\n', { ca: JSON.stringify(cert) }, ['tls.ca', 'literal']],
-  ['literal \\r\\n', { cert, key: key.replaceAll('\n', '\\r\\n') }, ['tls.key', 'literal']],
+  ['literal \\r\\n', { cert, key: key.replaceAll('\n', '\\r\\n') }, ['tls.key', 'line breaks']],
   ['a damaged CA', { ca: withoutSecondLine(cert) }, ['tls.ca has no readable certificate']],
   ['a CA that is commented out', { ca: `# ${cert}` }, ['tls.ca has no readable certificate']],
   ['an array', { ca: [cert] }, ['tls.ca', 'string']],
