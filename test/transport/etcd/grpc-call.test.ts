@@ -1,0 +1,13 @@
+import { expect, it, vi } from 'vitest';
+import { GrpcCall, type GrpcCallOptions } from '../../../src/transport/etcd/grpc-call.js';
+import type { Http2Connection } from '../../../src/transport/etcd/http2.js';
+
+it('passes no undefined header, which Bun 1.3 rejects', () => {
+  const open = vi.fn<Http2Connection['open']>();
+  const options = { path: '/etcdserverpb.KV/Range', userAgent: 'test', requireLeader: false };
+  new GrpcCall({ open, finish: vi.fn(), destroy: vi.fn() }, options as GrpcCallOptions, {
+    message: vi.fn(),
+    ended: vi.fn(),
+  }).headers({ ':status': 200, 'content-type': 'application/grpc' });
+  expect(Object.values(open.mock.calls[0]![0])).not.toContain(undefined);
+});
