@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { promisify } from 'node:util';
 
+import { pathOf } from '../../../scripts/etcd-versions.js';
 import type { Certificates } from './certificates.js';
 import { type EtcdVersion, programOf } from './etcd-version.js';
 import { Member } from './member.js';
@@ -200,6 +201,25 @@ export class Cluster implements AsyncDisposable {
     await Promise.all(this.#members.map((member) => member.kill()));
     for (const member of this.#members) member.start();
     await this.healthy();
+  }
+
+  /**
+   * Kills all members, replaces their data with a snapshot, and restarts them on the same ports. Resolves when they are
+   * serving.
+   *
+   * @param flags additional flags for `snapshot restore`
+   */
+  async restore(snapshot: string, flags: readonly string[] = []): Promise<void> {
+    const { version = 'installed' } = this.#options;
+    const program = version === 'installed' ? 'etcdctl' : pathOf(version, 'etcdutl');
+    await Promise.all(this.#members.map((member) => member.kill()));
+    for (const { directory, identity } of this.#members) {
+      rmSync(directory, { recursive: true });
+      await run(program, ['snapshot', 'restore', snapshot, ...identity, ...flags], {
+        env: { ...process.env, ETCDCTL_API: '3' },
+      });
+    }
+    await this.restartAll();
   }
 
   /** Waits until all running members agree on a leader, and returns its index. */

@@ -39,6 +39,13 @@ export class Member {
     return this.#fatalLines;
   }
 
+  /** The flags that `snapshot restore` needs to re-create this member. */
+  get identity(): string[] {
+    return this.#args.filter((flag) =>
+      /^--(data-dir|name|initial-cluster|initial-advertise-peer-urls)=/.test(flag),
+    );
+  }
+
   get running(): boolean {
     return this.#process !== undefined;
   }
