@@ -840,8 +840,8 @@ export class Queue<T = unknown, Result = unknown> {
    * const outcome = await queue.waitFor('welcome-ada', { timeoutMs: 30_000 });
    * if (outcome.state === 'completed') console.log(outcome.result);
    * @typeParam Expected the type of the result, for a queue that does not declare it
-   * @throws NotFoundError if the job was never enqueued or its outcome has expired (`keepMs`, `keepDeadMs`), or
-   *   if it finished while etcd could not be watched and its outcome was not retained
+   * @throws NotFoundError if the job was never enqueued or its outcome has expired (`keepMs`, `keepDeadMs`), if
+   *   it finished while etcd could not be watched and its outcome was not retained, or if a snapshot restore erased it
    * @throws WaitTimeoutError, the signal's reason, ClosedError, AuthError
    */
   async waitFor<Expected extends Json<Expected>>(

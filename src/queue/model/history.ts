@@ -1,6 +1,7 @@
+import type { Bytes } from '../../base/bytes.js';
 import { isConclaveError } from '../../base/errors.js';
 import { get, type GetOp } from '../../store/model/operations.js';
-import type { GetResult } from '../../store/model/results.js';
+import type { GetResult, KeyValue } from '../../store/model/results.js';
 import { bisectDeletion, type RevisionRange } from '../../store/read/bisect-deletion.js';
 import { readTogether } from '../../store/read/read-together.js';
 import { isUnreachable, retry } from '../../store/request/retry.js';
@@ -42,17 +43,19 @@ export async function finishedWithin(
  * Returns how a job finished, given the revision at which its body was deleted. If no outcome was stored, the
  * previous revision decides: the job completed if it was running and not marked as canceled.
  *
- * @returns undefined if the history is compacted, or if another application deleted the body of a running job
+ * @returns with the create revision of that body. Undefined if the history is compacted, if a restore has undone the
+ *   deletion, or if another application deleted the body of a running job.
  */
 export async function finishedAt(
   context: QueueContext,
   id: string,
   revision: bigint,
   signal: AbortSignal,
-): Promise<FinishedLocation | undefined> {
+): Promise<(FinishedLocation & { readonly createRevision: bigint }) | undefined> {
   const { layout } = context;
   const before = revision - 1n;
   const reads = [
+    ...deletionReads(layout.job(id), revision),
     get(layout.result(id), { revision }),
     get(layout.deadOf(id), { revision }),
     get(layout.heldOf(id), { revision }),
@@ -61,13 +64,24 @@ export async function finishedAt(
     get(layout.cancelOf(id), { revision: before, keysOnly: true }),
   ];
   const past = await readHistory(context, reads, signal);
-  if (!past) return undefined;
-  const [result, dead, held, stillActive, wasActive, wasCancelled] = past.map(({ kvs }) => kvs[0]);
-  const nextRun = nextRunIn(held);
-  if (result) return { ...outcomeAt(result), nextRun };
-  if (dead) return { ...deadAt(dead), nextRun };
+  const body = past && deletedIn(past);
+  if (!body) return undefined;
+  const [result, dead, held, stillActive, wasActive, wasCancelled] = past.slice(2).map(({ kvs }) => kvs[0]);
+  const run = { nextRun: nextRunIn(held), createRevision: body.createRevision };
+  if (result) return { ...outcomeAt(result), ...run };
+  if (dead) return { ...deadAt(dead), ...run };
   if (stillActive) return undefined;
-  return { id, state: wasActive && !wasCancelled ? 'completed' : 'cancelled', nextRun };
+  return { id, state: wasActive && !wasCancelled ? 'completed' : 'cancelled', ...run };
+}
+
+/** Returns the two reads that prove a deletion. A missing key proves nothing, because a restore erases keys too. */
+export function deletionReads(key: Bytes, revision: bigint): readonly GetOp[] {
+  return [revision - 1n, revision].map((at) => get(key, { revision: at, keysOnly: true }));
+}
+
+/** Returns the key that was deleted, if one was. @param results starts with the responses to `deletionReads` */
+export function deletedIn([before, after]: readonly GetResult[]): KeyValue | undefined {
+  return after?.count === 0 ? before?.kvs[0] : undefined;
 }
 
 /**
@@ -81,10 +95,13 @@ export async function readHistory<const Ops extends readonly GetOp[]>(
   signal: AbortSignal,
 ): Promise<{ readonly [I in keyof Ops]: GetResult } | undefined> {
   const { runtime, store } = client;
-  const { generation } = store;
-  // Another endpoint may not have this revision yet.
-  const isLagging = (error: unknown): boolean =>
-    isConclaveError(error, 'FUTURE_REVISION') && store.generation === generation;
+  const { highWater } = store.context;
+  // Another endpoint may not have this revision yet. A restore, before or during this call, lowers the known revision.
+  const isLagging = (error: unknown): boolean => {
+    if (!isConclaveError(error, 'FUTURE_REVISION')) return false;
+    highWater.onStaleResponse(); // this client may send no other request that would detect the restore
+    return reads.every(({ revision }) => revision <= highWater.latest.revision);
+  };
   try {
     const { results } = await retry(runtime, () => readTogether(store, reads, { signal }), {
       signal,

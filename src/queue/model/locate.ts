@@ -82,6 +82,8 @@ export async function locate(
 export interface FinishedLookup extends AtRevision<FinishedLocation | AbsentLocation> {
   /** The key of the body, without its value, if the job is unfinished. Only `location.nextRun` applies then. */
   readonly body: KeyValue | undefined;
+  /** The revision at which the body was created, or else the outcome was written. It is 0 if there is neither. */
+  readonly since: bigint;
 }
 
 /** Finds out whether a job has finished, and how, in one read that does not transfer its body. */
@@ -92,7 +94,9 @@ export async function locateFinished(
 ): Promise<FinishedLookup> {
   const reads = [get(layout.job(id), { keysOnly: true }), ...finishedReads(layout, id)];
   const { revision, results } = await readTogether(client.store, reads, { signal });
-  return { revision, body: results[0]?.kvs[0], location: finishedIn(id, results.slice(1)) };
+  const [body, , dead, result, cancelled] = results.map(({ kvs }) => kvs[0]);
+  const since = body?.createRevision ?? (dead ?? result ?? cancelled)?.modRevision ?? 0n;
+  return { revision, body, since, location: finishedIn(id, results.slice(1)) };
 }
 
 function finishedReads(layout: QueueLayout, id: string): readonly GetOp[] {

@@ -7,12 +7,13 @@ import type { KeyValue } from '../../store/model/results.js';
 import { mirror } from '../../store/read/mirror.js';
 import { isUnavailable, retry } from '../../store/request/retry.js';
 import type { QueueContext } from '../model/context.js';
-import { deletionOf, finishedAt, readHistory } from '../model/history.js';
+import { deletedIn, deletionOf, deletionReads, finishedAt, readHistory } from '../model/history.js';
 import { type FinishedLookup, locateFinished } from '../model/locate.js';
 import { type JobEnd, jobEndOf } from './job-info.js';
 
 /** A key that existed at a revision. */
 interface Seen {
+  readonly key: string;
   readonly revision: bigint;
   readonly kv: Pick<KeyValue, 'createRevision' | 'modRevision'>;
 }
@@ -29,25 +30,48 @@ export async function waitFor(context: QueueContext, id: string, options: WaitOp
     const { signal } = wait;
     let found = await find(context, id, wait);
     const { nextRun } = found.location;
-    if (!found.body && !nextRun && found.location.state === 'absent')
-      throw new NotFoundError(
-        `${title}: there is no such job, or its outcome was not retained. Jobs enqueued with an id are retained for keepMs, and dead letters for keepDeadMs.`,
-      );
     wait.setReason('the job has not finished');
     if (wait.immediate && (found.body ?? nextRun)) throw wait.timeout();
-    if (nextRun) found = await waitForNextRun(context, id, { revision: found.revision, kv: nextRun }, wait);
+    const { generation } = client.store;
+    const unknownOutcome = async (awaited: Seen): Promise<Error> =>
+      new NotFoundError(
+        client.store.generation !== generation || (await isErased(context, awaited, signal))
+          ? `${title}: etcd was restored from a snapshot or re-created during the wait, so the job's outcome is unknown. ` +
+              'Enqueue the job again if it still has to run.'
+          : `${title}: the job is gone, and its outcome is unknown. Either etcd was restored from a snapshot that lacks ` +
+              'the job, or the job finished while etcd could not be watched and its outcome was not retained. To retain ' +
+              'outcomes, give jobs an id, and set keepMs longer than the longest etcd outage you expect.',
+      );
+    if (nextRun) {
+      const pending = { key: layout.heldOf(id), revision: found.revision, kv: nextRun };
+      const next = await waitForNextRun(context, id, pending, wait);
+      if (!next) throw await unknownOutcome(pending);
+      found = next;
+    }
     while (found.body) {
-      const deletedAt = await waitForDeletion(context, key, { ...found, kv: found.body }, signal);
-      const finished = await finishedAt(context, id, deletedAt, signal);
-      if (finished) return jobEndOf(finished);
-      found = await find(context, id, wait); // the history is compacted, but the outcome may be retained
+      const run = { key, revision: found.revision, kv: found.body };
+      const finished = await finishedAt(context, id, await waitForDeletion(context, run, signal), signal);
+      if (finished?.createRevision === run.kv.createRevision) return jobEndOf(finished);
+      found = await find(context, id, wait); // the history is gone, but the outcome may be retained
+      // A restore can bring back an earlier run with this id, or its outcome.
+      const since = [found.since, finished?.createRevision ?? found.since];
+      if (since.some((revision) => revision < run.kv.createRevision)) throw await unknownOutcome(run);
     }
     if (found.location.state !== 'absent') return jobEndOf(found.location);
     throw new NotFoundError(
-      `${title}: the job finished while etcd could not be watched, and its outcome was not retained. ` +
-        'Give jobs an id, and set keepMs longer than the longest etcd outage you expect.',
+      `${title}: there is no such job, or its outcome was not retained. Jobs enqueued with an id are retained for keepMs, and dead letters for keepDeadMs.`,
     );
   });
+}
+
+/** Checks whether etcd's history contradicts what was read earlier, which only a restore can cause. */
+async function isErased(
+  context: QueueContext,
+  { key, revision, kv }: Seen,
+  signal: AbortSignal,
+): Promise<boolean> {
+  const past = await readHistory(context, [get(key, { revision, keysOnly: true })], signal);
+  return past !== undefined && past[0].kvs[0]?.createRevision !== kv.createRevision;
 }
 
 function find(context: QueueContext, id: string, { signal, immediate }: Wait): Promise<FinishedLookup> {
@@ -60,35 +84,40 @@ function find(context: QueueContext, id: string, { signal, immediate }: Wait): P
 /**
  * Waits until a pending next run is enqueued or dropped. It was enqueued, or superseded by a later value, if
  * the transaction that deleted its key also wrote the job's body.
+ *
+ * @returns undefined if it is unknown what became of the run
  */
 async function waitForNextRun(
   context: QueueContext,
   id: string,
   seen: Seen,
   wait: Wait,
-): Promise<FinishedLookup> {
-  const { layout } = context;
-  const revision = await waitForDeletion(context, layout.heldOf(id), seen, wait.signal);
-  // The previous revision is read too: if it is compacted, the deletion may have been earlier.
-  const reads = [revision, revision - 1n].map((at) => get(layout.job(id), { revision: at, keysOnly: true }));
+): Promise<FinishedLookup | undefined> {
+  const { createRevision } = seen.kv;
+  const revision = await waitForDeletion(context, seen, wait.signal);
+  const reads = [
+    ...deletionReads(seen.key, revision),
+    get(context.layout.job(id), { revision, keysOnly: true }),
+  ];
   const past = await readHistory(context, reads, wait.signal);
-  const absent = { id, state: 'absent' } as const;
-  if (past) {
-    const body = past[0]?.kvs[0];
-    if (body?.modRevision === revision) return { revision, body, location: absent };
-    return { revision, body: undefined, location: { id, state: 'cancelled' } };
+  if (past && deletedIn(past)?.createRevision === createRevision) {
+    const body = past[2]?.kvs[0];
+    const deletion = { revision, since: revision };
+    if (body?.modRevision === revision) return { ...deletion, body, location: { id, state: 'absent' } };
+    return { ...deletion, body: undefined, location: { id, state: 'cancelled' } };
   }
-  // Without the history, a retained outcome could belong to the earlier run. Only a newer job is conclusive.
   const found = await find(context, id, wait);
-  const isNewer = found.body !== undefined && found.body.createRevision > seen.revision;
-  return isNewer ? found : { revision, body: undefined, location: absent };
+  const kv = found.location.nextRun; // it is the same run if a restore has undone the deletion
+  if (kv?.createRevision === createRevision)
+    return waitForNextRun(context, id, { ...seen, revision: found.revision, kv }, wait);
+  // Without the history, a retained outcome could belong to the earlier run. Only a newer job is conclusive.
+  return found.body && found.since > seen.revision ? found : undefined;
 }
 
 /** Returns the revision at which a key is deleted, even if it is created again before the watch notices. */
 async function waitForDeletion(
   context: QueueContext,
-  key: string,
-  { revision: start, kv: { createRevision, modRevision } }: Seen,
+  { key, revision: start, kv: { createRevision, modRevision } }: Seen,
   signal: AbortSignal,
 ): Promise<bigint> {
   const kv = {

@@ -5,7 +5,7 @@ import type { KeyValue } from '../../store/model/results.js';
 import { mirrorChanges } from '../../store/read/mirror.js';
 import { isUnreachable, retry } from '../../store/request/retry.js';
 import type { QueueContext } from '../model/context.js';
-import { finishedAt, readHistory } from '../model/history.js';
+import { deletedIn, deletionReads, finishedAt, readHistory } from '../model/history.js';
 import type { QueueLayout } from '../model/keys.js';
 import { type AtRevision, locate } from '../model/locate.js';
 import {
@@ -80,7 +80,7 @@ async function* eventsAfter(
     if (isRestored()) return 'missed';
     const movedAt = yield* progressUntilDeleted(context, { location, revision, kv }, signal);
     if (movedAt === undefined || isRestored()) return 'missed';
-    const next = await locateAfterMove(context, location, movedAt, signal);
+    const next = await locateAfterMove(context, location, { key: kv.key, revision: movedAt }, signal);
     if (!next) return 'missed';
     const event = eventBetween(location, next, movedAt);
     if (event) yield serializable(event);
@@ -130,27 +130,28 @@ async function* progressUntilDeleted(
  * Finds a job at the revision at which it left `from`. If `from` is finished, its pending
  * next run moved, and only then is the body transferred. Costs one read if the job is running, and otherwise two.
  *
- * @returns undefined if the history is compacted, if the job made another move first, or if another
- *   application changed its keys
+ * @returns undefined if the history is compacted, if a restore has undone the move, if the job made another move
+ *   first, or if another application changed its keys
  */
 async function locateAfterMove(
   context: QueueContext,
   from: JobLocation,
-  revision: bigint,
+  { key: watched, revision }: { readonly key: Uint8Array; readonly revision: bigint },
   signal: AbortSignal,
 ): Promise<WaitingLocation | RunningLocation | FinishedLocation | undefined> {
   const { layout } = context;
   const { id } = from;
   if (from.state === 'dead' && !(await isDeadAt(context, from, revision - 1n, signal))) return undefined;
   const reads = [
+    ...deletionReads(watched, revision),
     get(layout.job(id), { revision, keysOnly: isUnfinished(from) }),
     get(layout.placeOf(id), { revision }),
     get(layout.activeOf(id), { revision }),
     get(prefix(layout.claimsOf(id)), { revision }),
   ];
   const past = await readHistory(context, reads, signal);
-  if (!past) return undefined;
-  const [body, pointer, active, claim] = past.map(({ kvs }) => kvs[0]);
+  if (!past || !deletedIn(past)) return undefined;
+  const [body, pointer, active, claim] = past.slice(2).map(({ kvs }) => kvs[0]);
   if (!body)
     return isUnfinished(from) ? finishedAt(context, id, revision, signal) : { id, state: 'cancelled' };
   if (active) return runningAt(active, claim);
