@@ -1,4 +1,4 @@
-import { toText } from '../../base/bytes.js';
+import { equalBytes, toText } from '../../base/bytes.js';
 import { Cancellation, whenAborted } from '../../base/cancellation.js';
 import { weakMemo } from '../../base/collections.js';
 import type { Wait } from '../../base/wait.js';
@@ -117,7 +117,12 @@ export class QueueLimits {
     this.#generation = client.store.generation;
     this.#revision = revision;
     this.pause = pause;
-    if (key?.modRevision !== this.key?.modRevision) this.#apply(key);
+    // After a restore, the same revision can have other limits.
+    const isSame =
+      key && this.key
+        ? key.modRevision === this.key.modRevision && equalBytes(key.value, this.key.value)
+        : key === this.key;
+    if (!isSame) this.#apply(key);
     else if (isFirst || isPauseChanged) this.#notify();
     return pause;
   }

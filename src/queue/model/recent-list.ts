@@ -99,9 +99,11 @@ export class RecentList {
     return toText(key).slice(this.#prefix.length);
   }
 
-  /** Deletes a record and all older ones. @returns false if another process has moved the floor */
+  /** Deletes a record and all older ones. @returns false if another process has moved the floor, or the record is gone */
   trimAt(name: string, signal: AbortSignal): Promise<boolean> {
-    return this.#moveFloor(name, { if: [], then: [remove(this.from(name))] }, signal);
+    // If a restore has erased the record, the older ones may be all that are left.
+    const exists = compare.createRevision(this.#prefix + name, '>', 0n);
+    return this.#moveFloor(name, { if: [exists], then: [remove(this.from(name))] }, signal);
   }
 
   /** Moves the floor to a deleted record, unless an older one exists. */

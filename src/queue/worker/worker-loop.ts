@@ -751,7 +751,7 @@ export class Consumer {
 
   /** Backs off after a transient error. Any other error rejects all pending calls. */
   #onError(error: unknown, failures: number): State {
-    if (!isTransient(this.#context.client, error, 'COMPACTED')) {
+    if (!isTransient(this.#context.client, error, 'COMPACTED', 'FUTURE_REVISION')) {
       for (const call of this.#pending.all) this.#pending.reject(call, error);
       return searching;
     }
