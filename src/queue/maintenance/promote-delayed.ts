@@ -55,7 +55,7 @@ export function promoteDelayed(loop: TaskLoop): TaskPass {
       revision,
     ),
   );
-  return () => promotion.run();
+  return (isResync) => promotion.run(isResync ? 0 : Infinity);
 }
 
 /**
@@ -102,11 +102,12 @@ class DelayedPromotion {
     }
   }
 
-  async run(): Promise<void> {
+  /** @param from a due time from which to search, even if no job is expected there */
+  async run(from = Infinity): Promise<void> {
     const { client, layout, signal, dueBy } = this.#loop.context;
     await this.#correctSkew();
     const now = dueBy();
-    const start = this.#startOfSearch(now);
+    const start = Math.min(from, this.#startOfSearch(now));
     this.#from = now;
     const end = layout.delayedBefore(now + 1);
     const ahead = layout.delayedBefore(now + this.#aheadMs);

@@ -54,11 +54,15 @@ interface Mirror extends ResyncIntervals {
   readonly modRevisions: Map<string, bigint>;
   /** The revision at which the keys were last listed or verified. */
   verifiedAt: bigint;
+  /** A restore may have rolled keys back, so the next resync also verifies those from before `verifiedAt`. */
+  mayBeRolledBack?: boolean;
 }
 
 const retryBackoff: BackoffPolicy = { ...restartBackoff, minMs: 50 };
 /** The longest sleep, after which the wall clock is checked for a jump. */
 const maxSleepMs = 10_000;
+/** How soon a resync follows a reconnect. It is the interval of a queue in use, which then sends no further request. */
+const resyncAfterReconnectMs = 60_000;
 /** The number of consecutive conflicts that suggests that a watch has lost an event. */
 const conflictsUntilResync = 3;
 
@@ -216,6 +220,11 @@ export class TaskLoop {
           if (this.#watches.has(cancel)) onEvents(events, revision, revision >= createdAt);
         });
       },
+      // No event reports what an undetected restore has changed.
+      resumed: () => {
+        if (this.#mirror) this.#mirror.mayBeRolledBack = true;
+        this.resyncWithin(resyncAfterReconnectMs);
+      },
       ended: () => this.#end(),
     });
     const cancel = (): void => {
@@ -286,7 +295,9 @@ export class TaskLoop {
     const mirror = this.#mirror;
     if (!mirror) return true;
     const { client, signal } = this.context;
-    const options = { keysOnly: true, minModRevision: mirror.verifiedAt + 1n, limit: 1_000, signal };
+    const minModRevision = mirror.mayBeRolledBack ? 0n : mirror.verifiedAt + 1n;
+    mirror.mayBeRolledBack = false;
+    const options = { keysOnly: true, minModRevision, limit: 1_000, signal };
     const { header, kvs, count, more } = await client.store.get(prefix(mirror.prefix), options);
     await this.#reported;
     mirror.verifiedAt = header.revision;

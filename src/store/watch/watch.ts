@@ -15,6 +15,8 @@ export type WatchSpec = Omit<WatchRequest, 'kind' | 'watchId'>;
 export interface WatchListener {
   /** Called once. All events after `revision` (or from `startRevision` on) will be delivered. */
   created(revision: bigint): void;
+  /** Called when the watch continues on a new stream, perhaps after a restore that this client cannot detect. */
+  resumed?(revision: bigint): void;
   /** Called with all matching events of one revision. */
   events(revision: bigint, events: readonly StoreEvent[]): void;
   /**
@@ -76,7 +78,7 @@ export class Watch {
     this.rejections = 0;
     this.#createdAt = revision;
     if (this.#next === 0n) this.#next = revision + 1n;
-    if (this.#announced) return;
+    if (this.#announced) return this.#listener.resumed?.(revision);
     this.#announced = true;
     this.#listener.created(revision);
   }

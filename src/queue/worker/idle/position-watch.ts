@@ -162,6 +162,10 @@ export class PositionWatch implements Resyncable {
         if (isJobs) this.#report(key, revision);
         else this.#checkGap();
       },
+      // No event reports the jobs that an undetected restore has brought back, and later jobs would overtake them.
+      resumed: (revision) => {
+        if (isJobs) listener.created(revision);
+      },
       events: (revision, events) => {
         if (this.#wait) {
           this.#report(key, revision, events);
