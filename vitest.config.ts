@@ -30,7 +30,11 @@ const slow = [
 
 /** The tests that only `npm run verify` runs, by part. `.ci/run` runs all others. */
 const verify = {
-  'etcd-versions': clusterTests('store/{newer,configured}-etcd', 'operations/{upgrade,stopping-member}'),
+  'etcd-versions': clusterTests(
+    'store/{newer,configured}-etcd',
+    'operations/{upgrade,stopping-member}',
+    'queue/restore',
+  ),
   runtimes: clusterTests('project/runtimes/*', 'project/{bundlers,tsx,hot-reload,git-install,publishing}'),
   windows: clusterTests('windows/wine'),
   interop: clusterTests('**/go', 'dev-server/{clients,languages}'),
