@@ -370,11 +370,14 @@ describe('a search', () => {
     return search;
   }
 
-  it.each(restoreKinds)('that is in flight restarts at the restored floor (%s)', async (kind) => {
-    const search = await searchAhead();
-    restoreBefore(/floor/, kind);
-    expect((await soon(search.first(1, signal))).jobs.map(({ id }) => id)).toEqual(['x']);
-  });
+  it.each(restoreKinds)(
+    'that is in flight restarts at the restored floor (%s) #restored-floor',
+    async (kind) => {
+      const search = await searchAhead();
+      restoreBefore(/floor/, kind);
+      expect((await soon(search.first(1, signal))).jobs.map(({ id }) => id)).toEqual(['x']);
+    },
+  );
 
   it('is not misled by a late response from before the restore', async () => {
     const search = await searchAhead();

@@ -102,7 +102,7 @@ describe('a worker that has filled a group before', () => {
   it.each([
     ['a lower', 0],
     ['a higher', 2_000],
-  ])('keeps the order after etcd is restored to %s revision #restored-floor', async (_, bump) => {
+  ])('keeps the order after etcd is restored to %s revision', async (_, bump) => {
     const runtime = new ManualRuntime();
     const run = async (work: Promise<unknown>) => Promise.all([work, runtime.advance(60_000)]);
     const [old, restored] = [new Engine({ runtime }), new Engine({ runtime })];
