@@ -22,6 +22,8 @@ import { readTogether } from '../store/read/read-together.js';
 import { retry, whileUnavailable } from '../store/request/retry.js';
 import { type SharedWait, SharedWaits } from './shared-waits.js';
 
+const earlierReset = 'an earlier reset has not finished';
+
 export interface LatchOptions {
   /**
    * The number of arrivals that opens the latch. All clients must specify the same number, or they get a
@@ -115,15 +117,16 @@ export class CountDownLatch {
     const what = `${this.#waitQueue.title}: arrive`;
     const name = id === undefined ? this.#client.runtime.id().toString(16) : encodeName(id);
     const call = { key: this.#countKey, what, signal: signalOf(options, 'latch.arrive') };
-    return withBacklogTimeout(this.#client, call, (wait) =>
-      this.#client.callOrder.runShared(this.#countKey, wait.ended, () =>
+    return withBacklogTimeout(this.#client, call, (wait) => {
+      wait.setReason(earlierReset);
+      return this.#client.callOrder.runShared(this.#countKey, wait.ended, () =>
         generations(this.#client).use(
           `${this.#count} ${this.#countKey}`,
           () => ({ createRevision: 0n }),
           (generation) => this.#arrive(generation, name, wait),
         ),
-      ),
-    );
+      );
+    });
   }
 
   /**
@@ -157,8 +160,11 @@ export class CountDownLatch {
     const what = `${this.#waitQueue.title}: remaining`;
     const call = { key: this.#countKey, what, signal: signalOf(options, 'latch.remaining') };
     const arrivals = get(prefix(this.#waitQueue.keyOf('')), { countOnly: true });
-    const { responses } = await withBacklogTimeout(this.#client, call, async ({ signal }) => {
+    const { responses } = await withBacklogTimeout(this.#client, call, async (wait) => {
+      const { signal } = wait;
+      wait.setReason(earlierReset);
       await callOrder.afterExclusive(this.#countKey, signal);
+      wait.clearReason();
       return store.txn({ then: [get(this.#countKey), arrivals] }, { signal });
     });
     const [counted, arrived] = responses;
@@ -214,8 +220,9 @@ export class CountDownLatch {
 
   async #arrive(generation: Generation, name: string, wait: Wait): Promise<boolean> {
     const { runtime } = this.#client;
+    wait.clearReason();
     if (generation.createRevision === 0n) await this.#refresh(generation, 0n, wait);
-    while (true) {
+    for (; ; wait.conflicts++) {
       const turning = runtime.untilLoopTurns?.(); // thousands may arrive in one event loop turn
       if (turning) await wait.race(turning);
       const { createRevision } = generation;

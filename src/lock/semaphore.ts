@@ -189,8 +189,8 @@ export class Semaphore {
     checkIntegerRange(limit, 'limit');
     const what = `${this.#waitQueue.title}: resize`;
     const call = { key: this.#limitKey, what, signal: signalOf(options, 'semaphore.resize') };
-    return writeInOrder(this.#client, call, async ({ signal }) => {
-      while (!(await this.#tryResize(limit, signal)));
+    return writeInOrder(this.#client, call, async (wait) => {
+      while (!(await this.#tryResize(limit, wait.signal))) wait.conflicts++;
     });
   }
 

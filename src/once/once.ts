@@ -1,8 +1,9 @@
 import { isConclaveError } from '../base/errors.js';
 import { onceKey, onceLockName } from '../base/keys.js';
 import { checkDuration } from '../base/numbers.js';
-import { checkOptions, noResponse, type Wait, type WaitOptions } from '../base/wait.js';
+import { checkOptions, type Wait, type WaitOptions } from '../base/wait.js';
 import type { ClientContext } from '../core/context/client-context.js';
+import { observedReason } from '../core/context/observed-reason.js';
 import { perClient } from '../core/context/per-client.js';
 import { withWait } from '../core/context/with-wait.js';
 import { Acquirer } from '../core/hold/acquirer.js';
@@ -93,7 +94,7 @@ export class Once {
   async #get(call: Call): Promise<Result> {
     const { wait, resultKey } = call;
     wait.ended.throwIfAborted(); // the client may be closed
-    wait.setReason(noResponse);
+    wait.setReason(observedReason(this.#client));
     const { runtime } = this.#client;
     const calledAt = runtime.wallNow();
     const known = await resultKey.read(wait.ended);
@@ -135,7 +136,7 @@ export class Once {
     let reached = 0n;
     // The watch may lag, so only a read under the hold proves that the previous holder stored nothing.
     const precondition = async (): Promise<void> => {
-      wait.setReason(noResponse);
+      wait.setReason(observedReason(this.#client));
       const { kv, revision } = await resultKey.read(wait.ended);
       reached = revision;
       if (!kv) return;

@@ -55,6 +55,7 @@ import { Endpoints } from './request/endpoints.js';
 import { GroupCommit, type GroupCommitOptions } from './request/group-commit.js';
 import { HighWater } from './request/high-water.js';
 import { NestedPermissions } from './request/nested-permissions.js';
+import type { ResponseHistory } from './request/response-history.js';
 import { clockWithoutStalls } from './request/stall-timer.js';
 import type { Throttle } from './request/throttle.js';
 import { TxnLimit } from './request/txn-limit.js';
@@ -198,10 +199,9 @@ export class Store {
     return this.#caller.skipsStalls ? clockWithoutStalls(this.runtime) : this.runtime;
   }
 
-  /** Explains the timeout of a call whose requests have not failed yet. @internal */
-  get timeoutReason(): string {
-    const { lastFailure } = this.#caller;
-    return `etcd is not responding${lastFailure ? ` (${lastFailure})` : ''}`;
+  /** @internal */
+  get responses(): ResponseHistory {
+    return this.#caller.responses;
   }
 
   /** See `Transport.mayDuplicate`. @internal */

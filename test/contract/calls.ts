@@ -14,7 +14,8 @@ export type Bound =
   | 'session'
   | 'never';
 
-type Call = (id: number) => Promise<unknown>;
+/** @param limitMs replaces `timeoutMs` */
+type Call = (id: number, limitMs?: number) => Promise<unknown>;
 
 /** A method that is called many times concurrently. */
 export interface Method {
@@ -35,6 +36,17 @@ function method(
   return { name, bound, prepare: (client) => (id) => call(client, id) };
 }
 
+function timed(
+  name: string,
+  call: (client: Conclave, options: { timeoutMs: number }, id: number) => Promise<unknown>,
+): Method {
+  return {
+    name: `${name} with timeoutMs`,
+    bound: 'timeoutMs',
+    prepare: (client) => (id, limitMs) => call(client, { timeoutMs: limitMs ?? timeoutMs }, id),
+  };
+}
+
 function nonBlocking(
   name: string,
   call: (client: Conclave, id: number) => Promise<unknown>,
@@ -49,10 +61,7 @@ function blocking(
   bound: Bound,
   call: (client: Conclave, options: { timeoutMs?: number }, id: number) => Promise<unknown>,
 ): Method[] {
-  return [
-    method(`${name} with timeoutMs`, 'timeoutMs', (client, id) => call(client, { timeoutMs }, id)),
-    method(name, bound, (client, id) => call(client, {}, id)),
-  ];
+  return [timed(name, call), method(name, bound, (client, id) => call(client, {}, id))];
 }
 
 /** A method of an object that was obtained before the outage. */
@@ -196,7 +205,7 @@ export const methods: readonly Method[] = [
     c.cyclicBarrier('x', { parties: 10 }).wait(options),
   ),
   nonBlocking('latch: arrive', (c) => c.latch('x', { count: 2 }).arrive(), keysIn('latch/x/arrived/')),
-  method('latch: wait with timeoutMs', 'timeoutMs', (c) => c.latch('x', { count: 2 }).wait({ timeoutMs })),
+  timed('latch: wait', (c, options) => c.latch('x', { count: 2 }).wait(options)),
   ...blocking('once: once', 'never', (c, options) => c.once('x', nothing, options)),
   ...blocking('once: resetOnce', 'session', (c, options) => c.resetOnce('x', options)),
   ...blocking('group: join', 'session', async (c, options) => (await c.group('x').join('', options)).leave()),
@@ -214,11 +223,11 @@ export const methods: readonly Method[] = [
   nonBlocking('counter: compareAndSet', (c) => c.counter('x').compareAndSet(0n, 1n)),
   nonBlocking('ids: nextMany', (c) => c.ids('x').nextMany(2)),
   ...blocking('rateLimiter: take', 'never', (c, options) => c.rateLimiter('x', rate).take(options)),
-  method('queue: receive with timeoutMs', 'timeoutMs', (c) => c.queue('x').receive({ timeoutMs })),
+  timed('queue: receive', (c, options) => c.queue('x').receive(options)),
   nonBlocking('queue: receive with timeoutMs 0', (c) =>
     c.queue('x').receive({ timeoutMs: 0 }).catch(ignoreEmptyQueue),
   ),
-  method('queue: waitFor with timeoutMs', 'timeoutMs', (c) => c.queue('x').waitFor('a', { timeoutMs })),
+  timed('queue: waitFor', (c, options) => c.queue('x').waitFor('a', options)),
   nonBlocking('queue: get', (c) => c.queue('x').get('a')),
   nonBlocking('queue: inspect', (c) => c.queue('x').inspect()),
   nonBlocking('queue: jobs', (c) => c.queue('x').jobs()),
@@ -240,9 +249,7 @@ export const methods: readonly Method[] = [
   on('queue.work: ack', 'session', delivery, (job) => job.ack()),
   on('queue.work: step', 'session', delivery, (job, id) => job.step(`${id}`, nothing)),
   on('queue.work: progress', 'session', delivery, (job, id) => job.progress(id)),
-  method('queue({ path }): dequeue with timeoutMs', 'timeoutMs', (c) =>
-    c.queue(go(c)).dequeue({ timeoutMs }),
-  ),
+  timed('queue({ path }): dequeue', (c, options) => c.queue(go(c)).dequeue(options)),
   nonBlocking(
     'atomically: put',
     (c, id) => c.atomically((txn) => txn.put(`${c.namespace}/data/${id}`, '')),

@@ -109,7 +109,9 @@ export class LocalParties {
     let forget: (() => void) | undefined;
     wait.ended.throwIfAborted();
     wait.setReason(() =>
-      state.revision >= createRevision ? decision.progressIn(state) : 'etcd has not responded yet',
+      state.revision >= createRevision
+        ? decision.progressIn(state)
+        : 'etcd has not reported the other parties yet',
     );
     try {
       return await new Promise<Result>((resolve, reject) => {

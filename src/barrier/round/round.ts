@@ -17,8 +17,9 @@ import { toText } from '../../base/bytes.js';
 import { BrokenBarrierError, ConflictError, isConclaveError } from '../../base/errors.js';
 import { type NameOrPath, ticketNameIn } from '../../base/keys.js';
 import { checkIntegerRange } from '../../base/numbers.js';
-import { checkOptions, noResponse, raceWithGrace, type Wait, withGrace } from '../../base/wait.js';
+import { checkOptions, raceWithGrace, type Wait, withGrace } from '../../base/wait.js';
 import type { ClientContext } from '../../core/context/client-context.js';
+import { observedReason, unconfirmedSession } from '../../core/context/observed-reason.js';
 import { sessionForWait, withWait } from '../../core/context/with-wait.js';
 import { withLeaseCapacity } from '../../core/session/lease-pool.js';
 import type { Session } from '../../core/session/session.js';
@@ -184,7 +185,7 @@ async function waitForResult(
 ): Promise<{ ticket: Ticket; result: ArrivalResult }> {
   const { wait } = party;
   try {
-    wait.setReason(noResponse);
+    wait.setReason(observedReason(party.barrier.client));
     const ticket = await wait.race(creating);
     const result = await waitQueue.untilDecided(ticket, wait);
     if (result.kind !== 'refused') return { ticket, result };
@@ -421,7 +422,7 @@ async function depart(party: Party, ticket: Ticket, entered: TrippedRound): Prom
   try {
     let outcome: Outcome | 'gone' | undefined;
     try {
-      wait.setReason(noResponse);
+      wait.setReason(observedReason(client));
       const created = await wait.race(creating);
       outcome = created instanceof Ticket ? await waitQueue.untilDecided(created, wait) : 'gone';
     } catch (error) {
@@ -470,7 +471,7 @@ function finishBeforeClose(session: Session, work: Promise<unknown>): void {
 
 /** Waits for a renewal. The round has tripped, so a party that gives up still waits for one request timeout. */
 function resolveDoubt({ barrier, wait }: Party, session: Session): Promise<void> {
-  wait.setReason('etcd has not confirmed the session yet');
+  wait.setReason(unconfirmedSession);
   const grace = { signal: wait.ended, graceMs: session.requestTimeoutMs };
   return withGrace(barrier.client.runtime, grace, (ended) => session.untilValid(ended));
 }

@@ -151,11 +151,9 @@ async function describeHolders({ name, holders, isDelayed }: Resource): Promise<
   if (await isDelayed?.())
     return `${JSON.stringify(name)} is in its lock delay, because the previous holder did not release it`;
   const [first, ...others] = await holders();
-  // The holder may have released the resource in the meantime.
-  const who = first
-    ? ` by ${formatHolder(first.holder, first.owner)}${first.since ? ` since ${first.since}` : ''}`
-    : '';
-  const until = first?.reservedUntil === undefined ? '' : ` until at least ${first.reservedUntil}`;
+  if (!first) return `${JSON.stringify(name)} was not free, but has no holder now. Run the command again`;
+  const who = ` by ${formatHolder(first.holder, first.owner)}${first.since ? ` since ${first.since}` : ''}`;
+  const until = first.reservedUntil === undefined ? '' : ` until at least ${first.reservedUntil}`;
   const more = others.length > 0 ? ` and ${others.length} more` : '';
   return `${JSON.stringify(name)} is held${who}${until}${more}`;
 }

@@ -4,6 +4,7 @@ import { OutcomeUnknownError, UnavailableError } from '../../base/errors.js';
 import { nameCall } from '../../base/name-call.js';
 import { Wait } from '../../base/wait.js';
 import type { ClientContext } from './client-context.js';
+import { observedReason } from './observed-reason.js';
 import { perClient } from './per-client.js';
 
 interface TimedCall extends AbortOptions {
@@ -67,36 +68,42 @@ export function newBacklog({ store }: ClientContext): Backlog {
   return new Backlog(store.limitClock, store.timeoutMs, store.throttle);
 }
 
+/** Aborts a wait that has reached the store's timeout. */
+export function timeOut(client: ClientContext, wait: Wait): void {
+  wait.setReason(observedReason(client, wait.reason));
+  wait.ended.abort(wait.timeout());
+}
+
 async function runTimed<T>(
-  { runtime, store, closing, closed }: ClientContext,
+  client: ClientContext,
   backlog: Backlog,
   { what, signal, waitsForCallbacks = true, outlastsClose }: TimedCall,
   work: TimedWork<T>,
 ): Promise<T> {
-  const wait = Wait.start(runtime, { signal }, what);
-  wait.abortOn(outlastsClose ? closed : closing);
+  const wait = Wait.start(client.runtime, { signal }, what);
+  wait.abortOn(outlastsClose ? client.closed : client.closing);
   let remove = (): void => {};
   try {
     return await new Promise<T>((resolve, reject) => {
       remove = backlog.add({
         waitsForCallbacks,
-        onTimeout: () => wait.ended.abort(wait.timeout()),
-        onGraceElapsed: () => reject(outcomeUnknown(wait)),
+        onTimeout: () => timeOut(client, wait),
+        onGraceElapsed: () => reject(outcomeUnknown(client, wait)),
       });
       work(wait, backlog).then(resolve, reject);
     });
   } catch (error) {
     if (!wait.isOwnTimeout(error)) throw nameCall(error, what, wait.ended);
-    const why = wait.reason === undefined ? `: ${store.timeoutReason}` : '';
-    throw new UnavailableError(`${error.message}${why}`, { cause: error });
+    throw new UnavailableError(error.message, { cause: error });
   } finally {
     remove();
     wait.end();
   }
 }
 
-function outcomeUnknown(wait: Wait): OutcomeUnknownError {
+function outcomeUnknown(client: ClientContext, wait: Wait): OutcomeUnknownError {
+  wait.setReason(observedReason(client)); // an earlier reason may claim that nothing was changed
   const cause = wait.timeout();
-  const text = 'etcd is not responding, and the write may or may not be applied. Check before you repeat it.';
-  return new OutcomeUnknownError(`${cause.message}: ${text}`, { cause });
+  const text = 'The write may or may not be applied. Check before you repeat it.';
+  return new OutcomeUnknownError(`${cause.message}. ${text}`, { cause });
 }

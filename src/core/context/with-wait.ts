@@ -1,9 +1,10 @@
 import { weakMemo } from '../../base/collections.js';
-import { noResponse, Wait, type WaitOptions } from '../../base/wait.js';
+import { Wait, type WaitOptions } from '../../base/wait.js';
 import { isUnavailableOrUnknown, retry } from '../../store/request/retry.js';
 import type { Session } from '../session/session.js';
 import type { ClientContext } from './client-context.js';
-import { newBacklog } from './with-store-timeout.js';
+import { observedReason } from './observed-reason.js';
+import { newBacklog, timeOut } from './with-store-timeout.js';
 
 /**
  * Runs a blocking call with one deadline for all its steps. The wait is aborted by the caller's signal, by
@@ -22,7 +23,7 @@ export async function withWait<T>(
   const wait = Wait.start(client.runtime, options, what);
   wait.abortOn(client.closing);
   if (wait.immediate) limitAttempt(client, wait);
-  else if (wait.mayTimeOut) wait.setReason(noResponse);
+  else if (wait.mayTimeOut) wait.setReason(observedReason(client));
   try {
     return await work(wait);
   } finally {
@@ -33,11 +34,7 @@ export async function withWait<T>(
 /** Limits a wait that makes a single attempt to the store's timeout, which restarts while a burst is served. */
 export function limitAttempt(client: ClientContext, wait: Wait): void {
   wait.mayTimeOut = true;
-  const onTimeout = (): void => {
-    if (wait.reason === undefined) wait.setReason(client.store.timeoutReason);
-    wait.ended.abort(wait.timeout());
-  };
-  wait.onEnd(newBacklog(client).add({ onTimeout }));
+  wait.onEnd(newBacklog(client).add({ onTimeout: () => timeOut(client, wait) }));
 }
 
 /** Without it, a leader that cannot get a lease, as when etcd is over quota, would look like a standby. */
@@ -53,7 +50,7 @@ export async function sessionForWait(client: ClientContext, wait: Wait): Promise
     wait.abortOn(open.signal);
     return open;
   }
-  wait.setReason(() => `cannot open a session: ${client.store.timeoutReason}`);
+  wait.setReason(observedReason(client));
   const session = await retry(client.runtime, () => wait.race(client.session()), {
     signal: wait.ended,
     shouldRetry: (error) => {

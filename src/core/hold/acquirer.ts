@@ -2,11 +2,12 @@ import { TracedActivity, type LockFacts } from '../../base/activity.js';
 import { whenAborted } from '../../base/cancellation.js';
 import { AlreadyHeldError, UnavailableError, WaitTimeoutError } from '../../base/errors.js';
 import { nameCall } from '../../base/name-call.js';
-import { noResponse, Wait, type WaitOptions, withOwnSignal } from '../../base/wait.js';
+import { Wait, type WaitOptions, withOwnSignal } from '../../base/wait.js';
 import { isSpaceExceeded } from '../../store/request/outcome.js';
 import type { ClientContext } from '../context/client-context.js';
 import { giveUpAfterLoss, runAwaited } from '../context/drain.js';
 import { bypassSeat, type LocalQueue, type LocalSeat, type LocalWait } from '../context/local-queue.js';
+import { observedReason, unconfirmedSession } from '../context/observed-reason.js';
 import { limitAttempt, sessionForWait } from '../context/with-wait.js';
 import { withLeaseCapacity } from '../session/lease-pool.js';
 import type { Session } from '../session/session.js';
@@ -192,7 +193,7 @@ export class Acquirer {
       void seat.end();
       return undefined;
     } catch (error) {
-      // This call waits for no holder, so its own timeout means that etcd did not respond.
+      // This call waits for no holder, so its own timeout means that its requests did not finish.
       const hasTimedOut = !signal?.aborted && error instanceof WaitTimeoutError;
       if (hasTimedOut) throw new UnavailableError(error.message, { cause: error });
       throw nameCall(error, what, signal);
@@ -230,7 +231,7 @@ export class Acquirer {
     if (hold.isHeld()) return start(work);
     // The session has come into doubt since the grant, so the callback waits for a renewal.
     const wait = Wait.resume(this.client.runtime, options, this.#what, calledAt);
-    wait.setReason(noResponse);
+    wait.setReason(observedReason(this.client, unconfirmedSession));
     whenAborted(wait.ended, () => hold.interrupt(wait.ended.reason));
     const running = start(() => {
       wait.end();
@@ -257,7 +258,7 @@ export class Acquirer {
   #waitForSeat(session: Session, spec: TicketSpec, wait: Wait): LocalSeat | Promise<LocalSeat> {
     const queue = this.#localQueue(session);
     if (!queue) return bypassSeat;
-    if (wait.mayTimeOut) wait.setReason(queue.waitReason());
+    if (wait.mayTimeOut) wait.setReason(queue.waitReason(observedReason(this.client)));
     return queue.enter(wait.ended, (ticket) => ticket.serves(spec, this.#options.waitQueues));
   }
 
@@ -288,9 +289,8 @@ export class Acquirer {
       );
     try {
       while (true) {
-        wait.setReason(noResponse);
+        wait.setReason(observedReason(this.client));
         const ticket = await wait.race(creating);
-        wait.clearReason();
         const outcome = await waitStrategy(ticket, wait);
         if (outcome === 'admitted') return ticket;
         creating = outcome.replacement;
@@ -332,7 +332,7 @@ export class Acquirer {
     try {
       const hasDelay = ticket.entries.some(({ waitQueue }) => waitQueue.delay);
       if (hasDelay) await wait.race(untilLockDelaysPass(ticket, wait, () => seat.blocked()));
-      if (!ticket.session.isValid()) wait.setReason(noResponse);
+      if (!ticket.session.isValid()) wait.setReason(observedReason(this.client, unconfirmedSession));
       // The session check and the abort check must run in the same tick in which the hold is registered.
       while (!ticket.session.isValid()) await ticket.session.untilValid(wait.ended);
       wait.ended.throwIfAborted();

@@ -2,10 +2,11 @@ import { detached } from '../../base/callback-context.js';
 import { Cancellation, whenAborted } from '../../base/cancellation.js';
 import { LinkedList } from '../../base/linked-list.js';
 import { isAwaitedByTestRunner, keepProcessAlive, sleep } from '../../base/runtime.js';
-import { noResponse, type Wait } from '../../base/wait.js';
+import type { Wait } from '../../base/wait.js';
 import { backoffMs, defaultBackoff } from '../../store/request/retry.js';
 import type { ClientContext } from '../context/client-context.js';
 import { isTransient } from '../context/is-transient.js';
+import { observedReason } from '../context/observed-reason.js';
 import type { KeptTicket } from './kept-ticket.js';
 import { parts, type Rate } from './rate.js';
 import { type Reservation, TokenBlock } from './token-block.js';
@@ -60,14 +61,18 @@ export class TokenSupply {
   #expected = 0;
   /** When the estimate expires. An occasional call would otherwise reserve tokens that it never uses. */
   #expectedUntil = 0;
-  /** The wait reason shown while the rate limit is exhausted. */
-  readonly #exhaustedReason: string;
+  readonly #waitReason = (wait: Wait): string => {
+    const { blockedUntil } = this.#waitQueue;
+    const limit = `the rate limit of ${this.#rate.max} per ${this.#rate.perMs} ms`;
+    if (blockedUntil === Infinity) return `${limit} is exhausted`;
+    const cause = blockedUntil > wait.startedAt ? `${limit} was exhausted during the call` : undefined;
+    return observedReason(this.#client, cause)(wait);
+  };
 
   constructor(client: ClientContext, rate: Rate, waitQueue: TokenWaitQueueSpec) {
     this.#client = client;
     this.#rate = rate;
     this.#share = Math.ceil(rate.max / parts);
-    this.#exhaustedReason = `the rate limit of ${rate.max} per ${rate.perMs} ms is exhausted`;
     this.#waitQueue = new TokenWaitQueue(client, rate, waitQueue);
   }
 
@@ -81,6 +86,12 @@ export class TokenSupply {
     wait.ended.throwIfAborted();
     if (this.takeReserved(count)) return;
     await this.#enqueue({ count, wait, onRetry: undefined }, () => this.#use(count));
+  }
+
+  /** Explains why a call that does not wait got no tokens. @param limit names the rate limit */
+  describeShortage(limit: string): string {
+    const isExhausted = this.#waiters.isEmpty || this.#waitQueue.blockedUntil === Infinity;
+    return isExhausted ? `${limit} is exhausted` : 'earlier calls in this process are waiting for tokens';
   }
 
   /** Takes tokens if that needs no request and no other call is waiting. */
@@ -140,7 +151,7 @@ export class TokenSupply {
         if (this.#waiters.isEmpty || isOnlyForThisWaiter) this.#unwanted.abort(notWanted);
         reject(wait.ended.reason);
       });
-      wait.setReason(this.#isQueued ? this.#exhaustedReason : noResponse);
+      wait.setReason(this.#waitReason);
       if (!this.#isSupplying) void detached(() => this.#supply());
     });
   }
@@ -258,7 +269,7 @@ export class TokenSupply {
     const onQueued = (): void => {
       this.#isQueued = true;
       // Replace any earlier transient error.
-      this.#waiters.forEach(({ wait }) => wait.setReason(this.#exhaustedReason));
+      this.#waiters.forEach(({ wait }) => wait.setReason(this.#waitReason));
     };
     try {
       this.#startBlock(await this.#waitQueue.take({ weight: size, minWeight: atLeast }, signal, onQueued));

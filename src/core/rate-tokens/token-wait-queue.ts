@@ -51,6 +51,8 @@ export class TokenWaitQueue {
   readonly #overdue: OverdueTickets;
   /** The free tokens at the last revision that this process saw. Only a newer ticket can reduce them. */
   #known: { readonly revision: bigint; readonly free: number };
+  /** When older tickets last left too few tokens for a ticket of this process. Infinity while they do. */
+  blockedUntil: number = -Infinity;
   /** One window after a ticket last had to wait. */
   #saturatedUntil = -Infinity;
 
@@ -205,11 +207,15 @@ export class TokenWaitQueue {
       removing = mode === 'watching' ? new Cancellation() : undefined;
       if (removing) void this.#overdue.keepRemoving(removing);
     };
+    const onBlocked = (): void => {
+      this.blockedUntil = Infinity;
+    };
     try {
-      await untilWaitQueueAdmits(ticket, waiting, { onBlocked: () => {}, onState });
+      await untilWaitQueueAdmits(ticket, waiting, { onBlocked, onState });
     } catch (error) {
       if (signal.aborted || !waiting.aborted) throw error;
     } finally {
+      this.blockedUntil = Math.min(this.blockedUntil, runtime.now());
       this.#saturatedUntil = runtime.now() + this.#perMs;
       forget();
       timer?.cancel();

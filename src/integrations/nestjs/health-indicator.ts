@@ -27,7 +27,8 @@ export class ConclaveHealthIndicator {
    */
   async isHealthy(key = 'conclave', options: HealthOptions = {}): Promise<Record<string, HealthStatus>> {
     const health = await this.#supervisor.conclave.health(options);
-    const message = this.#supervisor.problem ?? (health.connected ? undefined : 'etcd is not responding');
+    const message =
+      this.#supervisor.problem ?? (health.connected ? undefined : 'a read from etcd failed or timed out');
     return {
       [key]: message === undefined ? { status: 'up', ...health } : { status: 'down', message, ...health },
     };

@@ -58,7 +58,8 @@ export class RunLog {
     const client = this.#client;
     const { store, runtime, options } = client;
     const key = this.#prefix + instant;
-    return withStoreTimeout(client, `${this.#title}: claim of ${instant}`, async ({ signal }) => {
+    return withStoreTimeout(client, `${this.#title}: claim of ${instant}`, async (wait) => {
+      const { signal } = wait;
       for (;;) {
         const from = this.#oldest;
         const log = { ...prefix(this.#prefix), key: toBytes(from ?? this.#prefix) };
@@ -79,6 +80,7 @@ export class RunLog {
         };
         const { isDone } = await commitExactlyOnceAcrossSessions(client, claim, signal);
         if (isDone) return true;
+        wait.conflicts++;
       }
     });
   }

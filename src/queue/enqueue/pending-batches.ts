@@ -4,6 +4,7 @@ import { weakMemo } from '../../base/collections.js';
 import { OutcomeUnknownError, UnavailableError } from '../../base/errors.js';
 import { raceSignal } from '../../base/wait.js';
 import type { ClientContext } from '../../core/context/client-context.js';
+import { describeRequests } from '../../core/context/observed-reason.js';
 import { newBacklog } from '../../core/context/with-store-timeout.js';
 import { Budget } from '../model/batch.js';
 import type { QueueContext } from '../model/context.js';
@@ -187,7 +188,7 @@ export class EnqueueTimeout implements BacklogCall {
   }
 
   onTimeout(): void {
-    this.error = new UnavailableError(this.#message('Nothing was enqueued. Retry when etcd is available.'));
+    this.error = new UnavailableError(this.#message('Nothing was enqueued. Retry later.'));
     if (!this.batch?.mayBeApplied) this.batch?.reject(this.error);
   }
 
@@ -197,7 +198,8 @@ export class EnqueueTimeout implements BacklogCall {
 
   #message(effect: string): string {
     const { client, layout } = this.#context;
-    return `${layout.title}: enqueue: timed out after ${client.store.timeoutMs} ms: ${client.store.timeoutReason}. ${effect}`;
+    const { timeoutMs } = client.store;
+    return `${layout.title}: enqueue: timed out after ${timeoutMs} ms; ${describeRequests(client, timeoutMs)}. ${effect}`;
   }
 }
 

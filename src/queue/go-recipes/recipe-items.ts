@@ -1,6 +1,6 @@
 import { toText } from '../../base/bytes.js';
 import { isConclaveError, OutcomeUnknownError } from '../../base/errors.js';
-import { noResponse, Wait, type WaitOptions } from '../../base/wait.js';
+import { Wait, type WaitOptions } from '../../base/wait.js';
 import { compare, type KeyRange, prefix, remove } from '../../store/model/operations.js';
 import { isSpaceExceeded } from '../../store/request/outcome.js';
 import type { KeyValue } from '../../store/model/results.js';
@@ -8,6 +8,7 @@ import { isUnavailable, retry, tryAgain } from '../../store/request/retry.js';
 import { writeInOrder } from '../../core/commit/write-in-order.js';
 import type { ClientContext } from '../../core/context/client-context.js';
 import { type ExactlyOnceParts, commitExactlyOnceAcrossSessions } from '../../core/commit/exactly-once.js';
+import { observedReason } from '../../core/context/observed-reason.js';
 import { Arrivals } from './recipe-arrivals.js';
 import { NextItemFinder } from './recipe-next-item.js';
 
@@ -70,7 +71,9 @@ export class RecipeItems {
 
   async #tryKeys(attempt: (wait: Wait) => Promise<boolean>, wait: Wait): Promise<void> {
     const tryOnce = async (): Promise<void> => {
-      if (!(await attempt(wait))) throw tryAgain;
+      if (await attempt(wait)) return;
+      wait.conflicts++;
+      throw tryAgain;
     };
     return retry(this.#client.runtime, tryOnce, { signal: wait.signal });
   }
@@ -80,7 +83,8 @@ export class RecipeItems {
     const session = await this.#retryWhileWaiting(wait, () => wait.race(this.#client.session()));
     if (this.#client.isForOneSession) wait.abortOn(session.signal);
     const queue = this.#client.queues.of(session, `${this.#prefix} dequeue`);
-    if (queue.isBusy) wait.setReason('earlier calls in this process are waiting for an item or for etcd');
+    if (queue.isBusy)
+      wait.setReason(observedReason(this.#client, 'earlier calls in this process have not finished'));
     const seat = await queue.enter(wait.signal);
     wait.clearReason();
     try {
@@ -99,6 +103,7 @@ export class RecipeItems {
           const isClaimed = await this.#retryWhileWaiting(wait, () => this.#claim(item, wait.signal));
           this.#finder.forget(item);
           if (isClaimed) return item.value;
+          wait.conflicts++;
           continue;
         }
         wait.setReason('the queue is empty');
@@ -142,7 +147,7 @@ export class RecipeItems {
 
   /** Runs `work` at least once, and retries while etcd is unavailable until `wait` times out or aborts. */
   async #retryWhileWaiting<T>(wait: Wait, work: () => Promise<T>): Promise<T> {
-    wait.setReason(noResponse);
+    wait.setReason(observedReason(this.#client));
     const result = await retry(this.#client.runtime, work, {
       signal: wait.signal,
       shouldRetry: (error) => {

@@ -10,7 +10,7 @@ import { ConflictError, isConclaveError } from '../../base/errors.js';
 import { encodeName } from '../../base/keys.js';
 import { namedCall } from '../../base/name-call.js';
 import { checkDuration } from '../../base/numbers.js';
-import { checkOptions, checkSignal } from '../../base/wait.js';
+import { checkOptions, checkSignal, type Wait } from '../../base/wait.js';
 import { commitExactlyOnceAcrossSessions, removeAllExactlyOnce } from '../../core/commit/exactly-once.js';
 import { withStoreTimeout } from '../../core/context/with-store-timeout.js';
 import { get, prefix } from '../../store/model/operations.js';
@@ -144,8 +144,8 @@ export class DeadLetters<Input = unknown> {
 
   /** @param only the mod revision of the only dead letter that may be retried */
   #retryOne(id: string, call: AbortableCall, only?: bigint): Promise<boolean> {
-    return this.#withStoreTimeout(call, async (signal) => {
-      while (true) {
+    return this.#withStoreTimeout(call, async (signal, wait) => {
+      for (; ; wait.conflicts++) {
         const kv = await this.#read(id, signal);
         if (!kv || kv.modRevision !== (only ?? kv.modRevision)) return false;
         const dead = deadAt(kv);
@@ -340,9 +340,9 @@ export class DeadLetters<Input = unknown> {
 
   #withStoreTimeout<T>(
     { what, signal }: AbortableCall,
-    work: (signal: AbortSignal) => Promise<T>,
+    work: (signal: AbortSignal, wait: Wait) => Promise<T>,
   ): Promise<T> {
-    return withStoreTimeout(this.#context.client, what, (wait) => work(wait.signal), signal);
+    return withStoreTimeout(this.#context.client, what, (wait) => work(wait.signal, wait), signal);
   }
 
   #title(method: string): string {

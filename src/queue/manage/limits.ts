@@ -111,8 +111,8 @@ export class LimitControl {
     const checked = checkChanges(changes, what);
     const group = groupToChange(changes, what);
     const call = { key: layout.overridesOf(group), what, signal: checkSignal(changes, what) };
-    await writeInOrder(client, call, async ({ signal }) => {
-      while (!(await this.#tryToSet(group, checked, signal)));
+    await writeInOrder(client, call, async (wait) => {
+      while (!(await this.#tryToSet(group, checked, wait.signal))) wait.conflicts++;
     });
     announceLimits(this.#context);
     this.#onGroup(group);

@@ -42,6 +42,7 @@ export async function editJob<T>(
       if (hasWaited) found = await locate(context, id, { signal });
       const result = await attempt(found, hasWaited || attempts > 1);
       if (result !== conflict) return result;
+      wait.conflicts++;
       if (attempts < conflictsBeforeTurn) continue;
       wait.setReason(
         `job ${JSON.stringify(id)} was not as expected in ${attempts} attempts. Nothing was changed. Retry later. If this persists, check whether another application overwrote the key ${layout.job(id)}.`,

@@ -105,7 +105,7 @@ export class Schedules {
     const validate = (): Promise<ScheduleDefinition> => this.#definition(name, timing, value, rest);
     const call = { key, what: label, validate, signal };
     const record = await writeValidatedInOrder(client, call, async (definition, wait) => {
-      for (;;) {
+      for (; ; wait.conflicts++) {
         const stored = await tryStore(client, { key, definition, guards: [] }, wait.signal);
         if (stored) return stored.record;
       }

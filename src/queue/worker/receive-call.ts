@@ -159,7 +159,9 @@ export class PendingReceives {
       if (!wait.ended.aborted) throw error;
     });
     if (isReserved) return;
-    wait.setReason("the queue's rate limit is exhausted");
+    wait.setReason(
+      token.currentSupply()?.describeShortage("the queue's rate limit") ?? 'the limits have changed',
+    );
     this.timeOut([poll]);
   }
 

@@ -250,6 +250,7 @@ export class Consumer {
     wait.abortOn(client.closing);
     const keepAlive = runner ? undefined : keepProcessAlive(client.runtime); // a supervisor has its own
     if (wait.immediate) limitAttempt(client, wait);
+    else if (wait.mayTimeOut) wait.setReason(() => client.store.responses.describeOutage(wait.waitedMs()));
     const token = runner?.token ?? new StartToken(this.#context);
     let endUse = (): void => {};
     try {

@@ -5,6 +5,7 @@ import { ClosedError } from '../../base/errors.js';
 import { sleep } from '../../base/runtime.js';
 import { raceSignal, type WaitOptions } from '../../base/wait.js';
 import type { ClientContext } from '../../core/context/client-context.js';
+import { observedReason } from '../../core/context/observed-reason.js';
 import { withWait } from '../../core/context/with-wait.js';
 import { type KeyText, keyText } from '../../store/model/key-text.js';
 import type { RangeLike } from '../../store/model/operations.js';
@@ -58,6 +59,7 @@ export class ConfigWatcher {
    */
   #generation = 0;
   #confirmedAt = -Infinity;
+  #isValidating = false;
 
   /** Performs no I/O. */
   constructor(client: ClientContext, spec: ConfigWatcherSpec) {
@@ -95,8 +97,11 @@ export class ConfigWatcher {
    */
   async ready(options: WaitOptions): Promise<void> {
     await withWait(this.#client, options, `${this.#spec.title}: ready`, async (wait) => {
-      wait.setReason('etcd has not responded yet, or the schema is still validating');
+      wait.setReason('the schema has not finished validating the fallback');
       await wait.race(this.#start());
+      wait.setReason(() =>
+        this.#isValidating ? 'the schema has not finished validating' : observedReason(this.#client)(wait),
+      );
       const states = this.#states.read(wait.signal);
       await states.next();
       await states.return();
@@ -183,7 +188,9 @@ export class ConfigWatcher {
         this.#lastState = undefined;
         this.#generation = store.generation;
       }
+      this.#isValidating = true;
       await raceSignal(this.#spec.onChange(state), this.signal); // async validation may never settle
+      this.#isValidating = false;
       this.#record(state);
       if (state.readAt !== undefined) onConfirmed(state.readAt);
       this.#states.send({ revision: state.revision });

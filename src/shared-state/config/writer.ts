@@ -6,6 +6,7 @@ import { checkOptions, type Wait, type WaitOptions } from '../../base/wait.js';
 import { commitExactlyOnceAcrossSessions } from '../../core/commit/exactly-once.js';
 import { type OrderedWrite, writeInOrder, writeValidatedInOrder } from '../../core/commit/write-in-order.js';
 import type { ClientContext } from '../../core/context/client-context.js';
+import { observedReason } from '../../core/context/observed-reason.js';
 import { withWait } from '../../core/context/with-wait.js';
 import { compare, type Compare, get, type Op, put, remove } from '../../store/model/operations.js';
 import type { KeyValue } from '../../store/model/results.js';
@@ -115,21 +116,24 @@ export class ConfigWriter {
     const { store, runtime } = this.#client;
     return withWait(this.#client, options, `${this.#title}: update`, async (whole) => {
       const call = this.#call('update', key, whole);
-      whole.setReason('an earlier write to this key has not finished');
+      whole.setReason(observedReason(this.#client, 'an earlier write to this key has not finished'));
       const revision = await writeInOrder(this.#client, call, (wait, backlog) => {
         const { signal } = wait;
-        whole.setReason('it is waiting for etcd, for its callback, or to retry after a conflict');
+        whole.setReason(observedReason(this.#client));
         const attempt = async (): Promise<bigint> => {
           const [kv] = (await store.get(key, { signal })).kvs;
+          whole.setReason('its callback or the schema has not finished');
           const text = await backlog
             .runCallback(() => withOwnCallOrder(() => wait.race(next(kv))))
             .catch((error: unknown) => {
               wait.ended.abort(error); // the reason of an abort reaches the caller unchanged
               throw error;
             });
+          whole.setReason(observedReason(this.#client));
           const guard = [compare.modRevision(key, '=', kv?.modRevision ?? 0n)];
           const { isDone, revision } = await this.#commitOnce(key, guard, put(key, text), wait);
           if (isDone) return revision;
+          whole.conflicts++;
           backlog.advance();
           throw whole.immediate ? whole.timeout() : tryAgain;
         };

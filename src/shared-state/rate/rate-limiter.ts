@@ -87,7 +87,7 @@ export class RateLimiter {
   async #takeImmediately(source: TokenSource, tokens: number, call: Wait): Promise<void> {
     try {
       if (await call.race(source.tryTake(tokens, call.ended))) return;
-      call.setReason('the rate limit is exhausted');
+      call.setReason(source.supply.describeShortage('the rate limit'));
     } catch (error) {
       call.ended.throwIfAborted();
       if (!isTransient(this.#client, error)) throw error;

@@ -13,6 +13,7 @@ import type { Endpoints } from './endpoints.js';
 import { Failover } from './failover.js';
 import { type HighWater, type Proof, proofOf } from './high-water.js';
 import { blamesEndpoint, isSpaceExceeded, outcomeOf, toConclaveError } from './outcome.js';
+import { ResponseHistory } from './response-history.js';
 import { defaultBackoff, fastBackoff, retry, type RetryLoopOptions } from './retry.js';
 import { clockWithoutStalls } from './stall-timer.js';
 import { Throttle, type Traffic } from './throttle.js';
@@ -149,8 +150,7 @@ export class Caller {
    */
   skipsStalls = false;
   readonly throttle: Throttle;
-  /** Why the latest attempt of any call failed. Undefined after a response. */
-  lastFailure: string | undefined;
+  readonly responses: ResponseHistory;
   readonly #transport: Transport;
   readonly #runtime: Runtime;
   readonly #reporter: Reporter;
@@ -169,6 +169,7 @@ export class Caller {
       this.call('txn', raftNoOpTxn, unthrottled),
     );
     this.throttle = new Throttle(runtime, defaultTimeoutMs, this.#writes);
+    this.responses = new ResponseHistory(runtime, defaultTimeoutMs, this.#inFlight);
     this.#failover = new Failover(context);
     this.#transport = transport;
     this.#runtime = runtime;
@@ -287,6 +288,7 @@ export class Caller {
     // The application's write keeps waiting for an unresponsive member, but must not block other calls.
     const giveUp = call.mayBeAbandoned || !call.isUnsafeToRepeat ? abandon : () => this.#releaseSlot(call);
     const monitored = isMonitored && this.#failover.monitor({ endpoint, sentAt, raftTerm, abandon: giveUp });
+    this.responses.recordSent(sentAt);
     if (request.isMutation) this.#writes.recordSent();
     try {
       const { requireLeader, proof } = request;
@@ -306,7 +308,7 @@ export class Caller {
       const isTimeout = signal.aborted && error.status === 'cancelled';
       if (isTimeout && whyAbandoned !== undefined)
         throw new TransportError('unavailable', whyAbandoned, { neverSent: error.neverSent, cause: error });
-      if (blamesEndpoint(error) && !isTimeout) this.lastFailure = error.detail;
+      if (blamesEndpoint(error) && !isTimeout) this.responses.lastFailure = error.detail;
       if (blamesEndpoint(error)) this.#endpoints.failed(endpoint, isTimeout ? wroteAt : undefined);
       if (request.endpoint === undefined) {
         call.tried ??= new TriedEndpoints({ endpoints: this.#endpoints, highWater: this.#highWater });
@@ -331,7 +333,7 @@ export class Caller {
 
   /** A read proves progress only for its own traffic, because a member can serve reads while all writes hang. */
   #served({ traffic, request }: Call<unknown>, sentAt: number): void {
-    this.lastFailure = undefined;
+    this.responses.recordResponse();
     if (request.isMutation) this.#writes.recordServed();
     const advanced = request.isMutation ? 'all' : traffic;
     if (advanced) this.throttle.advance(sentAt, advanced);
@@ -421,10 +423,10 @@ export class Caller {
     if (ours.code === 'AUTH') return toConclaveError(error, request.what(10), isUnsafeToRepeat);
     if (!(ours instanceof UnavailableError)) return ours;
     const endpoints = endpoint ?? this.#endpoints.all.join(', ');
-    return new UnavailableError(
-      `${ours.message}; tried ${endpoints} for ${Math.round(limitMs)} ms. Is etcd running there?`,
-      { cause: error },
-    );
+    const isTooShort = error.status === 'deadline-exceeded' && limitMs < this.#defaultTimeoutMs;
+    const hint = isTooShort || error.detail.startsWith('etcdserver:') ? '' : ' Is etcd running there?';
+    const text = `${ours.message}; tried ${endpoints} for ${Math.round(limitMs)} ms.${hint}`;
+    return new UnavailableError(text, { cause: error });
   }
 }
 

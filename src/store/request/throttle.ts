@@ -199,7 +199,7 @@ export class Throttle {
 function unsentError(what: string, timeoutMs: number | undefined): UnavailableError {
   const reason =
     timeoutMs === undefined
-      ? 'etcd is not responding to earlier requests'
+      ? 'etcd has not responded to earlier requests'
       : `earlier requests used up its timeoutMs of ${timeoutMs}. Increase that, or make fewer concurrent calls`;
   return new UnavailableError(`${what}: not sent, because ${reason}`);
 }

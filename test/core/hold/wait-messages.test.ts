@@ -1,5 +1,4 @@
 import { describe, expect, it } from 'vitest';
-import { noResponse } from '../../../src/base/wait.js';
 import { World } from '../../../src/testing/index.js';
 import { exclusiveLocks } from '../../lock/exclusive-locks.js';
 
@@ -44,7 +43,7 @@ describe('a timeout message gives the current wait reason, not an earlier error,
     world.staleTerms(client);
     await client.store.get('anything');
     await hold.release();
-    expect(await world.run(message)).toContain(noResponse);
+    expect(await world.run(message)).toMatch(/ 1500 ms; etcd has not confirmed the session yet$/);
     world.heal(client);
   });
 
@@ -58,7 +57,7 @@ describe('a timeout message gives the current wait reason, not an earlier error,
     await world.advance(1_000);
     const second = queue.enqueue('z', 1).catch(String);
     await world.run(first);
-    expect(await world.run(second)).toMatch(/etcd is not responding$/);
+    expect(await world.run(second)).toMatch(/ 5000 ms; etcd has not responded for 5000 ms$/);
     world.heal(client);
   });
 });
