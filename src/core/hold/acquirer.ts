@@ -2,10 +2,12 @@ import { TracedActivity, type LockFacts } from '../../base/activity.js';
 import { whenAborted } from '../../base/cancellation.js';
 import { AlreadyHeldError, UnavailableError, WaitTimeoutError } from '../../base/errors.js';
 import { nameCall } from '../../base/name-call.js';
+import type { Timer } from '../../base/runtime.js';
 import { Wait, type WaitOptions, withOwnSignal } from '../../base/wait.js';
 import { isSpaceExceeded } from '../../store/request/outcome.js';
 import type { ClientContext } from '../context/client-context.js';
 import { giveUpAfterLoss, runAwaited } from '../context/drain.js';
+import { keepAliveWhileWaiting } from '../context/keep-alive-while-waiting.js';
 import { bypassSeat, type LocalQueue, type LocalSeat, type LocalWait } from '../context/local-queue.js';
 import { observedReason, unconfirmedSession } from '../context/observed-reason.js';
 import { limitAttempt, sessionForWait } from '../context/with-wait.js';
@@ -16,6 +18,7 @@ import type { Task } from '../session/tasks.js';
 import { untilAdmitted } from '../wait-queue/until-admitted.js';
 import { createTicket, createUnlessDelayed } from '../wait-queue/create-ticket.js';
 import { leaveWaitQueue, removeTicket, requeueTicket } from '../wait-queue/remove-ticket.js';
+import { reservationOwner } from '../wait-queue/ticket-value.js';
 import {
   type Blockers,
   readsOf,
@@ -422,8 +425,13 @@ export class Acquirer {
 }
 
 function untilRuleAdmits(ticket: Ticket, wait: Wait, seat: LocalSeat): Promise<'admitted'> {
+  let keepAlive: Timer | undefined;
   const onBlocked = (older: Blockers, waitQueue: WaitQueue): void => {
     seat.blocked();
+    if (!keepAlive && !wait.ended.aborted && reservationOwner(older.oldest) !== undefined) {
+      keepAlive = keepAliveWhileWaiting(ticket.session.store);
+      wait.onEnd(() => keepAlive?.cancel());
+    }
     if (!wait.mayTimeOut) return;
     const reason = describeBlockers(older, ticket.session.options.runtime.wallNow());
     wait.setReason(ticket.entries.length > 1 ? `${waitQueue.title} is ${reason}` : reason);

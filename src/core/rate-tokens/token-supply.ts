@@ -1,11 +1,12 @@
 import { detached } from '../../base/callback-context.js';
 import { Cancellation, whenAborted } from '../../base/cancellation.js';
 import { LinkedList } from '../../base/linked-list.js';
-import { isAwaitedByTestRunner, keepProcessAlive, sleep } from '../../base/runtime.js';
+import { sleep } from '../../base/runtime.js';
 import type { Wait } from '../../base/wait.js';
 import { backoffMs, defaultBackoff } from '../../store/request/retry.js';
 import type { ClientContext } from '../context/client-context.js';
 import { isTransient } from '../context/is-transient.js';
+import { keepAliveWhileWaiting } from '../context/keep-alive-while-waiting.js';
 import { observedReason } from '../context/observed-reason.js';
 import type { KeptTicket } from './kept-ticket.js';
 import { parts, type Rate } from './rate.js';
@@ -226,8 +227,7 @@ export class TokenSupply {
   /** Serves waiters in order until none is left. Never rejects. */
   async #supply(): Promise<void> {
     this.#isSupplying = true;
-    // On `memory:`, nothing else keeps the process alive. A call that a test abandons must not hang its runner.
-    const keepAlive = isAwaitedByTestRunner() ? undefined : keepProcessAlive(this.#client.runtime);
+    const keepAlive = keepAliveWhileWaiting(this.#client.store);
     let failures = 0;
     for (let next = this.#waiters.first; next; next = this.#waiters.first) {
       if (next.tryServe()) continue;
@@ -241,7 +241,7 @@ export class TokenSupply {
         await this.#onError(error, failures);
       }
     }
-    keepAlive?.cancel();
+    keepAlive.cancel();
     this.#isSupplying = false;
   }
 
