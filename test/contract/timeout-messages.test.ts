@@ -110,6 +110,17 @@ describe('a timeout says', () => {
       expect(message).toMatch(/15 ms; an earlier reset has not finished$/);
   });
 
+  it('once that etcd has not responded, with timeoutMs 0', async () => {
+    await using world = await World.open();
+    const client = await world.client({ dialTimeoutMs: 100 });
+    world.partition(client);
+
+    const message = client.once('o', () => 1, { timeoutMs: 0 }).catch(String);
+
+    expect(await world.run(message)).toMatch(/after 100 ms; etcd has not responded for 100 ms$/);
+    world.heal(client);
+  });
+
   it('since when etcd has been silent, if the outage starts during the call', async () => {
     const reason = await reasonOf('rateLimiter: take with timeoutMs', { limitMs: 1_000 }, (world, client) => {
       world.latency(client, distant);
@@ -142,7 +153,7 @@ describe('a timeout says', () => {
     const validate = (value: unknown) => world.sleep(client, 100).then(() => ({ value }));
     const slow = client.config('c', { schema: { '~standard': { version: 1, vendor: 'test', validate } } });
     const reason = (call: Promise<unknown>): Promise<unknown> =>
-      world.run(call.catch((error: Error) => error.message.split('ms; ')[1]));
+      world.run(call.catch((error: unknown) => String(error).split('ms; ')[1]));
     const options = { timeoutMs: 15 };
 
     expect(await reason(slow.ready(options))).toBe('the schema has not finished validating');

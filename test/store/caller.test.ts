@@ -452,3 +452,16 @@ describe('endpoint selection', () => {
     expect(endpoints.pick()).toBe('a');
   });
 });
+
+it('does not report a member without a leader as silent or stopped', async () => {
+  runtime.randomValue = 0.5;
+  transport.onCall = (call) => call.fail(new TransportError('unavailable', 'etcdserver: no leader'));
+
+  const read = watched(caller.call('get', get('k')));
+  await runtime.advance(dialTimeoutMs + 2_000);
+
+  expect(String(read.error)).toMatch(/no leader\); tried a, b, c for 5000 ms\.$/);
+  expect(caller.responses.describe(dialTimeoutMs)).toBe(
+    'etcd responded with an error (etcdserver: no leader)',
+  );
+});

@@ -8,20 +8,22 @@ import type { Store } from '../../store/store.js';
  */
 const testBudgetMs = 10_000;
 
-const budgetOf = weakMemo((_: Store) => ({ leftMs: testBudgetMs, waits: 0, since: 0 }));
+const budgetOf = weakMemo(() => ({ leftMs: testBudgetMs, waits: 0, since: 0 }));
 
 /** Keeps the process alive during a wait that a timer or a lease will end. On `memory:`, nothing else does. */
 export function keepAliveWhileWaiting(store: Store): Timer {
   const { runtime } = store;
   if (!isAwaitedByTestRunner()) return keepProcessAlive(runtime);
   const budget = budgetOf(store);
-  if (budget.waits++ === 0) budget.since = runtime.now();
+  if (budget.waits === 0) budget.since = runtime.now();
+  budget.waits++;
   const leftMs = (): number => budget.leftMs - (runtime.now() - budget.since);
   const timer = leftMs() > 0 ? runtime.setTimer(leftMs(), () => {}) : undefined;
   return {
     cancel: () => {
       timer?.cancel();
-      if (--budget.waits === 0) budget.leftMs = leftMs();
+      budget.waits--;
+      if (budget.waits === 0) budget.leftMs = leftMs();
     },
   };
 }

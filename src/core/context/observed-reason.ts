@@ -12,7 +12,7 @@ export function observedReason(client: ClientContext, cause?: string): (wait: Wa
   return (wait) => {
     if (cause === undefined) return describeRequests(client, wait.waitedMs(), wait.conflicts);
     const outage = client.store.responses.describeOutage(wait.waitedMs());
-    return outage === undefined ? cause : `${outage}; ${cause}`;
+    return outage === undefined || cause.includes(outage) ? cause : `${outage}; ${cause}`;
   };
 }
 

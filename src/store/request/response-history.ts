@@ -44,7 +44,7 @@ export class ResponseHistory {
     if (failure?.startsWith('etcdserver:')) return `etcd responded with an error (${failure})`;
     const silentMs = Math.min(waitedMs, this.#clock.now() - (this.#sentAt ?? this.#respondedAt));
     // Once a call has had a response, an ordinary round trip cannot take up more than half of its time.
-    if (!failure && silentMs < Math.min(waitedMs, this.#timeoutMs) / 2) return undefined;
+    if (!failure && silentMs <= Math.min(waitedMs, this.#timeoutMs) / 2) return undefined;
     return `etcd has not responded for ${Math.round(silentMs)} ms${failure ? ` (${failure})` : ''}`;
   }
 }
