@@ -18,7 +18,7 @@ import type { Task } from '../session/tasks.js';
 import { untilAdmitted } from '../wait-queue/until-admitted.js';
 import { createTicket, createUnlessDelayed } from '../wait-queue/create-ticket.js';
 import { leaveWaitQueue, removeTicket, requeueTicket } from '../wait-queue/remove-ticket.js';
-import { reservationOwner } from '../wait-queue/ticket-value.js';
+import { reservationOf } from '../wait-queue/ticket-value.js';
 import {
   type Blockers,
   readsOf,
@@ -428,7 +428,7 @@ function untilRuleAdmits(ticket: Ticket, wait: Wait, seat: LocalSeat): Promise<'
   let keepAlive: Timer | undefined;
   const onBlocked = (older: Blockers, waitQueue: WaitQueue): void => {
     seat.blocked();
-    if (!keepAlive && !wait.ended.aborted && reservationOwner(older.oldest) !== undefined) {
+    if (!keepAlive && !wait.ended.aborted && reservationOf(older.oldest)) {
       keepAlive = keepAliveWhileWaiting(ticket.session.store);
       wait.onEnd(() => keepAlive?.cancel());
     }
