@@ -32,8 +32,8 @@ const slow = [
 const verify = {
   'etcd-versions': clusterTests(
     'store/{newer,configured}-etcd',
-    'operations/{upgrade,stopping-member}',
     'queue/restore',
+    'operations/{upgrade,stopping-member,live-restore}',
   ),
   runtimes: clusterTests('project/runtimes/*', 'project/{bundlers,tsx,hot-reload,git-install,publishing}'),
   windows: clusterTests('windows/wine'),

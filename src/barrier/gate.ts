@@ -145,11 +145,14 @@ export class Gate {
 
   async #untilOpened(known: KeySnapshot, closure: KeyValue, signal: AbortSignal): Promise<KeySnapshot> {
     let now = known;
+    let closedAt = closure.createRevision;
     const wasOpened = (state: KeySnapshot): boolean => {
       now = state;
       const { kv } = state;
-      // If the key was re-created since it was first seen, the gate was open in between.
-      return kv === undefined || kv.createRevision !== closure.createRevision;
+      // If the key was re-created, the gate was open in between. An older key was brought back by a restore.
+      if (kv === undefined || kv.createRevision > closedAt) return true;
+      closedAt = kv.createRevision;
+      return false;
     };
     await this.#client.views.keyView(this.#key).until(known, wasOpened, signal);
     return now;

@@ -328,10 +328,11 @@ export class CountDownLatch {
     onProgress: (state: LatchState) => void,
   ): Promise<LatchState> {
     if (!known.latch) return this.#nextGeneration(known, signal).then(({ next }) => next);
+    const { highWater } = this.#client.store.context;
     let last = known;
     let now = known;
     const isDecided = (keys: WaitQueueState): boolean => {
-      if (known.keys === unread && keys.revision < known.revision) return false;
+      if (keys.revision < known.revision && !highWater.isRolledBack(known.revision)) return false;
       now = this.#stateOf(keys);
       if (generationOf(now) !== generationOf(known)) return true;
       last = now;

@@ -29,6 +29,8 @@ const putAt = (revision: bigint): object => ({
   events: [{ type: 'put', kv: pair(revision) }],
 });
 
+const context = { highWater: { interruptions: 0, isRolledBack: () => false } };
+
 type FakeWatch = (startRevision: bigint, signal: AbortSignal) => AsyncGenerator<object>;
 
 async function* silence(_: bigint, signal: AbortSignal): AsyncGenerator<object> {
@@ -51,6 +53,7 @@ async function runMirror(
   let responded = 0;
   const store = {
     runtime,
+    context,
     get: () => {
       const { revision, kvs } = reads[Math.min(responded++, reads.length - 1)] ?? stateAt(1n);
       return Promise.resolve({ header: { revision }, kvs });
@@ -201,7 +204,9 @@ describe('a mirror of a range', () => {
     const get = (): Promise<unknown> => Promise.resolve({ header: { revision: 5n }, kvs: [] });
     const read = async (store: object): Promise<void> => {
       const { signal } = new AbortController();
-      for await (const { kvs } of mirror({ runtime, ...store } as unknown as Store, 'key', { signal }))
+      for await (const { kvs } of mirror({ runtime, context, ...store } as unknown as Store, 'key', {
+        signal,
+      }))
         expect(kvs).toEqual([]);
     };
 

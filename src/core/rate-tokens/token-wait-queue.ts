@@ -183,7 +183,7 @@ export class TokenWaitQueue {
     if (free >= (this.isSaturated ? enough : minWeight)) return Math.min(free, weight);
     const { runtime } = this.#client;
     const waiting = new Cancellation();
-    const forget = abortOn(waiting, [signal]);
+    const forget = abortOn(waiting, [signal, ticket.session.signal]);
     let granted = weight;
     let timer: Timer | undefined;
     let removing: Cancellation | undefined;
@@ -214,6 +214,7 @@ export class TokenWaitQueue {
       await untilWaitQueueAdmits(ticket, waiting, { onBlocked, onState });
     } catch (error) {
       if (signal.aborted || !waiting.aborted) throw error;
+      ticket.session.assertAlive();
     } finally {
       this.blockedUntil = Math.min(this.blockedUntil, runtime.now());
       this.#saturatedUntil = runtime.now() + this.#perMs;

@@ -1,4 +1,4 @@
-import { toBytes } from '../../base/bytes.js';
+import { equalBytes, toBytes } from '../../base/bytes.js';
 import { detached } from '../../base/callback-context.js';
 import { allowManyListeners, whenAborted } from '../../base/cancellation.js';
 import { ClosedError } from '../../base/errors.js';
@@ -9,6 +9,7 @@ import { observedReason } from '../../core/context/observed-reason.js';
 import { withWait } from '../../core/context/with-wait.js';
 import { type KeyText, keyText } from '../../store/model/key-text.js';
 import type { RangeLike } from '../../store/model/operations.js';
+import type { KeyValue } from '../../store/model/results.js';
 import { mirrorChanges, type RangeChange } from '../../store/read/mirror.js';
 import { isAwaitingCredentials } from '../../store/request/rejections.js';
 import { Broadcast } from './broadcast.js';
@@ -51,8 +52,8 @@ export class ConfigWatcher {
   readonly #controller = new AbortController();
   #running: Promise<void> | undefined;
   #lastState: ProcessedState | undefined;
-  /** The last observed mod revision of each key. */
-  readonly #modRevisions = new Map<KeyText, bigint>();
+  /** The keys of the last observed state. */
+  #kvs = new Map<KeyText, KeyValue>();
   /**
    * The `store.generation` in which the last state was observed. The generation changes when the etcd cluster
    * is re-created or restored from a snapshot.
@@ -79,7 +80,7 @@ export class ConfigWatcher {
    * state yet.
    */
   modRevisionOf(key: string): bigint {
-    return (this.#lastState && this.#modRevisions.get(keyText(toBytes(key)))) ?? 0n;
+    return (this.#lastState && this.#kvs.get(keyText(toBytes(key)))?.modRevision) ?? 0n;
   }
 
   /**
@@ -184,7 +185,10 @@ export class ConfigWatcher {
     for await (const state of states) {
       // After the cluster is replaced, the first state always comes from a read. The new cluster may reuse
       // revision numbers, so forget the last state.
-      if (state.readAt !== undefined && this.#generation !== store.generation) {
+      if (
+        state.readAt !== undefined &&
+        (this.#generation !== store.generation || this.#reusesRevision(state))
+      ) {
         this.#lastState = undefined;
         this.#generation = store.generation;
       }
@@ -197,15 +201,20 @@ export class ConfigWatcher {
     }
   }
 
+  /** Checks whether a key has another value at the same mod revision, which reveals an undetected restore. */
+  #reusesRevision({ kvs }: RangeChange): boolean {
+    return [...this.#kvs].some(([key, { modRevision, value }]) => {
+      const kv = kvs.get(key);
+      return kv?.modRevision === modRevision && !equalBytes(kv.value, value);
+    });
+  }
+
   #record({ revision, events, kvs }: RangeChange): void {
     this.#lastState = { revision };
-    if (!events) {
-      this.#modRevisions.clear();
-      for (const [key, { modRevision }] of kvs) this.#modRevisions.set(key, modRevision);
-    }
+    if (!events) this.#kvs = new Map(kvs);
     for (const { type, kv } of events ?? []) {
-      if (type === 'delete') this.#modRevisions.delete(keyText(kv.key));
-      else this.#modRevisions.set(keyText(kv.key), kv.modRevision);
+      if (type === 'delete') this.#kvs.delete(keyText(kv.key));
+      else this.#kvs.set(keyText(kv.key), kv);
     }
   }
 

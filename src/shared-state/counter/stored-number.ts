@@ -47,8 +47,6 @@ export class StoredNumber implements NumberKeys {
   readonly title: string;
   readonly #client: ClientContext;
   #cached = absent;
-  /** The `store.generation` in which `#cached` was read. */
-  #generation = 0;
   /** The number of proposals according to the most recent response. */
   #proposals = 0;
   #deniedUntil = -Infinity;
@@ -130,8 +128,6 @@ export class StoredNumber implements NumberKeys {
   /** @returns undefined after a conflict, in which case `#cached` is up to date */
   async #try(plan: Plan, write: Write, signal: AbortSignal): Promise<bigint | undefined> {
     const { store } = this.#client;
-    if (this.#generation !== store.generation) this.#cached = absent;
-    this.#generation = store.generation;
     let seen = this.#cached;
     let update = plan(seen.value);
     if (!update) {
@@ -150,10 +146,12 @@ export class StoredNumber implements NumberKeys {
   ): Promise<bigint | undefined> {
     const { modRevision } = seen;
     const value = seen.value + amount;
+    // After a restore, the key can have another value at the same mod revision.
+    const hasValue = modRevision === 0n ? [] : [compare.value(this.key, '=', String(seen.value))];
     const result = await commitExactlyOnceAcrossSessions(
       this.#client,
       {
-        if: [compare.modRevision(this.key, '=', modRevision)],
+        if: [compare.modRevision(this.key, '=', modRevision), ...hasValue],
         then: [put(this.key, String(value)), ...count],
         else: [get(this.key), ...count],
       },

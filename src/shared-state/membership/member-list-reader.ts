@@ -1,4 +1,4 @@
-import { toText } from '../../base/bytes.js';
+import { equalBytes, toText } from '../../base/bytes.js';
 import { countWhile } from '../../base/collections.js';
 import { ConclaveError, InvalidValueError } from '../../base/errors.js';
 import { allInTurns, mapInTurns } from '../../base/in-turns.js';
@@ -119,7 +119,9 @@ export class MemberListReader<Value> {
 
 function isSameVersion(one: KeyValue | undefined, other: KeyValue | undefined): boolean {
   return one && other
-    ? compareTickets(one, other) === 0 && one.modRevision === other.modRevision
+    ? compareTickets(one, other) === 0 &&
+        one.modRevision === other.modRevision &&
+        equalBytes(one.value, other.value)
     : one === other;
 }
 

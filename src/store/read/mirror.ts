@@ -1,3 +1,4 @@
+import { equalBytes } from '../../base/bytes.js';
 import { abortOn } from '../../base/cancellation.js';
 import { isConclaveError } from '../../base/errors.js';
 import { mapInTurns } from '../../base/in-turns.js';
@@ -71,9 +72,9 @@ type WatchEnd =
 const maxIdleRevisions = 10_000n;
 
 /**
- * Mirrors a range: yields its current state, and then its state after each revision that changes it. States
- * never go backward, and every yielded state really existed. If changes were compacted before delivery or
- * dropped by etcd, they are skipped and the current state is yielded, even if it is unchanged.
+ * Mirrors a range: yields its current state, and then its state after each revision that changes it. Unless
+ * etcd is restored, states never go backward, and every yielded state really existed. If changes were compacted
+ * before delivery or dropped by etcd, they are skipped and the current state is yielded, even if it is unchanged.
  *
  * Uses one read and one watch, with no request per change. Keeps retrying while etcd is unavailable. A slow
  * consumer pauses the watch.
@@ -141,12 +142,15 @@ interface Delivered {
   readonly kvs: Map<KeyText, KeyValue>;
   /** Whether the consumer is waiting for the next update. While it is busy, more events may be buffered. */
   isCaughtUp: boolean;
+  /** `HighWater.interruptions` when the values were last read. */
+  interruptions: number;
 }
 
-async function deliveredFrom({ runtime }: Store, state: RangeState): Promise<Delivered> {
+async function deliveredFrom({ runtime, context }: Store, state: RangeState): Promise<Delivered> {
+  const { interruptions } = context.highWater;
   const kvs = new Map<KeyText, KeyValue>();
   await mapInTurns(runtime, state.kvs, (kv) => kvs.set(keyText(kv.key), kv));
-  return { revision: state.revision, kvs, isCaughtUp: true };
+  return { revision: state.revision, kvs, isCaughtUp: true, interruptions };
 }
 
 function changeTo({ revision, readAt }: RangeState, { kvs }: Delivered): RangeChange {
@@ -163,6 +167,7 @@ async function* changesAfter(
   const { signal } = options;
   const { revision, kvs } = delivered;
   signal.throwIfAborted();
+  if (store.context.highWater.isRolledBack(revision)) return { kind: 'missed a change' };
   const controller = new AbortController();
   const forget = abortOn(controller, [signal]);
   let end: WatchEnd | undefined;
@@ -213,13 +218,21 @@ async function resyncPeriodically(
     while (true) {
       await sleep(runtime, resyncIntervalMs, { background: true, isFaultCheck: true, signal });
       const readAt = runtime.now();
+      // After a restore, a key can have another value at the same mod revision.
+      const { interruptions } = store.context.highWater;
+      const keysOnly = options.keysOnly === true || interruptions === delivered.interruptions;
       // A failed read says nothing about the watch.
-      const response = await readAll(store, target, { signal, keysOnly: true }).catch((error: unknown) => {
+      const response = await readAll(store, target, { signal, keysOnly }).catch((error: unknown) => {
         onReadError?.(error);
         return undefined;
       });
       const read = response && (await deliveredFrom(store, response));
       const now = delivered.isCaughtUp ? read : undefined;
+      if (now && contradicts(now, delivered, { keysOnly })) {
+        stop({ kind: 'missed a change' });
+        return;
+      }
+      if (now && now.revision >= delivered.revision) delivered.interruptions = interruptions;
       const fault = now && findMismatch(delivered, now);
       // A mismatch with the current read is not conclusive, because the watch may be about to deliver that
       // change. The watch should, however, have delivered everything that the previous read found.
@@ -234,6 +247,24 @@ async function resyncPeriodically(
   } catch {
     // The watch has ended.
   }
+}
+
+/**
+ * Checks whether a read has a key that was written up to the delivered revision, but not delivered like that. No
+ * later event can explain this: etcd has dropped an event, or was restored from a snapshot.
+ */
+function contradicts(
+  read: Delivered,
+  { revision, kvs }: Delivered,
+  { keysOnly }: { keysOnly: boolean },
+): boolean {
+  if (read.revision < revision) return false;
+  for (const [key, { modRevision, value }] of read.kvs) {
+    if (modRevision > revision) continue;
+    const known = kvs.get(key);
+    if (known?.modRevision !== modRevision || !(keysOnly || equalBytes(known.value, value))) return true;
+  }
+  return false;
 }
 
 /** Compares the delivered state with a read, ignoring later changes. Returns undefined if they agree. */

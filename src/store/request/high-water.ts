@@ -29,6 +29,8 @@ export class HighWater {
   latest: Mark = { revision: 0n, raftTerm: 0n };
   /** The number of times that the cluster has been replaced. */
   generation = 0;
+  /** The number of times that the watch stream has broken. Each can hide a restore that `generation` misses. */
+  interruptions = 0;
   /** Called when the Raft term changes, which indicates a new leader. */
   onNewTerm: () => void = () => {};
   /** Called when the cluster has been replaced, with the revision of the new cluster. */
@@ -65,6 +67,11 @@ export class HighWater {
     if (raftTerm >= before.raftTerm) return true;
     this.onStaleResponse();
     return false;
+  }
+
+  /** Checks whether a revision that this client has seen must belong to a cluster that has since been replaced. */
+  isRolledBack(revision: bigint): boolean {
+    return revision > this.latest.revision;
   }
 
   /**

@@ -114,7 +114,8 @@ export class RangeView<State extends { readonly revision: bigint }> implements R
         this.#waiters.add(waiter);
         forget = whenAborted(signal, () => reject(signal.reason));
         this.#lingerTimer?.cancel();
-        this.#replaceIfNewer(base);
+        // Such a base would make the view ignore the new cluster until that has reached the same revision.
+        if (!this.#store.context.highWater.isRolledBack(base.revision)) this.#replaceIfNewer(base);
         this.#notify(waiter);
         this.#watch ??= this.#open();
       });

@@ -194,6 +194,7 @@ export class WatchHub {
   #broken(link: WatchLink, error: TransportError): void {
     this.#unlink();
     this.#endpoints.failed(link.endpoint);
+    this.#context.highWater.interruptions++;
     this.#failures++;
     this.#context.reporter.report('conclave:retry', () => ({
       what: `watch stream to ${link.endpoint}`,

@@ -147,7 +147,7 @@ export const barrierMutants: readonly Mutant[] = [
   {
     name: 'gate: a waiter passes while the gate is closed',
     file: 'src/barrier/gate.ts',
-    find: 'return kv === undefined || kv.createRevision !== closure.createRevision;',
+    find: 'if (kv === undefined || kv.createRevision > closedAt) return true;',
     replace: 'return true;',
     simulation: { workload: 'gate', size: 'micro', rule: 'I6' },
   },

@@ -55,7 +55,7 @@ export const sharedStateMutants: readonly Mutant[] = [
   {
     name: 'counter: an addition overwrites a concurrent change',
     file: 'src/shared-state/counter/stored-number.ts',
-    find: "if: [compare.modRevision(this.key, '=', modRevision)],",
+    find: "if: [compare.modRevision(this.key, '=', modRevision), ...hasValue],",
     replace: 'if: [],',
     test: 'counter-1',
   },
