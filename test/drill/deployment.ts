@@ -1,4 +1,6 @@
+import { readFileSync } from 'node:fs';
 import { onTestFailed, onTestFinished } from 'vitest';
+import { type Conclave, connect } from '../../src/index.js';
 import { ConclaveProgram } from '../cli/conclave-program.js';
 import { startCarrier } from '../examples/service/carrier.js';
 import { Proxy } from '../support/rig/proxy.js';
@@ -15,6 +17,8 @@ export interface Deployment {
   readonly alerts: Alerts;
   /** Resets every connection from the service and `conclave ui` to etcd, as a brief network fault does. */
   readonly resetConnections: () => void;
+  /** Connects a client with the login of the service. */
+  readonly connect: () => Promise<Conclave>;
 }
 
 /**
@@ -58,6 +62,16 @@ export async function deploy(): Promise<Deployment> {
     service,
     alerts,
     resetConnections: () => proxies.forEach((proxy) => proxy.cut()),
+    connect: () => {
+      const read = (file: string): string => readFileSync(operator.path(file), 'utf8').trim();
+      return connect({
+        endpoints: proxies.map(({ endpoint }) => endpoint),
+        namespace: 'shipping',
+        username: 'billing',
+        password: read('billing.password'),
+        tls: { ca: read('app/ca.crt'), cert: read('app/client.crt'), key: read('app/client.key') },
+      });
+    },
   };
 }
 

@@ -84,8 +84,8 @@ it('warns of certificates that expire, and recovers when they are renewed too la
   await alerts.untilClear();
 });
 
-it('runs every job of a backup after a restore, with larger fencing tokens', async () => {
-  const { operator, hosts, service, alerts } = await deploy();
+it('runs every job of a backup after a restore, with larger fencing tokens and no reservation', async () => {
+  const { operator, hosts, service, alerts, connect } = await deploy();
   const nextToken = async (): Promise<bigint> =>
     BigInt(await operator.run('conclave lock probe -- printenv CONCLAVE_FENCING_TOKEN'));
   operator.export({ SNAPSHOT: 'backup.db' });
@@ -94,7 +94,13 @@ it('runs every job of a backup after a restore, with larger fencing tokens', asy
   await operator.run('conclave queue pause notifications'); // Later jobs can run only if the backup has them.
   await service.untilServing();
   const backedUp = service.confirmed.length;
+  const reserve = async (owner: string): Promise<bigint | undefined> => {
+    await using conclave = await connect();
+    return (await conclave.mutex("order's 1").tryReserve({ owner, ttlMs: 3_600_000 }))?.fencingToken;
+  };
+  await reserve('ended');
   await operator.runDocumented('save snapshot');
+  await operator.run(`conclave release "order's 1" --force`);
   await alerts.untilClear({ except: '' });
   await service.untilServing();
   const token = await nextToken();
@@ -113,6 +119,9 @@ it('runs every job of a backup after a restore, with larger fencing tokens', asy
   for (const { member } of hosts) member.start();
   await poll(() => operator.run('etcdctl endpoint health'));
   expect(await nextToken()).toBeGreaterThan(token);
+  expect(await reserve('next'), 'the ended reservation is back').toBeUndefined();
+  await operator.runDocumented('end reservations');
+  expect(await reserve('next')).toBeGreaterThan(token);
   await service.start();
   await operator.run('conclave queue resume notifications');
 
