@@ -33,6 +33,7 @@ export interface HoldBounds {
 export function timeLeftText({ reservedUntil, maxHoldUntil }: HoldBounds, now: number): string {
   const end = reservedUntil ?? maxHoldUntil;
   if (end === undefined) return '';
+  // oxlint-disable-next-line no-restricted-globals -- parsing reads no clock, and this module has no imports
   const leftMs = Date.parse(end) - now;
   if (leftMs <= 0) return 'overdue';
   return `${reservedUntil === undefined ? '≤' : '≥'} ${durationText(leftMs)}`;
