@@ -390,7 +390,9 @@ export class CountDownLatch {
   }
 
   #resetError(): ConflictError {
-    return new ConflictError(`${this.#waitQueue.title} was reset while this client was waiting for it`);
+    return new ConflictError(
+      `${this.#waitQueue.title} was reset, or erased by a snapshot restore, while this client was waiting for it`,
+    );
   }
 }
 

@@ -12,6 +12,8 @@ const gap = 1_000n;
 /** The in-memory counterpart of `RestorableEtcd`. */
 export class RestorableEngine implements AsyncDisposable {
   engine: Engine;
+  /** Keeps watch events from the clients, as if etcd had failed before it sent them. */
+  dropsEvents = false;
   readonly #runtime: Runtime;
   readonly #journal: Journal = [];
   readonly #connections: { current: MemoryTransport }[] = [];
@@ -32,7 +34,11 @@ export class RestorableEngine implements AsyncDisposable {
     const transport: Transport = {
       endpoints: connection.current.endpoints,
       unary: (...args) => connection.current.unary(...args),
-      watchStream: (...args) => connection.current.watchStream(...args),
+      watchStream: (endpoint, listener) =>
+        connection.current.watchStream(endpoint, {
+          message: (message) => listener.message(this.dropsEvents ? { ...message, events: [] } : message),
+          ended: (error) => listener.ended(error),
+        }),
       keepAliveStream: (...args) => connection.current.keepAliveStream(...args),
       reset: (endpoint) => connection.current.reset(endpoint),
       close: () => connection.current.close(),
@@ -52,6 +58,11 @@ export class RestorableEngine implements AsyncDisposable {
     beforeReconnect?.();
     if (kind !== 'behind') this.advanceTo(revision + gap);
     if (kind === 'bumped') this.engine.execute('compact', { revision: this.revision, physical: false });
+    await this.reconnect();
+  }
+
+  /** Breaks all connections, as a restart does. */
+  async reconnect(): Promise<void> {
     const broken = this.#connections.map(({ current }) => current);
     for (const connection of this.#connections) connection.current = new MemoryTransport(this.engine);
     await Promise.all(broken.map((transport) => transport.close()));

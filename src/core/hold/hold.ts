@@ -424,7 +424,10 @@ export class Hold implements AsyncDisposable {
   }
 
   protected keyGone(key: string): void {
-    this.#lose(this.#messages.forced ?? new Error(`ticket ${key} was removed by another client`));
+    this.#lose(
+      this.#messages.forced ??
+        new Error(`ticket ${key} is gone: it was deleted, or erased by a snapshot restore`),
+    );
   }
 
   /** Returns the grant that code inside the callback holds. */

@@ -59,7 +59,10 @@ export class TicketMessages {
   /** Returns the error that explains why a waiter's ticket is gone. */
   goneError(key: string): ConflictError {
     const { forced } = this;
-    if (!forced) return new ConflictError(`ticket ${key} was removed from the wait queue by another client`);
+    if (!forced)
+      return new ConflictError(
+        `ticket ${key} is gone from the wait queue: it was deleted, or erased by a snapshot restore`,
+      );
     return new ConflictError(`lost the position in the wait queue: ${forced.message}`, { cause: forced });
   }
 

@@ -83,6 +83,11 @@ export class ConfigWatcher {
     return (this.#lastState && this.#kvs.get(keyText(toBytes(key)))?.modRevision) ?? 0n;
   }
 
+  /** When the latest read that agreed with the processed state was sent, by the monotonic clock. */
+  get confirmedAt(): number {
+    return this.#confirmedAt;
+  }
+
   /**
    * An upper bound on how long `lastState` has been out of date, in milliseconds. Infinity before the first state.
    */

@@ -35,6 +35,8 @@ interface OwnWrite {
   readonly modRevision: bigint;
   /** The `store.generation` at the time of the write. */
   readonly generation: number;
+  /** When the response arrived, by the monotonic clock. */
+  readonly at: number;
 }
 
 interface Commit {
@@ -188,10 +190,11 @@ export class ConfigWriter {
    * was never read.
    */
   #knownRevision(key: string): bigint {
-    const { lastState } = this.#watcher;
+    const { lastState, confirmedAt } = this.#watcher;
     const own = this.#own.get(key);
-    const isOfThisStore = own?.generation === this.#client.store.generation;
-    if (own && isOfThisStore && (!lastState || lastState.revision < own.revision)) return own.modRevision;
+    // If a later read has confirmed a state without this write, an undetected restore has erased the write.
+    const mayExist = own?.generation === this.#client.store.generation && confirmedAt <= own.at;
+    if (own && mayExist && (!lastState || lastState.revision < own.revision)) return own.modRevision;
     this.#own.delete(key);
     return this.#watcher.modRevisionOf(key);
   }
@@ -199,7 +202,7 @@ export class ConfigWriter {
   /** Records a write, and resolves once the watch has reported it. */
   async #recordWrite(key: string, revision: bigint, modRevision: bigint): Promise<bigint> {
     const { generation } = this.#client.store;
-    this.#own.set(key, { revision, modRevision, generation });
+    this.#own.set(key, { revision, modRevision, generation, at: this.#client.runtime.now() });
     await this.#watcher.untilProcessed(revision);
     return revision;
   }

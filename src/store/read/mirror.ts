@@ -227,12 +227,12 @@ async function resyncPeriodically(
         return undefined;
       });
       const read = response && (await deliveredFrom(store, response));
-      const now = delivered.isCaughtUp ? read : undefined;
-      if (now && contradicts(now, delivered, { keysOnly })) {
+      if (read && contradicts(read, delivered, { keysOnly })) {
         stop({ kind: 'missed a change' });
         return;
       }
-      if (now && now.revision >= delivered.revision) delivered.interruptions = interruptions;
+      if (read) delivered.interruptions = interruptions;
+      const now = delivered.isCaughtUp ? read : undefined;
       const fault = now && findMismatch(delivered, now);
       // A mismatch with the current read is not conclusive, because the watch may be about to deliver that
       // change. The watch should, however, have delivered everything that the previous read found.
@@ -258,11 +258,12 @@ function contradicts(
   { revision, kvs }: Delivered,
   { keysOnly }: { keysOnly: boolean },
 ): boolean {
-  if (read.revision < revision) return false;
   for (const [key, { modRevision, value }] of read.kvs) {
     if (modRevision > revision) continue;
     const known = kvs.get(key);
-    if (known?.modRevision !== modRevision || !(keysOnly || equalBytes(known.value, value))) return true;
+    if (known?.modRevision === modRevision) {
+      if (!keysOnly && !equalBytes(known.value, value)) return true;
+    } else if (read.revision >= revision) return true; // otherwise, the key may have changed since the read
   }
   return false;
 }
