@@ -357,6 +357,37 @@ describe.each(restoreKinds)('after a restore (%s)', (kind) => {
   });
 });
 
+// A bumped restore compacts the history that would tell the two jobs apart.
+describe.each(['behind', 'overtaken'] as const)('after a restore (%s) and a reuse of the id', (kind) => {
+  async function enqueueLater(direct: Queue): Promise<void> {
+    const { store } = Queue.contextOf(direct).client;
+    const erasedAt = revisionOf(engine) - gap;
+    while ((await store.put('filler', '')).header.revision < erasedAt);
+    await direct.enqueue('later', { id: 'x' });
+  }
+
+  it.each([
+    ['job', 'is waiting'],
+    ['job', 'has finished'],
+    ['next run', 'is waiting'],
+  ])('waitFor rejects for an erased %s while the later job %s #wait-for-later-job', async (erased, later) => {
+    await save();
+    await soon(queue.enqueue(1, { id: 'x' }));
+    if (erased === 'next run') {
+      await soon(queue.receive());
+      await soon(queue.enqueue(2, { id: 'x', replace: true }));
+    }
+    const end = await startWaiting();
+    advanceTo(engine, revisionOf(engine) + gap);
+    await soon(client.store.get('filler'));
+    await restore(kind, async (direct) => {
+      await enqueueLater(direct);
+      if (later === 'has finished') await complete(direct, 'later');
+    });
+    expect(await end()).toEqual(new NotFoundError(restored));
+  });
+});
+
 describe('a search', () => {
   /** Returns a search that knows a floor from after the snapshot. */
   async function searchAhead(): Promise<Search> {

@@ -53,9 +53,13 @@ export async function waitFor(context: QueueContext, id: string, options: WaitOp
       const finished = await finishedAt(context, id, await waitForDeletion(context, run, signal), signal);
       if (finished?.createRevision === run.kv.createRevision) return jobEndOf(finished);
       found = await find(context, id, wait); // the history is gone, but the outcome may be retained
-      // A restore can bring back an earlier run with this id, or its outcome.
+      // After a restore, an earlier or a later job with this id can take the place of this one.
       const since = [found.since, finished?.createRevision ?? found.since];
-      if (since.some((revision) => revision < run.kv.createRevision)) throw await unknownOutcome(run);
+      if (
+        since.some((revision) => revision < run.kv.createRevision) ||
+        (await isErased(context, run, signal))
+      )
+        throw await unknownOutcome(run);
     }
     if (found.location.state !== 'absent') return jobEndOf(found.location);
     throw new NotFoundError(
@@ -64,13 +68,13 @@ export async function waitFor(context: QueueContext, id: string, options: WaitOp
   });
 }
 
-/** Checks whether etcd's history contradicts what was read earlier, which only a restore can cause. */
-async function isErased(
-  context: QueueContext,
-  { key, revision, kv }: Seen,
-  signal: AbortSignal,
-): Promise<boolean> {
-  const past = await readHistory(context, [get(key, { revision, keysOnly: true })], signal);
+/** Checks whether etcd's history lacks the creation of a key, which only a restore can cause. False if it is unreadable. */
+async function isErased(context: QueueContext, { key, kv }: Seen, signal: AbortSignal): Promise<boolean> {
+  const past = await readHistory(
+    context,
+    [get(key, { revision: kv.createRevision, keysOnly: true })],
+    signal,
+  );
   return past !== undefined && past[0].kvs[0]?.createRevision !== kv.createRevision;
 }
 
@@ -111,7 +115,8 @@ async function waitForNextRun(
   if (kv?.createRevision === createRevision)
     return waitForNextRun(context, id, { ...seen, revision: found.revision, kv }, wait);
   // Without the history, a retained outcome could belong to the earlier run. Only a newer job is conclusive.
-  return found.body && found.since > seen.revision ? found : undefined;
+  const isNewer = found.body !== undefined && found.since > seen.revision;
+  return isNewer && !(await isErased(context, seen, wait.signal)) ? found : undefined;
 }
 
 /** Returns the revision at which a key is deleted, even if it is created again before the watch notices. */

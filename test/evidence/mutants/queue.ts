@@ -535,6 +535,13 @@ export const queueMutants: readonly Mutant[] = [
     test: 'wait-for-revived-outcome',
   },
   {
+    name: 'queue: waitFor follows a later job with the id of an erased one',
+    file: 'src/queue/read/wait-for.ts',
+    find: '(await isErased(context, run, signal))',
+    replace: 'false',
+    test: 'wait-for-later-job',
+  },
+  {
     name: 'queue: a deletion that a restore undid counts as a cancel',
     file: 'src/queue/model/history.ts',
     find: 'after?.count === 0 ? before?.kvs[0] : undefined',
