@@ -63,6 +63,14 @@ it('shows the time that a reservation has left at least, and a limited hold at m
   ]);
 });
 
+it('does not show the limit of one reader as the time left of a shared lock', async () => {
+  await fixture.api.rwLock('shared').read.acquire({ maxHoldMs: 300_000 });
+  await fixture.worker.rwLock('shared').read.acquire();
+  await fixture.world.advance(60_000);
+
+  expect((await report(terminal)).at(-1)).toMatch(/ api \+1 +1 m 0 s$/);
+});
+
 it('escapes terminal control characters in all names', async () => {
   const name = 'a\x1b[2J\n\r\x9b\u202e';
   const client = await fixture.world.client({ holder: name, namespace: name });

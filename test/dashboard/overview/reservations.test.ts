@@ -88,6 +88,33 @@ it('advises no force-release for a hold that its maxHoldMs will end', async () =
   expect(page.rows[0]!.holders[0]!.maxHoldUntil).toBe('2023-11-14T22:18:20.000Z');
 });
 
+it('does not round the remaining hours of a hold down to a day', async () => {
+  await fixture.api.mutex('limited').acquire({ maxHoldMs: 48 * 3_600_000 });
+  await fixture.wait(fixture.worker.mutex('limited').acquire());
+  await fixture.world.advance(100_000);
+
+  expect((await firstProblem()).text).toMatch(/ends the hold in 1 d 23 h$/);
+});
+
+it('still blames the lock that a holder with maxHoldMs is waiting for', async () => {
+  await fixture.api.mutex('limited').acquire({ maxHoldMs: 3_600_000 });
+  await fixture.wait(fixture.api.mutex('m').acquire());
+  await fixture.wait(fixture.worker.mutex('limited').acquire());
+  await fixture.world.advance(100_000);
+
+  const { problems } = (await fixture.read({ view: 'home' })).summary;
+
+  expect(problems.map(({ title }) => title)).toEqual(['Long wait for a reserved lock']);
+});
+
+it('still advises more permits for a semaphore whose holder has maxHoldMs', async () => {
+  await fixture.api.semaphore('s', { limit: 1 }).acquire({ maxHoldMs: 300_000 });
+  await fixture.wait(fixture.worker.semaphore('s', { limit: 1 }).acquire());
+  await fixture.world.advance(100_000);
+
+  expect(await firstProblem()).toMatchObject({ title: 'No free permit', advice: mentioning('resize()') });
+});
+
 it('sees no deadlock through the process that made the reservation', async () => {
   await fixture.worker.mutex('other').acquire();
   await fixture.wait(fixture.worker.mutex('m').acquire());

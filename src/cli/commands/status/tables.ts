@@ -55,7 +55,8 @@ export function tablesOf(
       KIND: ({ kind }) => (kind === 'mutex' ? '' : wordFor(kind)),
       HOLDER: holdersOf,
       'HELD FOR': (lock) => heldFor(lock, now),
-      'TIME LEFT': (lock) => timeLeftText(lock.holders[0] ?? {}, now),
+      'TIME LEFT': ({ holders: [first = {}], holderCount }) =>
+        holderCount > 1 ? '' : timeLeftText(first, now),
       WAITERS: (lock) => waitersOf(lock, now),
     }),
     table('queue', first.queues, {

@@ -1,4 +1,4 @@
-import { counted } from '../../../base/format.js';
+import { counted, durationText } from '../../../base/format.js';
 import { contentOf, reservationOf } from '../../../core/wait-queue/ticket-value.js';
 import type { KeyValue } from '../../../store/model/results.js';
 import { idOf, isSameResource, processKey } from '../resource-id.js';
@@ -151,23 +151,22 @@ function describeHolders(
       advice: 'If its work was abandoned and you cannot wait for it to expire, force-release the lock.',
     };
   const leftMs = (content?.maxHoldUntil ?? 0) - activities.now;
-  if (leftMs > 0)
-    return {
-      title: 'Long wait for a lock',
-      text: `${held}. Its maxHoldMs ends the hold in ${ageText(leftMs)}`,
-      advice: `If you cannot wait that long, check on ${names} and request a release.`,
-    };
+  const leftText = leftMs < 3_600_000 ? ageText(leftMs) : durationText(leftMs); // `1 d` could hide 23 hours
+  const limit = leftMs > 0 ? `. Its maxHoldMs ends the hold in ${leftText}` : '';
+  const lockAdvice = limit
+    ? `If you cannot wait that long, check on ${names} and request a release.`
+    : `Check on ${names}. Request a release, or force-release the lock if its holder hangs.`;
   // Any holder that is still working may release the lock.
   const blocker = others.every((each) => blockerOf(each, waitQueue, activities))
     ? blockerOf(holder, waitQueue, activities)
     : undefined;
   return {
     title: waitQueue.kind === 'semaphore' ? 'No free permit' : 'Long wait for a lock',
-    text: blocker ? `${heldBy} ${names}, ${blocker.text}` : held,
+    text: `${blocker ? `${heldBy} ${names}, ${blocker.text}` : held}${limit}`,
     advice:
       waitQueue.kind === 'semaphore'
         ? 'Check that the holders release their permits, or raise the limit with resize().'
-        : `Check on ${names}. Request a release, or force-release the lock if its holder hangs.`,
+        : lockAdvice,
     causedBy: blocker?.condition,
     resources: blocker ? [blocker.resource] : [],
   };

@@ -49,7 +49,7 @@ function columns(
     ...whyColumn(rows),
     { title: holder, cell: (lock) => <HeldBy lock={lock} /> },
     { title: 'Held for', cell: ({ holders: [first] }) => <HeldFor ticket={first} /> },
-    ...timeLeftColumn(rows, ({ holders: [first] }) => first),
+    ...timeLeftColumn(rows, ({ holders: [first], holderCount }) => (holderCount > 1 ? undefined : first)),
     { title: waiters, cell: (lock) => lock.waiterCount > 0 && <Waiters of={lock} /> },
   ];
 }
