@@ -47,6 +47,25 @@ async function expireUnder(onTerm: string): Promise<{ status: Promise<number>; s
   return { status, sent: () => kill.mock.calls.map(([, signal]) => signal).filter((signal) => signal !== 0) };
 }
 
+it('--try names no holder if the lock was released in the meantime', async () => {
+  await using world = await World.open();
+  const [client, other] = [await world.client(), await world.client()];
+  const hold = await other.mutex('a').acquire();
+  const mutex = client.mutex('a');
+  const holders = () => hold.release().then(() => []);
+
+  const running = runHolding(
+    { name: 'a', noun: 'lock', acquire: (wait) => mutex.acquire(wait), holders },
+    { options: { ttl: ttlMs, timeout: undefined, try: true }, child: [] },
+    { ...context, conclave: client },
+  );
+
+  await expect(running).rejects.toMatchObject({
+    status: 75,
+    message: '"a" was not free, but has no holder now. Run the command again',
+  });
+});
+
 it('a command whose lock has expired gets SIGTERM, then SIGKILL a fifth of the TTL later', async () => {
   const { status, sent } = await expireUnder('');
   vi.advanceTimersByTime(ttlMs / 5 - 1);

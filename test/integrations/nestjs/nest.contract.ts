@@ -12,7 +12,14 @@ import { HealthCheckService, TerminusModule } from '@nestjs/terminus';
 import { of } from 'rxjs';
 import { beforeEach, describe, expect, it, vi } from 'vitest';
 import { z } from 'zod';
-import { Conclave, type Delivery, type Hold, jobType, type Leadership } from '../../../src/index.js';
+import {
+  AuthError,
+  Conclave,
+  type Delivery,
+  type Hold,
+  jobType,
+  type Leadership,
+} from '../../../src/index.js';
 import {
   ConclaveHealthIndicator,
   ConclaveModule,
@@ -156,6 +163,15 @@ function moduleContract(): void {
     expect(process.listenerCount('SIGTERM')).toBe(before);
     await Promise.all([start(), start()]);
     expect(process.listenerCount('SIGTERM')).toBe(before + 1);
+  });
+
+  it('reports a failed read without guessing its cause', async () => {
+    const app = await start();
+    vi.spyOn(app.get(Conclave).store, 'get').mockRejectedValue(new AuthError('permission denied'));
+
+    expect(await world.run(app.get(ConclaveHealthIndicator).isHealthy('etcd'))).toMatchObject({
+      etcd: { status: 'down', message: 'a read from etcd failed or timed out' },
+    });
   });
 
   it.each([
