@@ -16,7 +16,6 @@ import {
   ResourceExhaustedError,
   UnavailableError,
 } from '../base/errors.js';
-import { counted } from '../base/format.js';
 import { encodeName, reservationName } from '../base/keys.js';
 import { checkInt64, checkPositiveDuration } from '../base/numbers.js';
 import { serializable } from '../base/serializable.js';
@@ -118,7 +117,6 @@ export class Reservations {
     encodeName(owner, `${what}: owner`);
     // Like a release, this is cleanup, so a callback that `close` has aborted must be able to call it.
     const call = { what, signal: checkSignal(options, what), outlastsClose: true };
-    let conflicts = 0;
     return this.#update(call, async (holder, wait) => {
       if (!holder || this.#ownerOf(holder) !== owner) return false;
       const removal = {
@@ -128,8 +126,7 @@ export class Reservations {
         outlastsClose: true,
       };
       if (!(await removeAllExactlyOnce(this.#client, removal, wait.signal))) {
-        conflicts++;
-        wait.setReason(contention(conflicts, 'Stop extending the reservation first, or force-release it.'));
+        countConflict(wait, 'Stop extending the reservation first, or force-release it.');
         throw tryAgain;
       }
       this.#revokeUnused(holder.lease);
@@ -225,9 +222,7 @@ export class Reservations {
       );
       if (!isDone) {
         conflicts.push({ winner: kvsOf(responses)[0], lease });
-        wait.setReason(
-          contention(conflicts.length, 'Extend less often, and with the same ttlMs everywhere.'),
-        );
+        countConflict(wait, 'Extend less often, and with the same ttlMs everywhere.');
         throw tryAgain;
       }
       if (current) this.#revokeUnused(current.lease);
@@ -264,8 +259,11 @@ export class Reservations {
   }
 }
 
-function contention(conflicts: number, advice: string): string {
-  return `${counted(conflicts, 'attempt')} lost a race with another call on this mutex. ${advice}`;
+/** Up to three conflicts need no advice, because even an extension that shares another's result can meet them. */
+function countConflict(wait: Wait, advice: string): void {
+  wait.conflicts++;
+  if (wait.conflicts > 3)
+    wait.setReason(`${wait.conflicts} attempts lost a race with another call on this mutex. ${advice}`);
 }
 
 /** With the create revision instead, a delayed request could shorten or end a later extension. */

@@ -361,6 +361,19 @@ describe('contended extensions', () => {
     );
   });
 
+  it('give no advice after a single conflict', async () => {
+    await using world = await World.open();
+    const { client, here, run } = await besideFastExtender(world, first);
+    const failing = here.tryReserve(first).catch(String);
+    await world.advance(599); // the response to its write is in flight
+    world.partition(client, { blocks: 'requests' });
+
+    expect(await run(failing)).toMatch(
+      /ms; conflicts with concurrent updates: 1; etcd has not responded for/,
+    );
+    world.heal(client);
+  });
+
   it('make unreserve name the contention', async () => {
     await using world = await World.open();
     const { here, run } = await besideFastExtender(world, first);
