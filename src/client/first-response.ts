@@ -4,6 +4,7 @@ import { describeLookalike } from '../base/lookalikes.js';
 import type { Runtime } from '../base/runtime.js';
 import { checkTimeout } from '../base/wait.js';
 import type { Conclave } from './conclave.js';
+import { slowRoundTripMs } from '../store/request/caller.js';
 import { hasConflictingClusters } from '../store/request/rejections.js';
 import { TransportError } from '../store/transport.js';
 
@@ -72,26 +73,28 @@ export async function waitForFirstResponse(
       return;
     } catch (error) {
       signal?.throwIfAborted();
-      const failure = toConnectError(error, store.endpoints.join(', '));
+      const failure = toConnectError(error, store.endpoints.join(', '), connectTimeoutMs);
       if (leftMs <= attemptMs || !(failure instanceof UnavailableError)) throw failure;
       void store.reporter.warnIfRejected(onUnavailable?.(failure), 'connect: onUnavailable');
     }
   }
 }
 
-function toConnectError(error: unknown, where: string): unknown {
+function toConnectError(error: unknown, where: string, limitMs: number): unknown {
   if (error instanceof AuthError)
     return new AuthError(`cannot connect to ${where}: ${error.message}`, { cause: error });
   if (!(error instanceof UnavailableError)) return error;
   const reason = error.cause instanceof TransportError ? error.cause.detail : error.message;
   const advice = hasConflictingClusters(error)
     ? ' Use the endpoints of a single cluster.'
-    : adviceFor(reason);
+    : adviceFor(reason, limitMs);
   const text = `cannot connect to ${where}: ${reason}.${advice}`;
   return new UnavailableError(text, { cause: error });
 }
 
-function adviceFor(reason: string): string {
+function adviceFor(reason: string, limitMs: number): string {
+  if (limitMs < slowRoundTripMs && reason.startsWith('no response from '))
+    return ' The timeout may be too short. Increase it, or check the address.';
   if (reason.startsWith('failed to read the ')) return ''; // a `tls` or `password` function failed
   // Over TLS 1.2, a missing client certificate and a lack of common ciphers cause the same alert.
   if (/ alert (handshake failure|decode error|protocol version)/.test(reason))

@@ -204,6 +204,11 @@ export class Store {
     return this.#caller.responses;
   }
 
+  /** See `Wait.store`. A waiter sends no requests, so only its watch notices an outage. @internal */
+  describeOutage(waitedMs: number): string | undefined {
+    return this.responses.describeOutage(waitedMs) ?? this.#hub.outage;
+  }
+
   /** See `Transport.mayDuplicate`. @internal */
   get mayDuplicate(): boolean {
     return this.#transport.mayDuplicate ?? false;

@@ -81,6 +81,21 @@ describe('connect while no member responds', () => {
     expect(await ending).toBe(reason);
   });
 
+  it.each([
+    [5, 'The timeout may be too short. Increase it, or check the address.'],
+    [2_000, 'Is etcd running there?'],
+  ])('after %d ms of silence, says: %s', async (dialTimeoutMs, advice) => {
+    await using world = await World.open();
+    const peer = world.peer();
+    const conclave = Conclave.over(peer.transport, { runtime: peer.runtime });
+    world.partition(peer);
+
+    const message = waitForFirstResponse(conclave, { runtime: peer.runtime, dialTimeoutMs }).catch(String);
+
+    expect(String(await world.run(message)).split(' ms. ')[1]).toBe(advice);
+    await world.run(conclave.close());
+  });
+
   it('pauses between reports, however short `dialTimeoutMs` is', async () => {
     await using world = await World.open();
     const options = { connectTimeoutMs: 10_000, dialTimeoutMs: 0 };

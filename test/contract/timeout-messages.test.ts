@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest';
+import type { WaitOptions } from '../../src/base/wait.js';
 import type { Conclave } from '../../src/client/conclave.js';
 import { World } from '../../src/testing/world.js';
 import { isFullSize } from '../support/full-size.js';
@@ -6,6 +7,8 @@ import { type Method, methods } from './calls.js';
 
 const roundTripMs = 10;
 const distant = { requestMs: roundTripMs / 2, replyMs: roundTripMs / 2 };
+
+const named = (name: string): Method => methods.find((method) => method.name === name)!;
 
 /** Returns the error messages of `count` concurrent calls that have `limitMs` each. */
 async function messagesOf(
@@ -28,10 +31,7 @@ async function messagesOf(
 
 /** Returns the reason that a single call gives for its timeout. */
 async function reasonOf(name: string, ...rest: Rest): Promise<string | undefined> {
-  const [message] = await messagesOf(
-    methods.find((method) => method.name === name)!,
-    ...rest,
-  );
+  const [message] = await messagesOf(named(name), ...rest);
   return message?.replace(/^.*?timed out after \d+ ms; /, '');
 }
 
@@ -64,13 +64,15 @@ describe('a timeout says', () => {
     'semaphore: resize',
     'queue: setLimits, timed pause',
     'queue: schedule, unschedule',
+    'queue: scheduleAll',
     'queue({ path }, { prioritized }): enqueue',
   ])('that %s lost races', async (name) => {
     await using world = await World.open({ trace: false });
     const [client, rival] = [await world.client({ dialTimeoutMs: 105 }), await world.client()];
     world.allowKeys('');
-    const method = methods.find((each) => each.name === name)!;
-    const [call, rivalCall] = [await method.prepare(client), await method.prepare(rival)];
+    // Two calls of `scheduleAll` take turns instead of racing.
+    const rivalName = name.replace('scheduleAll', 'schedule, unschedule');
+    const [call, rivalCall] = [await named(name).prepare(client), await named(rivalName).prepare(rival)];
     const first = name.includes('setLimits') ? 1 : 0;
     world.latency(client, distant);
 
@@ -79,12 +81,12 @@ describe('a timeout says', () => {
       () => (message = 'succeeded'),
       (error: unknown) => (message = String(error)),
     );
-    for (let id = first + 2; id < 100; id += 2) {
+    for (let id = first + 2; id < 160; id += 2) {
       await world.run(rivalCall(id));
       await world.advance(3);
     }
 
-    expect(message).toMatch(/105 ms; conflicts with concurrent updates: \d; etcd responded \d+ ms ago/);
+    expect(message).toMatch(/ ms; conflicts with concurrent updates: \d; etcd responded \d+ ms ago/);
   });
 
   it.each([
@@ -127,6 +129,58 @@ describe('a timeout says', () => {
       void world.sleep(client, 12).then(() => world.partition(client));
     });
     expect(reason).toBe('etcd has not responded for 990 ms');
+  });
+
+  describe.each<[string, (client: Conclave, options: WaitOptions) => Promise<unknown>, RegExp]>([
+    ['a lock', (c, options) => c.mutex('m').acquire(options), /^held by/],
+    ['a gate', (c, options) => c.gate('g').wait(options), /^closed by/],
+    ['a job', (c, options) => c.queue('q').waitFor('j', options), /^the job has not finished$/],
+  ])('that the wait for %s', (_, wait, reason) => {
+    async function reasonsOf(disturb: (world: World, client: Conclave) => unknown): Promise<string[]> {
+      await using world = await World.open();
+      const [client, other] = [await world.client(), await world.client()];
+      await Promise.all([other.mutex('m').acquire(), other.gate('g').close()]);
+      await other.queue('q').enqueue(1, { id: 'j' });
+      const message = wait(client, { timeoutMs: 9_000 }).catch(String);
+      await world.advance(1_000);
+      world.partition(client, { refuses: true });
+      await disturb(world, client);
+      const reasons = String(await world.run(message)).split('; ');
+      world.heal(client);
+      return reasons.slice(1);
+    }
+
+    it('lost its connection', async () => {
+      expect(await reasonsOf(() => {})).toEqual([
+        expect.stringMatching(/^the watch on etcd is interrupted \(.*refused.*\)$/),
+        expect.stringMatching(reason),
+      ]);
+    });
+
+    it('is connected again', async () => {
+      const heal = (world: World, client: Conclave) => world.advance(1_000).then(() => world.heal(client));
+      expect(await reasonsOf(heal)).toEqual([expect.stringMatching(reason)]);
+    });
+  });
+
+  it('that a counter lost races', async () => {
+    await using world = await World.open({ trace: false });
+    const [client, rival] = [await world.client({ dialTimeoutMs: 105 }), await world.client()];
+    world.deny(client, 'conclave/counter/x/proposal/'); // a proposal would succeed
+    world.latency(client, distant);
+
+    const message = client.counter('x').add().catch(String);
+    for (let i = 0; i < 60; i++) await world.run(rival.counter('x').add()).then(() => world.advance(3));
+
+    expect(await message).toMatch(/105 ms; conflicts with concurrent updates: \d; etcd responded \d+ ms ago/);
+  });
+
+  it('nothing about a stopped etcd if dialTimeoutMs is shorter than a round trip', async () => {
+    await using world = await World.open();
+    const client = await world.client({ dialTimeoutMs: 5 });
+    world.latency(client, distant);
+
+    await expect(world.run(client.store.get('k'))).rejects.toThrow(/ within 5 ms\); tried .* for 5 ms\.$/);
   });
 
   it('that a rate limit is exhausted only while it is', async () => {

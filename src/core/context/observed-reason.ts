@@ -1,27 +1,22 @@
-import type { Wait } from '../../base/wait.js';
+import { joinClauses, type Wait } from '../../base/wait.js';
 import type { ClientContext } from './client-context.js';
 
 /** The wait reason of a call whose session is in doubt. */
 export const unconfirmedSession = 'etcd has not confirmed the session yet';
 
 /**
- * Returns the wait reason of a call that is waiting for etcd, or for `cause`. It states only what was observed, so
- * that an outage does not look like contention, nor a short timeout like an outage.
+ * Returns the wait reason of a call that is waiting for etcd. It states only what was observed, so that an
+ * outage does not look like contention, nor a short timeout like an outage.
  */
-export function observedReason(client: ClientContext, cause?: string): (wait: Wait) => string {
-  return (wait) => {
-    if (cause === undefined) return describeRequests(client, wait.waitedMs(), wait.conflicts);
-    const outage = client.store.responses.describeOutage(wait.waitedMs());
-    return outage === undefined || cause.includes(outage) ? cause : `${outage}; ${cause}`;
-  };
+export function observedReason(client: ClientContext): (wait: Wait) => string {
+  return (wait) => describeRequests(client, wait.waitedMs(), wait.conflicts);
 }
 
 /** Explains why the requests of a call have not finished after `waitedMs`. */
 export function describeRequests(client: ClientContext, waitedMs: number, conflicts = 0): string {
-  const observed = [
+  return joinClauses(
     conflicts > 0 && `conflicts with concurrent updates: ${conflicts}`,
     client.isOpeningSession && 'this client was still opening its session',
     client.store.responses.describe(waitedMs),
-  ];
-  return observed.filter(Boolean).join('; ');
+  );
 }

@@ -70,7 +70,7 @@ export function newBacklog({ store }: ClientContext): Backlog {
 
 /** Aborts a wait that has reached the store's timeout. */
 export function timeOut(client: ClientContext, wait: Wait): void {
-  wait.setReason(observedReason(client, wait.reason));
+  if (wait.reason === undefined) wait.setReason(observedReason(client));
   wait.ended.abort(wait.timeout());
 }
 
@@ -81,6 +81,7 @@ async function runTimed<T>(
   work: TimedWork<T>,
 ): Promise<T> {
   const wait = Wait.start(client.runtime, { signal }, what);
+  wait.store = client.store;
   wait.abortOn(outlastsClose ? client.closed : client.closing);
   let remove = (): void => {};
   try {

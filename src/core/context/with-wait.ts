@@ -21,6 +21,7 @@ export async function withWait<T>(
   work: (wait: Wait) => Promise<T>,
 ): Promise<T> {
   const wait = Wait.start(client.runtime, options, what);
+  wait.store = client.store;
   wait.abortOn(client.closing);
   if (wait.immediate) limitAttempt(client, wait);
   else if (wait.mayTimeOut) wait.setReason(observedReason(client));

@@ -234,7 +234,8 @@ export class Acquirer {
     if (hold.isHeld()) return start(work);
     // The session has come into doubt since the grant, so the callback waits for a renewal.
     const wait = Wait.resume(this.client.runtime, options, this.#what, calledAt);
-    wait.setReason(observedReason(this.client, unconfirmedSession));
+    wait.store = this.client.store;
+    wait.setReason(unconfirmedSession);
     whenAborted(wait.ended, () => hold.interrupt(wait.ended.reason));
     const running = start(() => {
       wait.end();
@@ -246,6 +247,7 @@ export class Acquirer {
   /** Starts the timeout of a blocking call. @throws ClosedError, RangeError, the signal's reason */
   #startWait(options: WaitOptions, what = this.#what): Wait {
     const wait = Wait.start(this.client.runtime, options, what);
+    wait.store = this.client.store;
     wait.abortOn(this.client.closing);
     this.#options.onWait?.(wait);
     return wait;
@@ -335,7 +337,7 @@ export class Acquirer {
     try {
       const hasDelay = ticket.entries.some(({ waitQueue }) => waitQueue.delay);
       if (hasDelay) await wait.race(untilLockDelaysPass(ticket, wait, () => seat.blocked()));
-      if (!ticket.session.isValid()) wait.setReason(observedReason(this.client, unconfirmedSession));
+      if (!ticket.session.isValid()) wait.setReason(unconfirmedSession);
       // The session check and the abort check must run in the same tick in which the hold is registered.
       while (!ticket.session.isValid()) await ticket.session.untilValid(wait.ended);
       wait.ended.throwIfAborted();

@@ -66,8 +66,8 @@ export class TokenSupply {
     const { blockedUntil } = this.#waitQueue;
     const limit = `the rate limit of ${this.#rate.max} per ${this.#rate.perMs} ms`;
     if (blockedUntil === Infinity) return `${limit} is exhausted`;
-    const cause = blockedUntil > wait.startedAt ? `${limit} was exhausted during the call` : undefined;
-    return observedReason(this.#client, cause)(wait);
+    if (blockedUntil > wait.startedAt) return `${limit} was exhausted during the call`;
+    return observedReason(this.#client)(wait);
   };
 
   constructor(client: ClientContext, rate: Rate, waitQueue: TokenWaitQueueSpec) {

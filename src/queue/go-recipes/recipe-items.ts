@@ -54,6 +54,7 @@ export class RecipeItems {
   /** Removes the first item and returns its value. Waits while the queue is empty. */
   async dequeue(options: WaitOptions): Promise<Uint8Array> {
     const wait = Wait.start(this.#client.runtime, options, `${this.title}: dequeue`);
+    wait.store = this.#client.store;
     wait.abortOn(this.#client.closing);
     try {
       if (wait.immediate) return await this.#dequeueFirst(wait);
@@ -83,8 +84,7 @@ export class RecipeItems {
     const session = await this.#retryWhileWaiting(wait, () => wait.race(this.#client.session()));
     if (this.#client.isForOneSession) wait.abortOn(session.signal);
     const queue = this.#client.queues.of(session, `${this.#prefix} dequeue`);
-    if (queue.isBusy)
-      wait.setReason(observedReason(this.#client, 'earlier calls in this process have not finished'));
+    if (queue.isBusy) wait.setReason('earlier calls in this process have not finished');
     const seat = await queue.enter(wait.signal);
     wait.clearReason();
     try {

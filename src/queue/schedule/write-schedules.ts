@@ -75,7 +75,7 @@ export class SetReplacement {
           // Over quota, etcd stores no turn, but still deletes.
           if (!isSpaceExceeded(error) || outdated.length > 0) throw error;
         }
-        await this.#apply(difference, turn, wait.signal);
+        await this.#apply(difference, turn, wait);
       }
     } finally {
       turn.release();
@@ -121,17 +121,17 @@ export class SetReplacement {
   }
 
   /** Deletes last, so that an interrupted call leaves a renamed schedule under both names instead of neither. */
-  async #apply({ outdated, obsolete }: Difference, turn: SetTurn, signal: AbortSignal): Promise<void> {
+  async #apply({ outdated, obsolete }: Difference, turn: SetTurn, wait: Wait): Promise<void> {
     const { client, layout } = this.#context;
     const { guards } = turn;
     const stores = await mapInTurns(client.runtime, outdated, ([name, definition]) => {
       const write = { key: layout.schedule(name), definition, guards };
-      return () => tryStore(client, write, signal);
+      return () => tryStore(client, write, wait.signal);
     });
-    const removals = obsolete.map((key) => () => this.#tryRemove(key, guards, signal));
+    const removals = obsolete.map((key) => () => this.#tryRemove(key, guards, wait.signal));
     for (const attempt of [...stores, ...removals]) {
       let outcome = await attempt();
-      while (!outcome && !(await turn.isLost())) outcome = await attempt();
+      for (; !outcome && !(await turn.isLost()); outcome = await attempt()) wait.conflicts++;
       if (!outcome) {
         turn.release();
         return;

@@ -247,10 +247,10 @@ export class Consumer {
   async receive(options: WaitOptions, runner?: Runner): Promise<Delivery | undefined> {
     const { client, layout, groups, maintenance } = this.#context;
     const wait = Wait.start(client.runtime, options, `${layout.title}: receive`);
+    wait.store = client.store;
     wait.abortOn(client.closing);
     const keepAlive = runner ? undefined : keepProcessAlive(client.runtime); // a supervisor has its own
     if (wait.immediate) limitAttempt(client, wait);
-    else if (wait.mayTimeOut) wait.setReason(() => client.store.responses.describeOutage(wait.waitedMs()));
     const token = runner?.token ?? new StartToken(this.#context);
     let endUse = (): void => {};
     try {

@@ -118,7 +118,7 @@ export class ConfigWriter {
     const { store, runtime } = this.#client;
     return withWait(this.#client, options, `${this.#title}: update`, async (whole) => {
       const call = this.#call('update', key, whole);
-      whole.setReason(observedReason(this.#client, 'an earlier write to this key has not finished'));
+      whole.setReason('an earlier write to this key has not finished');
       const revision = await writeInOrder(this.#client, call, (wait, backlog) => {
         const { signal } = wait;
         whole.setReason(observedReason(this.#client));

@@ -8,6 +8,7 @@ import type { Wait } from '../../base/wait.js';
 import type { ClientContext } from '../../core/context/client-context.js';
 import { observe } from '../../core/context/observe.js';
 import { keepRecent, type PerClient, perClient } from '../../core/context/per-client.js';
+import { describeRequests } from '../../core/context/observed-reason.js';
 import { withBacklogTimeout } from '../../core/context/with-store-timeout.js';
 import { withWait } from '../../core/context/with-wait.js';
 import { type CounterChange, type Result, resultsOf, updateOf } from './change.js';
@@ -198,7 +199,7 @@ class CounterWriter {
     const kind = changes[0]?.kind;
     try {
       const before = await withWait(this.#client, {}, stored.title, async (wait) => {
-        share(wait, calls);
+        share(this.#client, wait, calls);
         const fromZero = kind === 'set' && updateOf(changes, 0n); // does not depend on the stored value
         if (!fromZero) return stored.update((value) => updateOf(changes, value), wait);
         await stored.overwrite(fromZero.amount, wait);
@@ -219,13 +220,13 @@ const allAborted = new Error('every call in the transaction has timed out or was
  * Aborts a shared transaction only when no caller wants it anymore. Until then, a call that was aborted gets
  * the outcome of the transaction.
  */
-function share(wait: Wait, calls: Calls): void {
+function share(client: ClientContext, wait: Wait, calls: Calls): void {
   let wanted = calls.length;
   const onAbort = (): void => {
     wanted--;
     if (wanted === 0) wait.ended.abort(allAborted);
   };
-  const waitReason = (): string | undefined => wait.reason;
+  const waitReason = (own: Wait): string => describeRequests(client, own.waitedMs(), wait.conflicts);
   for (const call of calls) {
     call.wait.setReason(waitReason);
     whenAborted(call.wait.ended, onAbort);

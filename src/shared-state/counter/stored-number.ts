@@ -118,7 +118,7 @@ export class StoredNumber implements NumberKeys {
         const before = await this.#try(plan, isContended ? contended : uncontended, signal);
         if (before !== undefined) return before;
         conflicts++;
-        if (conflicts > 1) wait.setReason(`conflicts with concurrent updates: ${conflicts}`);
+        if (conflicts > 1) wait.conflicts = conflicts;
         if (isContended) throw tryAgain;
       }
     };

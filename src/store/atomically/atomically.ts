@@ -87,7 +87,7 @@ export async function runAtomically<T>(
   if (maxAttempts !== Infinity) checkIntegerRange(maxAttempts, 'atomically: maxAttempts');
   const { runtime } = committer.store;
   const wait = Wait.start(runtime, { timeoutMs: timeoutMs ?? Infinity, signal }, 'atomically');
-  wait.setReason(() => committer.store.responses.describeOutage(wait.waitedMs()));
+  wait.store = committer.store;
   let conflicts = 0;
   try {
     return await retry(runtime, () => attempt(committer, body, wait.signal), {

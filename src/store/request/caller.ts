@@ -20,6 +20,9 @@ import { Throttle, type Traffic } from './throttle.js';
 import { TriedEndpoints } from './tried-endpoints.js';
 import { WriteHealth } from './write-health.js';
 
+/** A healthy etcd may need this long to connect and respond, so a shorter silence does not suggest an outage. */
+export const slowRoundTripMs = 1_000;
+
 export interface CallOptions {
   /** Rejects the call with the signal's reason when it aborts. A write in flight may still be applied. */
   readonly signal?: AbortSignal | undefined;
@@ -423,7 +426,8 @@ export class Caller {
     if (ours.code === 'AUTH') return toConclaveError(error, request.what(10), isUnsafeToRepeat);
     if (!(ours instanceof UnavailableError)) return ours;
     const endpoints = endpoint ?? this.#endpoints.all.join(', ');
-    const isTooShort = error.status === 'deadline-exceeded' && limitMs < this.#defaultTimeoutMs;
+    const isShort = limitMs < Math.max(this.#defaultTimeoutMs, slowRoundTripMs);
+    const isTooShort = isShort && error.status === 'deadline-exceeded';
     const hint = isTooShort || error.detail.startsWith('etcdserver:') ? '' : ' Is etcd running there?';
     const text = `${ours.message}; tried ${endpoints} for ${Math.round(limitMs)} ms.${hint}`;
     return new UnavailableError(text, { cause: error });

@@ -36,6 +36,8 @@ const maxProbeTimeoutMs = 60_000;
  * unresponsive stream is replaced.
  */
 export class WatchHub {
+  /** Describes why the stream broke, until a watch is created again. */
+  outage: string | undefined;
   readonly #context: StoreContext;
   readonly #transport: Transport;
   readonly #runtime: Runtime;
@@ -196,6 +198,7 @@ export class WatchHub {
     this.#endpoints.failed(link.endpoint);
     this.#context.highWater.interruptions++;
     this.#failures++;
+    this.outage = `the watch on etcd is interrupted (${error.detail})`;
     this.#context.reporter.report('conclave:retry', () => ({
       what: `watch stream to ${link.endpoint}`,
       attempt: this.#failures,
@@ -212,6 +215,7 @@ export class WatchHub {
   }
 
   #forgetFailures(): void {
+    this.outage = undefined;
     this.#tried = undefined;
     this.#monitor?.recovered();
   }

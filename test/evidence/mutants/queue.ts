@@ -453,8 +453,8 @@ export const queueMutants: readonly Mutant[] = [
   {
     name: 'scheduleAll: a call succeeds without reading the set again',
     file: 'src/queue/schedule/write-schedules.ts',
-    find: 'await this.#apply(difference, turn, wait.signal);',
-    replace: 'await this.#apply(difference, turn, wait.signal); return current;',
+    find: 'await this.#apply(difference, turn, wait);',
+    replace: 'await this.#apply(difference, turn, wait); return current;',
     test: 'schedule-set-proven',
   },
   {
