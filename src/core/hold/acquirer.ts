@@ -293,8 +293,9 @@ export class Acquirer {
         'background',
       );
     try {
-      while (true) {
-        wait.setReason(observedReason(this.client));
+      // An inherited ticket keeps the reason of the local queue, because tasks often time out together.
+      for (let isNew = !seat.ticket; ; isNew = true) {
+        if (isNew) wait.setReason(observedReason(this.client));
         const ticket = await wait.race(creating);
         const outcome = await waitStrategy(ticket, wait);
         if (outcome === 'admitted') return ticket;

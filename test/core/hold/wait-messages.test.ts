@@ -5,6 +5,20 @@ import { exclusiveLocks } from '../../lock/exclusive-locks.js';
 const sessionTtlMs = 3_000;
 const error = /Error: .*Error/;
 
+it('local waiters that time out together all blame the held lock', async () => {
+  await using world = await World.open();
+  const [client, other] = [await world.client(), await world.client()];
+  await other.mutex('m').acquire();
+  world.latency(client, { requestMs: 5, replyMs: 5 });
+
+  const waits = [1, 2, 3].map(() => client.mutex('m').acquire({ timeoutMs: 3_000 }).catch(String));
+
+  for (const message of await world.run(Promise.all(waits)))
+    expect(message).toMatch(
+      / 3000 ms; (held by |another task in this process holds it or is waiting for it$)/,
+    );
+});
+
 describe('a timeout message gives the current wait reason, not an earlier error,', () => {
   it.each([
     ['a token', 'take'],
