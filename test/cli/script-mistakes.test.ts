@@ -147,16 +147,19 @@ describe('a duration with a capital M', () => {
   it.each([
     ['6 M', '6m', '180d'],
     ['1.1M', '1.1m', '33d'],
-    ['1M15d', '1m', '30d'],
+    ['1M15d', '1m15d', '30d15d'],
   ])('is rejected as %j', (text, minutes, days) => {
     expect(messagesOfLine('queue', 'clear', 'q', '--older-than', text)).toEqual([
       rejection('--older-than', text, minutes, days),
     ]);
   });
 
-  it.each(['1m', '1MIN', '1Min', '250MS', '1H30M', '1M30S', '0M'])('is not ambiguous as %j', (text) => {
-    expect(messagesOfLine('queue', 'clear', 'q', '--older-than', text)).toEqual([]);
-  });
+  it.each(['1m', '1MIN', '1Min', '250MS', '1H30M', '1M30S', '1M500ms', '0M'])(
+    'is not ambiguous as %j',
+    (text) => {
+      expect(messagesOfLine('queue', 'clear', 'q', '--older-than', text)).toEqual([]);
+    },
+  );
 
   it('still means minutes after the warning', () => {
     const { command, args } = findCommand(['queue', 'pause', 'q', '--for', '2M']);

@@ -33,28 +33,25 @@ export function parseDuration(text: string, option: string): number {
 /** Parses an age or a lifetime after which data is deleted. It rejects `1M`, which may mean a month. */
 export function parseRetention(text: string, option: string): number {
   const ms = parseDuration(text, option);
-  const readings = readingsOfM(text);
-  if (!readings) return ms;
-  throw usageError(
-    `${option}: ${text} is ambiguous, and this option deletes data. Use ${readings.minutes} for minutes, or ${readings.days} for months`,
-  );
+  const advice = adviceForM(text);
+  if (advice) throw usageError(`${option}: ${text} is ambiguous, and this option deletes data. ${advice}`);
+  return ms;
 }
 
 /** Parses a duration for which months are plausible. It warns that `1M` is a minute. */
 export function parseDelay(text: string, option: string): number {
   const ms = parseDuration(text, option);
-  const readings = readingsOfM(text);
-  if (readings)
-    warn(
-      `${option}: M is read as minutes. Use ${readings.minutes} for minutes, or ${readings.days} for months`,
-    );
+  const advice = adviceForM(text);
+  if (advice) warn(`${option}: M is read as minutes. ${advice}`);
   return ms;
 }
 
 /** Spells out both meanings of `1M`, a month for systemd and rclone. In `1H30M` and `1M30S`, it has only one. */
-function readingsOfM(text: string): { readonly minutes: string; readonly days: string } | undefined {
-  const count = Number(/^([\d.]+)\s*M(?![a-zA-Z]|\s*[\d.]+\s*[sS])/.exec(text)?.[1]);
-  return count > 0 ? { minutes: `${count}m`, days: `${Number((count * 30).toFixed(3))}d` } : undefined;
+function adviceForM(text: string): string | undefined {
+  const [, digits = 0, rest = ''] = /^([\d.]+)\s*M(?![a-zA-Z]|\s*[\d.]+\s*[mM]?[sS])(.*)/.exec(text) ?? [];
+  const count = Number(digits);
+  if (count === 0) return undefined;
+  return `Use ${count}m${rest} for minutes, or ${Number((count * 30).toFixed(3))}d${rest} for months`;
 }
 
 /** Parses a duration that must fit in a Node timer. */
@@ -78,7 +75,7 @@ export function parseRate(text: string, option: string): Rate {
   const per = /^[a-z]/i.test(window) && duration.test(`1${window}`) ? `1${window}` : window;
   const perMs = parseDuration(per, option);
   if (perMs === 0 || perMs > 7 * 86_400_000) throw unexpected(option, 'a duration from 1ms to 7d', window);
-  if (readingsOfM(per))
+  if (adviceForM(per))
     warn(`${option}: M is read as minutes. Use m for minutes, or a duration of at most 7d instead of months`);
   return { max: parseCount(max, option), perMs };
 }
