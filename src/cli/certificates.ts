@@ -4,7 +4,8 @@ import type { DetailedPeerCertificate, TLSSocket } from 'node:tls';
 import type { ConnectOptions } from '../index.js';
 import { usesTls } from '../transport/etcd/address.js';
 import { dial, throughProxy } from '../transport/etcd/dial.js';
-import { type TlsOptions, toBuffer } from '../transport/etcd/tls.js';
+import { certificatesIn } from '../transport/etcd/pem.js';
+import type { TlsOptions } from '../transport/etcd/tls.js';
 
 /** A certificate that connections to etcd depend on. Times are in milliseconds since the epoch. */
 export interface Certificate {
@@ -53,7 +54,7 @@ export function certificateReader(
 export async function clientCertificateProblem(
   option: ConnectOptions['tls'] = {},
 ): Promise<string | undefined> {
-  const [certificate] = parseAll((await currentTls(option)).cert);
+  const [certificate] = certificatesIn((await currentTls(option)).cert);
   if (!certificate) return undefined;
   const { issuedAt, expiresAt } = describe('client', certificate);
   if (Date.now() >= expiresAt)
@@ -80,22 +81,9 @@ async function serverChain(endpoint: string, tls: TlsOptions): Promise<readonly 
 }
 
 function clientChain({ cert, ca }: TlsOptions): readonly X509Certificate[] {
-  const chain = parseAll(cert);
-  const roots = parseAll(ca).filter((each) => chain.at(-1)?.verify(each.publicKey));
+  const chain = certificatesIn(cert);
+  const roots = certificatesIn(ca).filter((each) => chain.at(-1)?.verify(each.publicKey));
   return [...chain, ...roots.sort(byExpiry).slice(-1)]; // a CA may have been renewed with the same key
-}
-
-function parseAll(pem: string | Uint8Array = ''): readonly X509Certificate[] {
-  const blocks = toBuffer(pem)
-    .toString()
-    .split(/(?=-----BEGIN )/);
-  return blocks.flatMap((block) => {
-    try {
-      return [new X509Certificate(block)];
-    } catch {
-      return []; // a comment or a key
-    }
-  });
 }
 
 function byExpiry(a: X509Certificate, b: X509Certificate): number {

@@ -143,7 +143,7 @@ it('does not print a key that was given instead of its path', async () => {
   const key = '-----BEGIN PRIVATE KEY-----\nsecret\n-----END PRIVATE KEY-----\n';
   const results = await Promise.all([
     conclave(['ls', '--endpoints=memory:', `--key=${key}`]),
-    conclave(['ls', '--endpoints=memory:'], { CONCLAVE_KEY_FILE: btoa(key) }),
+    conclave(['ls', '--endpoints=memory:'], { CONCLAVE_KEY_FILE: `"${btoa(key)}"\n` }),
   ]);
   expect(results).toMatchObject(
     ['--key', 'CONCLAVE_KEY_FILE'].map((source) => ({

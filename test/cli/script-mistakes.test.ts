@@ -72,6 +72,10 @@ describe('a name with stray characters', () => {
     expect(messagesOf(parse)).toEqual([warning('NAME', shown)]);
   });
 
+  it('is not shown if it is a private key', () => {
+    expect(messagesOfLine('ls', '--key=-----BEGIN PRIVATE KEY-----\nsecret')).toEqual([]);
+  });
+
   it('is found in a list, whose items are trimmed', () => {
     expect(messagesOfLine('status', '--only', "a, 'b', c\r")).toEqual([warning('--only', `"'b'"`)]);
   });

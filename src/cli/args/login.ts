@@ -1,5 +1,5 @@
 import { readFileSync } from 'node:fs';
-import { binaryProblem } from '../../transport/etcd/pem.js';
+import { binaryProblem, containsPem } from '../../transport/etcd/pem.js';
 import { checkedTls } from '../../transport/etcd/tls.js';
 import type { ConnectOptions } from '../../index.js';
 import { exitStatus, Failure, oneLine, usageError } from '../failure.js';
@@ -59,8 +59,7 @@ function tlsOf(values: Values, sourceOf: SourceOf): Pick<ConnectOptions, 'tls'> 
   const read = (name: 'ca' | 'cert' | 'key'): string | undefined => {
     const file = values[name];
     if (file === undefined) return undefined;
-    // The error for a missing file would print the value, which may be a private key.
-    if (/-----BEGIN |^LS0tLS1CRUdJT/.test(file))
+    if (containsPem(file))
       throw usageError(`${sourceOf(name)} must be the path of a PEM file, not its contents`);
     const bytes = readBytes(file, sourceOf(name));
     const problem = binaryProblem(bytes, name === 'key' ? 'private key' : 'certificate');

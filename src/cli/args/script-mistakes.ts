@@ -1,4 +1,5 @@
 import { describeStrayCharacters } from '../../base/namespace-warning.js';
+import { containsPem } from '../../transport/etcd/pem.js';
 import { warn } from '../io/printing.js';
 
 /** The value of an operand, an option or an environment variable. */
@@ -18,7 +19,8 @@ export function warnOfStrayNames(inputs: readonly Input[]): void {
   for (const { source, placeholder, value } of inputs) {
     if (notNames.has(placeholder)) continue;
     for (const name of new Set([value].flat())) {
-      const problem = typeof name === 'string' ? describeStrayCharacters(name) : undefined;
+      const problem =
+        typeof name === 'string' && !containsPem(name) ? describeStrayCharacters(name) : undefined;
       if (problem === undefined) continue;
       warn(
         `${source} ${problem}, so it differs from the name without them. Check the line endings and quotes of your script or env file`,

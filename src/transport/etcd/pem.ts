@@ -1,5 +1,7 @@
 // Describes what is wrong with a certificate or key. OpenSSL's own errors name neither the file nor the fix.
 
+import { X509Certificate } from 'node:crypto';
+
 export type PemKind = 'certificate' | 'private key';
 
 const labelsOfKind: Readonly<Record<PemKind, RegExp>> = {
@@ -26,6 +28,23 @@ export function pemProblem(bytes: Uint8Array, kind: PemKind): string | undefined
  */
 export function tidyPem(text: string): string {
   return text.replaceAll(/(-----END [A-Z0-9 ]+-----)(?=.)/g, '$1\n').replaceAll(/(?<=^|\n)[\s"'`]+/g, '');
+}
+
+/** Parses the certificates of a PEM text, and skips comments, keys and damaged blocks. */
+export function certificatesIn(pem: string | Uint8Array = ''): readonly X509Certificate[] {
+  const text = typeof pem === 'string' ? pem : latin1(pem);
+  return text.split(/(?=-----BEGIN )/).flatMap((block) => {
+    try {
+      return [new X509Certificate(block)];
+    } catch {
+      return [];
+    }
+  });
+}
+
+/** Returns whether a value contains PEM, even in base64. It may be a private key, so it must not be printed. */
+export function containsPem(value: string): boolean {
+  return /-----BEGIN |LS0tLS1CRUdJT/.test(value);
 }
 
 /** Recognizes the binary formats, which start with an ASN.1 sequence. */

@@ -1,8 +1,7 @@
-import { X509Certificate } from 'node:crypto';
 import { createSecureContext } from 'node:tls';
 
 import { warnOnce } from '../../base/warnings.js';
-import { keyProblem, type PemKind, pemProblem, tidyPem } from './pem.js';
+import { certificatesIn, keyProblem, type PemKind, pemProblem, tidyPem } from './pem.js';
 import { connectionErrorText } from './transport-error.js';
 
 /** TLS settings. Certificates and keys must be in PEM format, and the key must not be encrypted. */
@@ -27,6 +26,10 @@ export interface TlsOptions {
 const knownOptions: readonly string[] = ['ca', 'cert', 'key', 'serverName'];
 
 type NameOf = (option: 'ca' | 'cert' | 'key') => string;
+type Identity = Readonly<Record<'cert' | 'key', string>>;
+
+/** The CA certificates that have parsed. Every connection attempt checks them, and a system's bundle takes 40 ms. */
+const readableBlocks = new Set<string>();
 
 /**
  * @param nameOf returns what to call an option in a message
@@ -46,32 +49,25 @@ export function checkedTls(tls: TlsOptions, nameOf: NameOf = (option) => `tls.${
     cert: checkedPem(nameOf('cert'), cert, 'certificate'),
     key: checkedPem(nameOf('key'), key, 'private key'),
   };
-  checkIdentity(client.cert, client.key, nameOf);
-  return { ...server, ...client };
+  return { ...server, ...checkedIdentity(client, nameOf) };
 }
 
 /** Omits damaged certificates, because Node stops reading at the first one and then blames the server. */
 function checkedAuthorities(name: string, value: string | Uint8Array): string {
-  const blocks = checkedPem(name, value, 'certificate')
+  const blocks = tidyPem(checkedPem(name, value, 'certificate'))
     .split(/^(?=-----BEGIN )/m)
     .filter((block) => /^-----BEGIN (X509 |TRUSTED )?CERTIFICATE-----/.test(block));
-  const readable = blocks.filter(isCertificate);
+  for (const block of blocks)
+    if (!readableBlocks.has(block) && certificatesIn(block).length > 0) readableBlocks.add(block);
+  const readable = blocks.filter((block) => readableBlocks.has(block));
   if (readable.length === 0)
     throw new TypeError(`${name} has no readable certificate: copy it again from the original PEM file`);
   for (const [index, block] of blocks.entries())
-    if (!readable.includes(block))
+    if (!readableBlocks.has(block))
       warnOnce(
         `${name}: certificate ${index + 1} of ${blocks.length} is damaged and is ignored. Replace or remove it`,
       );
   return readable.join('');
-}
-
-function isCertificate(block: string): boolean {
-  try {
-    return new X509Certificate(block).raw.length > 0;
-  } catch {
-    return false;
-  }
 }
 
 function checkedPem(name: string, value: string | Uint8Array, kind: PemKind): string {
@@ -82,24 +78,33 @@ function checkedPem(name: string, value: string | Uint8Array, kind: PemKind): st
   const bytes = toBuffer(value);
   const problem = pemProblem(bytes, kind);
   if (problem !== undefined) throw new TypeError(`${name} ${problem}`);
-  return tidyPem(bytes.toString());
+  return bytes.toString();
 }
 
-function checkIdentity(cert: string, key: string, nameOf: NameOf): void {
-  try {
-    createSecureContext({ cert });
-  } catch (cause) {
-    throw damaged(nameOf('cert'), cause);
+/** Tidying also revives an old block that is indented, so a key that loads as given decides the identity. */
+function checkedIdentity(given: Identity, nameOf: NameOf): Identity {
+  const tidied = { cert: tidyPem(given.cert), key: tidyPem(given.key) };
+  const isKeyPlain = /^-----BEGIN .*KEY-----\r?\n\S/m.test(given.key); // Deno and Bun 1.3 load anything
+  let cause: unknown;
+  for (const each of [...(isKeyPlain ? [{ ...tidied, key: given.key }, given] : []), tidied]) {
+    cause = loadError(each);
+    if (cause === undefined) return each;
   }
+  if (loadError({ cert: tidied.cert }) !== undefined) throw damaged(nameOf('cert'), cause);
+  const problem = /values.mismatch/i.test(connectionErrorText(cause))
+    ? `does not belong to the first certificate in ${nameOf('cert')}`
+    : keyProblem(tidied.key);
+  throw problem === undefined
+    ? damaged(nameOf('key'), cause)
+    : new TypeError(`${nameOf('key')} ${problem}`, { cause });
+}
+
+function loadError(identity: Partial<Identity>): unknown {
   try {
-    createSecureContext({ cert, key });
-  } catch (cause) {
-    const problem = /values.mismatch/i.test(connectionErrorText(cause))
-      ? `does not belong to the first certificate in ${nameOf('cert')}`
-      : keyProblem(key);
-    throw problem === undefined
-      ? damaged(nameOf('key'), cause)
-      : new TypeError(`${nameOf('key')} ${problem}`, { cause });
+    createSecureContext(identity);
+    return undefined;
+  } catch (error) {
+    return error;
   }
 }
 

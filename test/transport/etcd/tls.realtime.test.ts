@@ -1,6 +1,7 @@
 import { execFileSync } from 'node:child_process';
-import { createPrivateKey, X509Certificate } from 'node:crypto';
-import { afterAll, expect, it, vi } from 'vitest';
+import crypto, { createPrivateKey, X509Certificate } from 'node:crypto';
+import { syncBuiltinESMExports } from 'node:module';
+import { afterAll, expect, it, onTestFinished, vi } from 'vitest';
 import { checkedPassword } from '../../../src/transport/etcd/secret.js';
 import { checkedTls, type TlsOptions } from '../../../src/transport/etcd/tls.js';
 import { mentioning } from '../../support/mentioning.js';
@@ -62,6 +63,35 @@ it.each<[string, object, readonly string[]]>([
 it('does not trust a certificate that is commented out', () => {
   const { authority } = certificates;
   expect(checkedTls({ ca: `#${cert}${authority.cert}` }).ca).toBe(authority.cert);
+});
+
+it('keeps ignoring an indented block beside a usable identity', () => {
+  const disabled = (pem: string): string => `${pem.replaceAll(/^/gm, '  ')}\n`;
+  const { server } = certificates;
+  for (const tls of [
+    { cert: disabled(server.cert) + cert, key },
+    { cert: disabled(server.cert) + cert, key: disabled(server.key) + key },
+    { cert: cert + disabled(server.cert.slice(0, 200)), key },
+  ])
+    expect(checkedTls(tls)).toEqual(tls);
+});
+
+it('sends an indented intermediate certificate', () => {
+  const { authority } = certificates;
+  expect(checkedTls({ cert: `${cert}  ${authority.cert}`, key }).cert).toBe(cert + authority.cert);
+});
+
+it('parses a CA only once, because every connection attempt checks it', () => {
+  const ca = `${cert}# parsed once\n`;
+  checkedTls({ ca });
+  const parse = vi.spyOn(crypto, 'X509Certificate');
+  syncBuiltinESMExports();
+  onTestFinished(() => {
+    parse.mockRestore();
+    syncBuiltinESMExports();
+  });
+  expect(checkedTls({ ca }).ca).toBe(ca);
+  expect(parse).not.toHaveBeenCalled();
 });
 
 it('warns about an option that it ignores', () => {
