@@ -69,7 +69,7 @@ const multiVersion = clusterTests(
 
 /** These read `isFullSize`: `.ci/run` runs a smaller size, and `npm run verify` the full size. */
 const scaled = [
-  'test/contract/{bounded-calls,bursts,stalls,stalls-operators,stalls-workers}.test.ts',
+  'test/contract/{bounded-calls,bursts,stalls,stalls-operators,stalls-workers,timeout-messages}.test.ts',
   'test/size/*.test.ts',
   'test/shared-state/membership/scale.test.ts',
   'test/project/released/{election,flow-control,pinned-floors}.test.ts',

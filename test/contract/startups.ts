@@ -79,8 +79,8 @@ export const startups: readonly Startup[] = [
         .mutex('x')
         .tryReserve({ owner: `${version}`, ttlMs: version * 5_000 })
         .then(Boolean),
-    state: valuesIn('lock/'),
-    inOrder: [true, false, ['{"owner":"1"}']],
+    state: async (c) => (await c.mutex('x').inspect()).holder?.owner,
+    inOrder: [true, false, '1'],
   },
   {
     name: 'a read/write lock in another mode',

@@ -102,6 +102,9 @@ const locks = {
   rival: async (c: Conclave) => (await c.mutex('x').tryAcquire()) !== undefined,
 };
 const reserve: Step = (c) => c.mutex('x').tryReserve({ owner: 'a', ttlMs: 600_000 }).then(Boolean);
+/** Returns the reservation without its times, which differ between runs. */
+const reservation: Step = async (c) =>
+  JSON.stringify(await valuesIn('lock/')(c)).replaceAll(/(since|until)\\":[\d.]+/g, '');
 const isHeld = (hold: Hold | undefined): boolean | undefined => hold?.isHeld();
 
 export const writes: readonly Write[] = [
@@ -140,12 +143,12 @@ export const writes: readonly Write[] = [
   ),
   ...writesTo(
     'Mutex',
-    { setUp: nothing, effect: valuesIn('lock/'), rival: (c) => c.forceRelease('mutex', 'x').then(Boolean) },
+    { setUp: nothing, effect: reservation, rival: (c) => c.forceRelease('mutex', 'x').then(Boolean) },
     { tryReserve: (_, c) => reserve(c) },
   ),
   ...writesTo(
     'Mutex, if reserved',
-    { setUp: reserve, effect: valuesIn('lock/'), rival: reserve },
+    { setUp: reserve, effect: reservation, rival: reserve },
     { tryReserve: (_, c) => reserve(c), unreserve: (_, c) => c.mutex('x').unreserve('a') },
   ),
   ...writesTo(
