@@ -570,13 +570,16 @@ describe('trimming', () => {
     const client = await world.client();
     const queue = client.queue('q', { keepRecent: 2 });
     await complete(world, queue, numbers(20));
+    await world.advance(120_000);
+    await world.run(queue.clearFinished());
+    await complete(world, queue, numbers(20));
     await world.advance(2_000);
-    const [late] = world
+    const moves = world
       .calls(client)
       .flatMap((call) => (call.method === 'txn' && isTrim(call.request) ? [call.request] : []));
     const { revision } = world;
 
-    world.engine.execute('txn', late!);
+    for (const late of moves) world.engine.execute('txn', late);
 
     expect(world.revision).toBe(revision);
   });
