@@ -1,4 +1,5 @@
 import { setMaxListeners } from 'node:events';
+import { setInvariantCheck } from '../../../src/base/invariant.js';
 import type { Timer } from '../../../src/base/runtime.js';
 import { World, type WorldOptions } from '../../../src/testing/index.js';
 import { Random } from '../../../src/testing/random.js';
@@ -60,7 +61,23 @@ export async function run(
   const { drain, onWorld, trace = true } = options;
   const world = await World.open({ seed: plan.seed, trace, ...(drain && { drain }) });
   onWorld?.(world);
-  return 'run' in workload ? workload.run(world, plan) : new Run(world, plan, workload).run();
+  const violated = new Map<string, Violation>();
+  const previous = setInvariantCheck((holds, statement) => {
+    if (holds || violated.has(statement)) return;
+    violated.set(statement, {
+      rule: 'invariant',
+      what: `at ${world.now()} ms, it is false that ${statement}`,
+    });
+  });
+  try {
+    const outcome = await ('run' in workload
+      ? workload.run(world, plan)
+      : new Run(world, plan, workload).run());
+    // These come last, so that a failure is named after its effect on callers.
+    return { ...outcome, violations: [...outcome.violations, ...violated.values()] };
+  } finally {
+    setInvariantCheck(previous);
+  }
 }
 
 /** Returns a clock that reads the virtual time, but never the same time twice, so entries keep their order. */
