@@ -6,7 +6,6 @@ import { contentOf, withFields } from '../core/wait-queue/ticket-value.js';
 import type { Ticket } from '../core/wait-queue/ticket.js';
 import { compare, get, put } from '../store/model/operations.js';
 import type { KeyValue } from '../store/model/results.js';
-import { unthrottled } from '../store/request/caller.js';
 import { isSpaceExceeded } from '../store/request/outcome.js';
 import { fastBackoff, isUnavailableOrUnknown, retry, whileUnavailable } from '../store/request/retry.js';
 import { candidateId, rankOf } from './order.js';
@@ -106,7 +105,7 @@ async function confirm(leader: Ticket, target: KeyValue): Promise<boolean> {
         throw error;
       }
       // etcd may apply the write that exceeds the quota, and still report an error.
-      if (isMarked((await store.get(key, { timeoutMs, signal, ...unthrottled })).kvs)) return true;
+      if (isMarked((await store.get(key, { timeoutMs, signal })).kvs)) return true;
       // An earlier attempt could still be applied once there is space again.
       if (mayBeInFlight) throw error;
       throw new ResourceExhaustedError('etcd is over its space quota: cannot confirm the transfer', {

@@ -4,7 +4,6 @@ import { commitExactlyOnce, type ExactlyOnceResult } from '../core/commit/exactl
 import type { Hold } from '../core/hold/hold.js';
 import { type Op, put, remove } from '../store/model/operations.js';
 import type { KeyValue } from '../store/model/results.js';
-import { unthrottled } from '../store/request/caller.js';
 import { isSpaceExceeded } from '../store/request/outcome.js';
 import { isUnreachable, isUnreachableOrUnknown, retry } from '../store/request/retry.js';
 import { type Completion, encodeMarker, encodeResult, hasOwnLease, type WrittenResult } from './result.js';
@@ -52,7 +51,7 @@ export async function removeResult(hold: Hold, key: string): Promise<void> {
 async function revokeLeaseOf(removed: KeyValue, { session }: Hold): Promise<void> {
   // The lease of a value that `once` did not write may have other keys.
   if (!hasOwnLease(removed)) return;
-  await session.store.lease.revoke(removed.lease, { timeoutMs: session.requestTimeoutMs, ...unthrottled });
+  await session.store.lease.revoke(removed.lease, { timeoutMs: session.requestTimeoutMs });
 }
 
 /**
@@ -84,8 +83,7 @@ async function leaseFor({ session }: Hold, keepMs: number | undefined): Promise<
   if (keepMs === undefined) return 0n;
   const { store, signal, requestTimeoutMs: timeoutMs } = session;
   const ttlSeconds = Math.ceil(keepMs / 1_000) + leaseMarginSeconds;
-  const grant = (): Promise<{ id: bigint }> =>
-    store.lease.grant({ ttlSeconds }, { timeoutMs, ...unthrottled });
+  const grant = (): Promise<{ id: bigint }> => store.lease.grant({ ttlSeconds }, { timeoutMs });
   const { id } = await retry(session.options.runtime, grant, {
     signal,
     shouldRetry: (error) => isUnreachableOrUnknown(error) && !isSpaceExceeded(error),

@@ -14,7 +14,6 @@ import {
   txn,
 } from '../../store/model/operations.js';
 import { kvsOf, type OpResult } from '../../store/model/results.js';
-import { unthrottled } from '../../store/request/caller.js';
 import { fastBackoff, isUnavailableOrUnknown, retry } from '../../store/request/retry.js';
 import type { BarrierState, TicketId } from './barrier-state.js';
 import { BarrierWaitQueue } from './barrier-wait-queue.js';
@@ -149,7 +148,7 @@ async function decideOnce(
   const { store, requestTimeoutMs: timeoutMs } = ticket.session;
   const key = keys.departureOutcome(round);
   const count = get(prefix(keys.departures(round)), { countOnly: true });
-  const seen = await store.txn({ then: [count, get(key)] }, { timeoutMs, signal, ...unthrottled });
+  const seen = await store.txn({ then: [count, get(key)] }, { timeoutMs, signal });
   const [counted] = seen.responses;
   const stored = outcomeIn(seen.responses);
   const by = parties[index];

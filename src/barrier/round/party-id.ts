@@ -6,7 +6,6 @@ import type { Session } from '../../core/session/session.js';
 import { createTicketIf } from '../../core/wait-queue/create-ticket.js';
 import { Ticket, type TicketRequest } from '../../core/wait-queue/ticket.js';
 import { compare, type Op, prefix, put, type PutOp, remove, txn } from '../../store/model/operations.js';
-import { unthrottled } from '../../store/request/caller.js';
 import type { Store } from '../../store/store.js';
 import type { TicketId } from './barrier-state.js';
 import type { BarrierKeys } from './layout.js';
@@ -78,7 +77,7 @@ export class PartyId {
 
   /** A decided ticket loses only its marker, because its owner may be inside or about to read the outcome. */
   async #evictEarlier({ store, requestTimeoutMs: timeoutMs }: Session, { signal }: Wait): Promise<void> {
-    const { kvs } = await store.get(prefix(this.#markers), { timeoutMs, signal, ...unthrottled });
+    const { kvs } = await store.get(prefix(this.#markers), { timeoutMs, signal });
     for (const { key: marker, createRevision } of kvs) {
       const ticket = { key: this.#keys.arrivals + ticketNameIn(toText(marker)), createRevision };
       const then = [evict(this.#keys, ticket, 'keep'), this.unmarkEvicted(ticket)];

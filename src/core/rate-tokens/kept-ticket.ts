@@ -14,7 +14,6 @@ import {
   txn,
 } from '../../store/model/operations.js';
 import { kvsOf } from '../../store/model/results.js';
-import { unthrottled } from '../../store/request/caller.js';
 import { isUnavailableOrUnknown, retry } from '../../store/request/retry.js';
 import type { ClientContext } from '../context/client-context.js';
 import type { BlockLease, BlockLeases } from './block-leases.js';
@@ -105,8 +104,8 @@ export class KeptTicket {
    * no longer needed. Makes one attempt and never rejects, because the current lease also expires.
    */
   async leaveBehind(usage: Usage): Promise<void> {
-    const { store } = this.#client;
-    const options = { timeoutMs: this.#ticket.session.requestTimeoutMs, ...unthrottled };
+    const { store, requestTimeoutMs } = this.#ticket.session;
+    const options = { timeoutMs: requestTimeoutMs };
     const ttlSeconds = Math.ceil(usage.keepMs / 1_000);
     const isShorter = ttlSeconds * 1_000 + minLeaseGainMs <= this.remainingMs();
     try {

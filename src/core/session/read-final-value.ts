@@ -2,7 +2,6 @@ import { isConclaveError } from '../../base/errors.js';
 import { sleep } from '../../base/runtime.js';
 import type { WithHeader, GetResult, KeyValue } from '../../store/model/results.js';
 import { bisectDeletion, ignoreCompacted } from '../../store/read/bisect-deletion.js';
-import { unthrottled } from '../../store/request/caller.js';
 import { retry } from '../../store/request/retry.js';
 import type { Session } from './session.js';
 
@@ -48,7 +47,7 @@ function read(
   revision: bigint,
   signal: AbortSignal,
 ): Promise<WithHeader<GetResult>> {
-  return retry(options.runtime, () => store.get(key, { revision, signal, ...unthrottled }), {
+  return retry(options.runtime, () => store.get(key, { revision, signal }), {
     signal,
     shouldRetry: (error) => isConclaveError(error, 'UNAVAILABLE', 'FUTURE_REVISION'),
   });

@@ -15,7 +15,6 @@ import {
   type TxnOp,
 } from '../../store/model/operations.js';
 import type { KeyValue } from '../../store/model/results.js';
-import { unthrottled } from '../../store/request/caller.js';
 import { isSpaceExceeded } from '../../store/request/outcome.js';
 import { isUnavailableOrUnknown, retry } from '../../store/request/retry.js';
 import type { LockDelayClock } from './lock-delay-clock.js';
@@ -158,7 +157,7 @@ export class LockDelay {
     if (marker.lease !== 0n) return;
     const ttlSeconds = Math.ceil(this.delayMs / 1_000);
     const lease = await session.store.lease
-      .grant({ ttlSeconds }, { timeoutMs: session.requestTimeoutMs, ...unthrottled })
+      .grant({ ttlSeconds }, { timeoutMs: session.requestTimeoutMs })
       .catch(() => undefined);
     if (lease) await this.#changeMarker(session, marker, put(this.key, marker.value, { lease: lease.id }));
   }

@@ -13,6 +13,7 @@ import {
   type TxnOp,
 } from '../../store/model/operations.js';
 import { type KeyValue, kvsOf, type OpResult } from '../../store/model/results.js';
+import { originalOf } from '../../base/overlay.js';
 import type { Store } from '../../store/store.js';
 import type { RoleLease } from '../session/role-lease.js';
 import type { Session } from '../session/session.js';
@@ -195,7 +196,7 @@ export class Ticket {
 
   /** Checks whether the ticket is in at least one of these wait queues. */
   isInAnyOf(store: Store, waitQueues: readonly WaitQueue[]): boolean {
-    if (this.session.store !== store) return false;
+    if (originalOf(this.session.store) !== store) return false;
     return this.entries.some((entry) => waitQueues.some(({ prefix }) => prefix === entry.waitQueue.prefix));
   }
 

@@ -1,7 +1,6 @@
 import { weakMemo } from '../../base/collections.js';
 import { isConclaveError } from '../../base/errors.js';
 import type { Session } from '../../core/session/session.js';
-import { unthrottled } from '../../store/request/caller.js';
 import { isUnreachableOrUnknown, retry } from '../../store/request/retry.js';
 import type { QueueContext } from '../model/context.js';
 import { encode } from '../model/records.js';
@@ -36,14 +35,14 @@ function startCounting(session: Session): Map<QueueContext, number> {
 
 /** Retries until the client is closed. Never rejects: without a marker, the loss counts as a crash. */
 async function writeMarker({ client, layout }: QueueContext, session: Session): Promise<void> {
-  const { runtime, store, closed: signal } = client;
+  const { runtime, closed: signal } = client;
+  const { store } = session;
   const retention = Retention.of(client, keepMs);
   const key = layout.interruptionOf(session.id);
-  const put = async (): Promise<unknown> =>
-    store.put(key, encode({}), { lease: await retention.lease(), ...unthrottled });
+  const put = async (): Promise<unknown> => store.put(key, encode({}), { lease: await retention.lease() });
   const write = async (): Promise<void> => {
     // An aborted write leaves its lease behind, so it starts only once etcd responds, and `close` awaits it.
-    const existing = await store.get(key, { signal, ...unthrottled });
+    const existing = await store.get(key, { signal });
     if (existing.count === 0) await client.track(put());
   };
   const shouldRetry = (error: unknown): boolean => {

@@ -7,7 +7,7 @@ import { defaultDrainTimeoutMs } from '../../core/session/stop-sequence.js';
 import { get } from '../../store/model/operations.js';
 import type { KeyValue } from '../../store/model/results.js';
 import { type ReadItem, ReadPacer } from '../../store/read/read-pacer.js';
-import { unthrottled } from '../../store/request/caller.js';
+import { unthrottledStore } from '../../store/background-store.js';
 import { backoffMs, retry } from '../../store/request/retry.js';
 import { failureText, withFailure } from '../model/attempts.js';
 import type { QueueContext } from '../model/context.js';
@@ -218,7 +218,7 @@ export class BodyReader {
 
   constructor(context: QueueContext) {
     this.#context = context;
-    this.#pacer = new ReadPacer(context.client.store);
+    this.#pacer = new ReadPacer(unthrottledStore(context.client.store));
   }
 
   /** The number of jobs that the next claim may take. */
@@ -266,7 +266,7 @@ export class BodyReader {
     ]);
     // Without a timeout, the attempts get longer until even a very slow link delivers one body.
     const attempt = (): Promise<readonly ReadItem[]> =>
-      this.#pacer.readSome(items, { signal, timeoutMs: Infinity, ...unthrottled });
+      this.#pacer.readSome(items, { signal, timeoutMs: Infinity });
     return retry(client.runtime, attempt, { signal, shouldRetry: () => !signal.aborted });
   }
 }

@@ -193,8 +193,9 @@ export class StoredNumber implements NumberKeys {
       this.#cached = stored && value !== undefined ? { value, modRevision: stored.modRevision } : absent;
       this.#proposals = proposals;
     };
+    const { store } = this.#client;
     return session.receipts.with(async (receipt) => {
-      const proposal = new Proposal(session, { keys: this, update, receipt, keyNumber, onRead });
+      const proposal = new Proposal(session, { store, keys: this, update, receipt, keyNumber, onRead });
       try {
         return { ...(await proposal.run(signal)), isDone: true }; // the receipt is written in either outcome
       } catch (error) {

@@ -4,7 +4,7 @@ import type { GetOp } from '../model/operations.js';
 import { maxBatchOps } from '../request/txn-limit.js';
 import { readTogether } from './read-together.js';
 import type { GetResult } from '../model/results.js';
-import { unthrottled } from '../request/caller.js';
+import { unthrottledStore } from '../background-store.js';
 import type { Store } from '../store.js';
 
 export interface Reading {
@@ -27,7 +27,7 @@ export class ReadBatcher {
   #pending: PendingRead[] = [];
 
   constructor(store: Store, runtime: Runtime) {
-    this.#store = store;
+    this.#store = unthrottledStore(store);
     this.#runtime = runtime;
   }
 
@@ -58,7 +58,7 @@ export class ReadBatcher {
   #send(batch: readonly PendingRead[]): void {
     if (batch.length === 0) return;
     const ops = batch.flatMap((pendingRead) => pendingRead.ops);
-    const reading = readTogether(this.#store, ops, unthrottled);
+    const reading = readTogether(this.#store, ops);
     let next = 0;
     for (const pendingRead of batch) {
       const first = next;
@@ -69,7 +69,7 @@ export class ReadBatcher {
         (error: unknown) => {
           // The denied read may belong to another caller in the batch, so retry these reads separately.
           if (batch.length === 1 || !isConclaveError(error, 'AUTH')) throw error;
-          return readTogether(this.#store, pendingRead.ops, unthrottled);
+          return readTogether(this.#store, pendingRead.ops);
         },
       );
       pendingRead.resolve(own);

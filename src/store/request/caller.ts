@@ -43,7 +43,7 @@ export interface RepeatableCallOptions extends CallOptions {
 }
 
 const throttling: unique symbol = Symbol('throttling');
-/** The options of a request that is sent without waiting for earlier ones. See `Throttle`. */
+/** Sends a single request without waiting for earlier ones. `unthrottledStore` does so for all. See `Throttle`. */
 export const unthrottled: RepeatableCallOptions = { [throttling]: 'none' };
 /** The options that `backgroundStore` adds to each request. */
 export const asBackground: RepeatableCallOptions = { [throttling]: 'background' };

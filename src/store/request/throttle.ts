@@ -48,8 +48,8 @@ interface WaitingCall {
  * therefore neither delays nor starves the other.
  *
  * A request is `unthrottled` if it must not be late, like a release or a probe, or if the holder of a slot may
- * wait for it, which could otherwise deadlock. That includes every `Store.commit`, so a call that uses one to
- * start new work acquires the slot itself, with `run`.
+ * wait for it, which could otherwise deadlock. That includes the requests of `Session.store` and every
+ * `Store.commit`, so a call that uses one to start new work acquires the slot itself, with `run`.
  */
 export class Throttle {
   /** When a burst last made progress. That restarts the timeouts of whole calls, through their `Backlog`. */

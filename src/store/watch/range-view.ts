@@ -5,7 +5,7 @@ import type { Runtime, Timer } from '../../base/runtime.js';
 import { get, type GetOptions, type KeyRange } from '../model/operations.js';
 import type { KeyValue, StoreEvent } from '../model/results.js';
 import { readAtLeast } from '../read/read-at-least.js';
-import { type CallOptions, unthrottled } from '../request/caller.js';
+import { unthrottledStore } from '../background-store.js';
 import { isUnreachable, retry } from '../request/retry.js';
 import type { Store } from '../store.js';
 import type { PeriodicResync, Resyncable, ResyncRead } from './resync.js';
@@ -73,7 +73,7 @@ export class RangeView<State extends { readonly revision: bigint }> implements R
   #buffered: (readonly [revision: bigint, events: readonly StoreEvent[]])[] = [];
 
   constructor(store: Store, resync: PeriodicResync, source: ViewSource<State>, onIdle: () => void) {
-    this.#store = store;
+    this.#store = unthrottledStore(store);
     this.#runtime = store.runtime;
     this.#resync = resync;
     this.#source = source;
@@ -218,15 +218,15 @@ export class RangeView<State extends { readonly revision: bigint }> implements R
     try {
       // A serializable read is enough. An etcd member either returns exactly this revision or rejects the
       // request.
-      return await this.#read({ revision, serializable: true, ...unthrottled });
+      return await this.#read({ revision, serializable: true });
     } catch (error) {
-      if (error instanceof FutureRevisionError) return this.#read({ revision, ...unthrottled });
-      if (error instanceof CompactedError) return readAtLeast(revision, this.#read(unthrottled));
+      if (error instanceof FutureRevisionError) return this.#read({ revision });
+      if (error instanceof CompactedError) return readAtLeast(revision, this.#read({}));
       throw error;
     }
   }
 
-  async #read(options: GetOptions & CallOptions): Promise<State> {
+  async #read(options: GetOptions): Promise<State> {
     const { header, kvs } = await this.#store.get(this.#source.range, options);
     return this.#source.stateOf(options.revision ?? header.revision, kvs);
   }

@@ -4,7 +4,7 @@ import type { Runtime, Timer } from '../../base/runtime.js';
 import type { GetOp } from '../model/operations.js';
 import { readTogether } from '../read/read-together.js';
 import type { GetResult } from '../model/results.js';
-import { unthrottled } from '../request/caller.js';
+import { unthrottledStore } from '../background-store.js';
 import { maxBatchOps } from '../request/txn-limit.js';
 import type { Store } from '../store.js';
 
@@ -56,7 +56,7 @@ export class PeriodicResync {
   #isRunning = false;
 
   constructor(store: Store, runtime: Runtime, { batchDelayMs = 0 }: PeriodicResyncOptions = {}) {
-    this.#store = store;
+    this.#store = unthrottledStore(store);
     this.#runtime = runtime;
     this.#batchDelayMs = batchDelayMs;
   }
@@ -111,7 +111,6 @@ export class PeriodicResync {
       const { revision, results } = await readTogether(
         this.#store,
         batch.flatMap(({ reads }) => reads),
-        unthrottled,
       );
       let next = 0;
       for (const { reads, onResult } of batch) {

@@ -676,8 +676,8 @@ export const coreMutants: readonly Mutant[] = [
   {
     name: 'lease pool: an extension outlives a session that was lost while it was being opened',
     file: 'src/core/session/session.ts',
-    find: 'if (!this.isAlive()) {\n      await store',
-    replace: 'if (false as boolean) {\n      await store',
+    find: 'if (!this.isAlive()) {\n      await this.store',
+    replace: 'if (false as boolean) {\n      await this.store',
     test: 'pool-orphan',
   },
   {
@@ -1055,7 +1055,7 @@ export const coreMutants: readonly Mutant[] = [
   {
     name: 'a hold is recognized as held by every client',
     file: 'src/core/wait-queue/ticket.ts',
-    find: 'if (this.session.store !== store) return false;',
+    find: 'if (originalOf(this.session.store) !== store) return false;',
     replace: '',
     test: 'lock-82',
   },
