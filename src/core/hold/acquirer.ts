@@ -361,6 +361,9 @@ export class Acquirer {
    * Adds a reentrant hold to a grant. The hold is created synchronously, so that the ticket cannot be
    * released in between.
    *
+   * Nested holds are separate objects because `release()` is idempotent: with a shared counter, a second release of
+   * the inner hold would release the outer one.
+   *
    * @throws ClosedError
    */
   async #reenter<H extends Hold>(grant: Grant, wait: Wait, make: MakeHold<H>): Promise<H> {

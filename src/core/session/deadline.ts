@@ -34,6 +34,9 @@ export class Deadline {
    * renewal was sent. If so, the machine may have been suspended, which stops the monotonic clock on Linux
    * while etcd's clock keeps running. The threshold is half of the safety margin. A suspension too short to
    * be detected therefore leaves the other half for clock drift and slow callers.
+   *
+   * With the full margin as the threshold, a TTL of 5 s, a clock that runs 5% slow and a 1.04 s suspension would
+   * produce two holders. A smaller fraction would react to ordinary NTP steps.
    */
   isSuspect(): boolean {
     const { sentAt, sentAtWall } = this.#latest;

@@ -11,6 +11,10 @@ import type { Session } from './session.js';
  * The number of keys at which a lease is full for a client that is logged in. Unless the user is root, etcd
  * checks its permission for every key of a lease on each put with that lease (since 3.4.44, 3.5.30 and
  * 3.6.11), so filling one lease takes quadratic time.
+ *
+ * At 100 keys per lease, etcd 3.6.16 uses about 1.7 times as much CPU time to grant 2,000 or 10,000 locks as it does
+ * for root with all keys on one lease. At 128 keys the factor is 2.4, and below 64 the extra leases cost as much as
+ * they save.
  */
 export const keysPerLeaseWithUser = 100;
 

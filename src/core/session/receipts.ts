@@ -13,6 +13,11 @@ export const staleReceipt: unique symbol = Symbol('stale receipt');
  * lost response, the fence (see `Epoch`) blocks every duplicate request that has not arrived yet, and the
  * receipt shows whether one was applied. A duplicate that arrives before the fence finds the receipt changed
  * and does nothing, even if another client has undone the first request.
+ *
+ * If an operator deletes a receipt, the next transaction that uses its key fails the comparison, and is retried with
+ * another key. If that transaction's response is lost, its outcome is unknown, because the deletion may have removed
+ * the proof. Only the deletion of a key's very first receipt, between a lost response and the read, goes undetected,
+ * and the transaction is then sent again.
  */
 export class Receipts {
   readonly #prefix: string;

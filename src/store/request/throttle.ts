@@ -8,6 +8,10 @@ import type { WriteHealth } from './write-health.js';
 /**
  * The number of slots. `usual` is two full batches, so that etcd applies one while the other is prepared. More help
  * only if the latency comes from distance, which shows in responses that stay as fast as the first ones.
+ *
+ * With a fixed 256, a burst of reads fails on a simulated etcd that serves 125 requests per second, and a round trip
+ * of 100 ms allows only 2,560 requests per second. With a fixed 128, concurrent additions to 1,000 counters lose
+ * about 15% of their throughput (etcd 3.6 on loopback, two cores).
  */
 export const slots: Readonly<Record<'min' | 'initial' | 'usual' | 'max', number>> = {
   min: 32,
@@ -146,6 +150,9 @@ export class Throttle {
 
   /**
    * Records that etcd has served a request that was sent at `sentAt`.
+   *
+   * A member can serve reads while every write hangs, so an unthrottled read does not count, and no read extends the
+   * other traffic's waits for slots.
    *
    * @param traffic the waiting calls whose timeouts restart
    */
