@@ -206,6 +206,9 @@ export class EnqueueTimeout implements BacklogCall {
 /**
  * The `signal` of one enqueue call. Calls share transactions, so an abort never interrupts a request. The call
  * rejects immediately, and its jobs are omitted from every transaction that is built afterward.
+ *
+ * A timeout interrupts no request either. If a transaction had the deadline of its oldest call, none would have time
+ * to complete under steady load after an outage.
  */
 export class EnqueueAbort {
   readonly signal: AbortSignal;

@@ -45,6 +45,11 @@ const toleranceMs = 1_000;
  * The key of a job with a relative delay has the due time by its producer's clock. If the clock of this
  * process gives a different time when the job arrives, the job is first moved to that time, unless a stall
  * of this process explains the difference.
+ *
+ * An event that the network holds up looks like a producer whose clock is behind, and extends the delay by that time.
+ * A `change` or `replace` that keeps the due time removes the delay from the record, because it would otherwise
+ * restart here. A pending correction survives that, unless a read finds the job already changed and due before the
+ * watch has reported its arrival.
  */
 export function promoteDelayed(loop: TaskLoop): TaskPass {
   const { client, layout, signal } = loop.context;

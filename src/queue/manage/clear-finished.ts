@@ -93,7 +93,12 @@ class FinishedClearing {
     return count;
   }
 
-  /** Also spares the dependencies of jobs that become held during the call, as when a flow is repeated. */
+  /**
+   * Also spares the dependencies of jobs that become held during the call, as when a flow is repeated.
+   *
+   * Comparing `held` in each deletion instead would make etcd load it. A dependent that is enqueued at the moment of
+   * a deletion can therefore be dead-lettered, as when an outcome expires.
+   */
   async #watchHeld(signal: AbortSignal): Promise<void> {
     const { client, layout } = this.#context;
     const options = { startRevision: this.#bulk.start + 1n, exclude: ['delete'] as const, signal };

@@ -154,7 +154,11 @@ class Expiry {
     return this.isLong || sweepInMs < Infinity || term !== this.#term;
   }
 
-  /** etcd measures across restarts of processes, and this process measures across elections. */
+  /**
+   * etcd measures across restarts of processes, and this process measures across elections.
+   *
+   * If both happen, the time from the last write to the election is lost, which only delays the expiry.
+   */
   async #elapsedMs({ lease }: KeyValue): Promise<number> {
     const { client, signal } = this.#context;
     const byEtcd = runningMsOf(await client.store.lease.timeToLive(lease, { signal }));
