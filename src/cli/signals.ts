@@ -80,7 +80,8 @@ export class Interrupted extends Failure {
 
 /**
  * Returns whether a terminal may have sent the signal. Ctrl-C and Ctrl-\ reach the whole foreground process
- * group, including the child command, so they must not be forwarded.
+ * group, including the child command, so they must not be forwarded: many programs exit immediately on a second
+ * SIGINT. Node cannot distinguish Ctrl-C from `kill -INT`.
  */
 export function comesFromTerminal(name: NodeJS.Signals): boolean {
   if (process.platform === 'win32') return name === 'SIGINT'; // only a console can send it

@@ -8,7 +8,10 @@ import { TextReader } from './text-reader.js';
 const maxBytes = 2 ** 31 - 1;
 /** JSON of any length can describe a small value, because of whitespace. */
 const maxTextLength = constants.MAX_STRING_LENGTH;
-/** The most characters, besides whitespace, in the JSON of a stored value. An escaped byte takes six. */
+/**
+ * The most characters, besides whitespace, in the JSON of a stored value. An escaped byte takes six. Longer input is
+ * rejected before it is parsed, because a large export could exhaust the heap.
+ */
 const maxValueCharacters = 6 * maxJsonBytes;
 
 /** Returns whether stdin is a pipe or a non-empty file. It reads nothing, because a read could block. */
