@@ -104,6 +104,26 @@ describe('the cost per participant in one process hardly grows with their number
     const stepsPerPair = (many.steps / 150 - few.steps / 50) / 100;
     expect(stepsPerPair).toBeLessThan(/lock|semaphore/.test(name) ? 6 : 1);
   });
+
+  // Every yield compares the ranks of all candidates, so this counts only keys.
+  it('in the keys that are read by candidates that yield', async () => {
+    const yieldAll: AddWaiters = async (client, count, world) => {
+      const election = client.election('e');
+      const leadership = await election.campaign('leader');
+      const lead = async (priority: number): Promise<void> => {
+        await (await election.campaign('candidate', { priority })).resign();
+      };
+      const leading = times(count, () => lead(0));
+      await world.sleep(client, 1_000);
+      leading.push(lead(1));
+      await world.sleep(client, 1_000);
+      await Promise.all([leadership.resign(), ...leading]);
+    };
+
+    const [few, many] = [await costWith(50, yieldAll), await costWith(150, yieldAll)];
+
+    expect(many.keys).toBeLessThanOrEqual(4 * few.keys);
+  });
 });
 
 it('a change to one setting costs about the same among 100 and 2,000 settings', async () => {
