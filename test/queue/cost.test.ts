@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import type { Conclave, EnqueueOptions } from '../../src/index.js';
+import { type Conclave, type EnqueueOptions, type Op, txn } from '../../src/index.js';
 import { QueueLayout } from '../../src/queue/model/keys.js';
 import { Search } from '../../src/queue/model/search.js';
 import { depthOf } from '../../src/store/request/txn-limit.js';
@@ -218,6 +218,23 @@ describe('the cost of queue operations', () => {
     expect(ack).toHaveProperty('request.else.length', 2);
   });
 
+  it('concurrent acks send their deletes without those reads', async () => {
+    await using world = await World.open({ trace: false });
+    const client = await ready(world);
+    const queue = client.queue('q');
+    await queue.enqueueAll(Array.from({ length: 20 }, (_, value) => ({ value })));
+    const deliveries = await world.run(Promise.all(Array.from({ length: 20 }, () => queue.receive())));
+    const before = world.calls(client).length;
+
+    await Promise.all(deliveries.map((delivery) => delivery.ack()));
+
+    const kindsIn = (op: Op): string[] =>
+      op.kind === 'txn' ? [...op.then, ...op.else].flatMap(kindsIn) : [op.kind];
+    const calls = world.calls(client).slice(before);
+    const kinds = calls.flatMap((call) => (call.method === 'txn' ? kindsIn(txn(call.request)) : []));
+    expect(kinds).toEqual(Array(3 * 20).fill('remove'));
+  });
+
   it('concurrent enqueues into one group cost little more than without a group', async () => {
     await using world = await World.open({ trace: false });
     const client = await ready(world);
@@ -304,6 +321,23 @@ describe('the cost of queue operations', () => {
     for (let i = 0; i < 3; i++) await first();
 
     expect((await cost(world, client, first)).walked).toBeLessThan(1_100);
+  });
+
+  it('a job does not make etcd scan the deleted keys of all finished jobs', async () => {
+    await using world = await World.open({ trace: false });
+    const client = await ready(world);
+    const queue = client.queue('q');
+    const runJobs = async (count: number): Promise<void> => {
+      for (let i = 0; i < count; i++) {
+        await queue.enqueue(i);
+        await (await queue.receive()).ack();
+      }
+    };
+    await runJobs(1_000);
+
+    const { walked } = await cost(world, client, () => runJobs(200));
+
+    expect(walked / 200).toBeLessThan(1_000);
   });
 
   it('the number of keys that etcd scans does not grow with the backlog', async () => {
