@@ -7,7 +7,8 @@ export type PerClient<T> = (client: ClientContext) => Registry<T>;
 
 /**
  * For state that saves the next call a request, such as reserved IDs. A count bounds the memory at any rate of
- * new names, which a timeout would not, and also helps a name that is used only once an hour.
+ * new names, which a timeout would not, and also helps a name that is used only once an hour. Weak references
+ * would make requests depend on the garbage collector, so a simulation could not be replayed.
  */
 export const keepRecent: Required<RegistryOptions> = { maxIdle: 256 };
 

@@ -46,6 +46,7 @@ export async function syncEndpoints(
   const clusterId = header.clusterId || (caller.identity.id ?? 0n); // `etcd grpc-proxy` sends no header
   const probe = async (endpoint: string): Promise<ProbeResult> => {
     if (!canAdmit(admin, endpoint)) return 'unusable';
+    // Switching from `https` to `http` would send the password in plain text.
     if (!schemes.has(schemeOf(endpoint))) return 'other-scheme';
     const timeoutMs = Math.min(probeMs, options.timeoutMs ?? Infinity);
     return caller.send('maintenance.status', {}, { ...options, endpoint, timeoutMs }).then(
