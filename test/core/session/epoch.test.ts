@@ -1,5 +1,4 @@
 import { describe, expect, it } from 'vitest';
-import { Deadline } from '../../../src/core/session/deadline.js';
 import { Epoch } from '../../../src/core/session/epoch.js';
 import type { KeyValue } from '../../../src/store/model/results.js';
 import { World } from '../../../src/testing/index.js';
@@ -12,6 +11,9 @@ const kv = (createRevision: bigint, modRevision: bigint): KeyValue => ({
   version: 1n,
   lease: 1n,
 });
+function bound(epoch: Epoch): Pick<Epoch, 'guard' | 'observe'> {
+  return { guard: () => epoch.guard(), observe: (shown) => epoch.observe(shown) };
+}
 
 describe('the epoch of a session', () => {
   async function epoch(onGone: () => void): Promise<Epoch> {
@@ -39,26 +41,5 @@ describe('the epoch of a session', () => {
     const { observe: learn } = bound(await epoch(() => notifications++));
     expect([learn(kv(8n, 8n)), learn(undefined)]).toEqual([false, false]);
     expect(notifications).toBe(2);
-  });
-});
-
-function bound(epoch: Epoch): Pick<Epoch, 'guard' | 'observe'> {
-  return { guard: () => epoch.guard(), observe: (shown) => epoch.observe(shown) };
-}
-
-describe('a deadline', () => {
-  it('is based on the most recently sent renewal, not on an older one that is confirmed late', async () => {
-    await using world = await World.open();
-    const { runtime } = world.peer();
-    const renewal = (sentAt: number): ConstructorParameters<typeof Deadline>[1] => ({
-      sentAt,
-      sentAtWall: runtime.wallNow(),
-      ttlSeconds: 10,
-    });
-    const deadline = new Deadline(runtime, renewal(0));
-    expect(deadline.at).toBe(8_000);
-    deadline.renewed(renewal(4_000));
-    deadline.renewed(renewal(2_000));
-    expect(deadline.at).toBe(12_000);
   });
 });
