@@ -74,3 +74,33 @@ describe('the queue option reuseId', () => {
     );
   });
 });
+
+it.each([
+  [{}, 1],
+  [{ reuseId: true }, 2],
+  [{ replace: true }, 2],
+])(
+  'repeating an enqueue with an id and %j after an unknown outcome gives %i runs',
+  async (options, expected) => {
+    await using world = await World.open();
+    const producer = await world.client();
+    const call = new AbortController();
+    let runs = 0;
+    void (await world.client()).queue('q').work(() => {
+      runs++;
+      call.abort();
+    });
+    const enqueue = (signal?: AbortSignal) =>
+      world.run(producer.queue('q').enqueue(1, { id: 'a', signal, ...options }));
+    world.latency(producer, { replyMs: 100 });
+
+    await expect(enqueue(call.signal)).rejects.toMatchObject({
+      code: 'OUTCOME_UNKNOWN',
+      message: expect.stringMatching(/reuseId.*replace/) as string,
+    });
+    await enqueue();
+    await world.advance(1_000);
+
+    expect(runs).toBe(expected);
+  },
+);

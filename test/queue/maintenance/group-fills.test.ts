@@ -11,6 +11,7 @@ import { ProcessRuntime } from '../../evidence/simulation/process-runtime.js';
 import { ManualRuntime } from '../../store/manual-runtime.js';
 import { visitsDuring } from '../../support/visits.js';
 import { completeAll } from '../pair.js';
+import { isFill } from '../requests.js';
 
 const layout = new QueueLayout('conclave', 'q');
 const lane = layout.group('g').lane(0);
@@ -203,4 +204,42 @@ it('the ranges of a fill do not grow with the waiting or finished jobs of its gr
 
   const [small, large] = [await largestFor(300), await largestFor(3_000)];
   expect(large).toBeLessThanOrEqual(2 * small + 100);
+});
+
+it('a job of a group does not overtake its predecessor when only the slot intended for it becomes free #queue-group-order', async () => {
+  await using world = await World.open();
+  const options = { groupConcurrency: 2 };
+  const [early, quick, hidden] = [await world.client(), await world.client(), await world.client()];
+  const group = 'g';
+  const urgent = { group, priority: 9 };
+  const [earlyQueue, quickQueue] = [early.queue('q', options), quick.queue('q', options)];
+  // Both clients have seen other jobs in the group, so their next jobs wait for slots.
+  for (const queue of [earlyQueue, earlyQueue, quickQueue]) await queue.enqueue('before', { group });
+  for (let i = 0; i < 3; i++) await (await world.run(quickQueue.receive())).ack();
+  await world.settle();
+  // `early` sees two free slots and two jobs for them, but its request to fill the slots is delayed.
+  world.delayRequest(early, { method: 'txn', where: isFill, ms: 500, isSilent: true });
+  await earlyQueue.enqueueAll([
+    { value: 'first', group },
+    { value: 'second', group },
+  ]);
+  await quickQueue.enqueueAll([
+    { value: 'urgent 1', ...urgent },
+    { value: 'urgent 2', ...urgent },
+  ]);
+  await world.settle();
+  const one = await quick.queue('q', options).receive();
+  const two = await hidden.queue('q', options).receive();
+  expect([one.value, two.value]).toEqual(['urgent 1', 'urgent 2']);
+  // The ack frees the slot, but `hidden` never receives the response.
+  world.partition(hidden, { blocks: 'replies' });
+  void two.ack().catch(() => {});
+  await world.advance(6_000);
+
+  const next = await world.run(early.queue('q', options).receive());
+  expect(next.value).toBe('first');
+  await next.ack();
+  world.heal(hidden);
+  await one.ack();
+  await (await world.run(early.queue('q', options).receive())).ack();
 });

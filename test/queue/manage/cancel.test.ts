@@ -56,3 +56,14 @@ describe('a job that is canceled while it waits', () => {
     expect(granted).toHaveLength(1);
   });
 });
+
+it('a job that is acknowledged after a cancel is reported as completed, even without a result or an explicit id', async () => {
+  await using world = await World.open();
+  const [producer, worker] = [await world.client(), await world.client()];
+  const { id } = await producer.queue('q').enqueue('x');
+  const ended = producer.queue('q').waitFor(id);
+  const delivery = await worker.queue('q').receive();
+  expect(await producer.queue('q').cancel(id)).toBe('running');
+  await world.run(delivery.ack());
+  expect(await world.run(ended)).toEqual({ state: 'completed', result: undefined });
+});

@@ -635,6 +635,37 @@ describe('schedules that are due together', () => {
   });
 });
 
+// guarantees.md: schedule-once
+it.each([
+  [{ cron: '0 * * * *' }, 1],
+  [{ cron: '0,30 * * * *' }, 0],
+  [{ cron: '0 * * * *', timeZone: 'Europe/Berlin' }, 0],
+  [{ everyMs: 60 * minute }, 0],
+])('an hourly schedule that is redeclared as %j fires %i missed occurrences', async (when, ready) => {
+  await using world = await World.open();
+  const first = await world.client();
+  await first.queue('q').schedule('s', '0 * * * *');
+  await first.close();
+  await world.advance(60 * minute);
+  const queue = (await world.client()).queue('q');
+
+  await queue.schedule('s', when);
+  await world.advance(1_000);
+
+  expect(await queue.inspect()).toMatchObject({ ready });
+});
+
+it("overlap: 'skip' skips occurrences while the previous job waits for its retry", async () => {
+  await using world = await World.open();
+  const queue = (await world.client()).queue('q');
+  await queue.schedule('s', { everyMs: 1_000 }, null, { overlap: 'skip' });
+
+  await (await world.run(queue.receive())).retry({ delayMs: minute });
+  await world.advance(minute / 2);
+
+  expect(await queue.inspect()).toMatchObject({ delayed: 1, ready: 0 });
+});
+
 function textual(_: string, value: unknown): unknown {
   if (value instanceof Uint8Array) return Buffer.from(value).toString();
   return typeof value === 'bigint' ? String(value) : value;

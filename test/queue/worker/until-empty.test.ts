@@ -10,6 +10,8 @@ const hourMs = 3_600_000;
 const untilEmpty = { untilEmpty: true, onError() {} };
 const ignore = async (): Promise<void> => {};
 
+const minute = 60_000;
+
 describe.each<[string, Start]>([
   ['work', (queue, handler, options) => queue.work(handler, options)],
   ['a prefetching worker', (queue, handler, options) => queue.work(handler, { ...options, prefetch: 4 })],
@@ -202,3 +204,29 @@ it('counts a large backlog less often', async () => {
   const counts = requests.filter((call) => inspect(call, { depth: null }).includes('countOnly: true'));
   expect(counts.length).toBeLessThan(10); // a count every 100 ms would make more than 20
 });
+
+it.each([
+  [undefined, false],
+  ['fail', true],
+] as const)(
+  'untilEmpty ends after a flow fails under the policy %s: %s',
+  async (dependentsIfFailed, expected) => {
+    await using world = await World.open();
+    const queue = (await world.client()).queue('q');
+    await queue.enqueueFlow([
+      { id: 'a', value: 1, dependentsIfFailed },
+      { id: 'b', value: 2, after: ['a'] },
+    ]);
+    const stop = new AbortController();
+    let isDone = false;
+
+    const working = queue
+      .work((job) => job.fail('no'), { untilEmpty: true, signal: stop.signal })
+      .then(() => (isDone = true));
+    await world.advance(10 * minute);
+
+    expect(isDone).toBe(expected);
+    stop.abort();
+    await world.run(working);
+  },
+);

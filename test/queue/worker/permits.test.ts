@@ -1,59 +1,10 @@
 import { describe, expect, it } from 'vitest';
-import { WaitTimeoutError } from '../../src/base/errors.js';
-import { World } from '../../src/testing/index.js';
-import { errorMatching } from '../support/error-matching.js';
-import { isClaim, isFill } from './requests.js';
+import { WaitTimeoutError } from '../../../src/base/errors.js';
+import { World } from '../../../src/testing/index.js';
+import { errorMatching } from '../../support/error-matching.js';
+import { isClaim } from '../requests.js';
 
 const atMaxRunning = errorMatching(WaitTimeoutError, /\b1 (running )?jobs?\b/);
-
-it('a job that is acknowledged after a cancel is reported as completed, even without a result or an explicit id', async () => {
-  await using world = await World.open();
-  const [producer, worker] = [await world.client(), await world.client()];
-  const { id } = await producer.queue('q').enqueue('x');
-  const ended = producer.queue('q').waitFor(id);
-  const delivery = await worker.queue('q').receive();
-  expect(await producer.queue('q').cancel(id)).toBe('running');
-  await world.run(delivery.ack());
-  expect(await world.run(ended)).toEqual({ state: 'completed', result: undefined });
-});
-
-it('a job of a group does not overtake its predecessor when only the slot intended for it becomes free #queue-group-order', async () => {
-  await using world = await World.open();
-  const options = { groupConcurrency: 2 };
-  const [early, quick, hidden] = [await world.client(), await world.client(), await world.client()];
-  const group = 'g';
-  const urgent = { group, priority: 9 };
-  const [earlyQueue, quickQueue] = [early.queue('q', options), quick.queue('q', options)];
-  // Both clients have seen other jobs in the group, so their next jobs wait for slots.
-  for (const queue of [earlyQueue, earlyQueue, quickQueue]) await queue.enqueue('before', { group });
-  for (let i = 0; i < 3; i++) await (await world.run(quickQueue.receive())).ack();
-  await world.settle();
-  // `early` sees two free slots and two jobs for them, but its request to fill the slots is delayed.
-  world.delayRequest(early, { method: 'txn', where: isFill, ms: 500, isSilent: true });
-  await earlyQueue.enqueueAll([
-    { value: 'first', group },
-    { value: 'second', group },
-  ]);
-  await quickQueue.enqueueAll([
-    { value: 'urgent 1', ...urgent },
-    { value: 'urgent 2', ...urgent },
-  ]);
-  await world.settle();
-  const one = await quick.queue('q', options).receive();
-  const two = await hidden.queue('q', options).receive();
-  expect([one.value, two.value]).toEqual(['urgent 1', 'urgent 2']);
-  // The ack frees the slot, but `hidden` never receives the response.
-  world.partition(hidden, { blocks: 'replies' });
-  void two.ack().catch(() => {});
-  await world.advance(6_000);
-
-  const next = await world.run(early.queue('q', options).receive());
-  expect(next.value).toBe('first');
-  await next.ack();
-  world.heal(hidden);
-  await one.ack();
-  await (await world.run(early.queue('q', options).receive())).ack();
-});
 
 describe('with maxRunning', () => {
   it('a job whose settlement is waiting for space still counts as running #queue-permit-settling', async () => {
