@@ -198,3 +198,17 @@ it('a job that etcd rejects does not fail the other calls of its transaction', a
   ]);
   expect(await transactionSizes(world)).toEqual([1, 1, 1]);
 });
+
+describe('an enqueue', () => {
+  it('stores the value as it was at the time of the call, so a later mutation does not fail its batch', async () => {
+    await using world = await World.open();
+    const queue = (await world.client()).queue('q');
+    const value: { n: unknown } = { n: 1 };
+    const enqueued = Promise.all([queue.enqueue(value), queue.enqueue('other')]);
+    await Promise.resolve();
+    value.n = 10n; // not serializable as JSON
+
+    expect(await enqueued).toMatchObject([{ created: true }, { created: true }]);
+    expect((await queue.receive()).value).toEqual({ n: 1 });
+  });
+});

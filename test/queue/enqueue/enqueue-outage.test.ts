@@ -179,3 +179,24 @@ describe('the error of a call that stored some jobs', () => {
     expect(storedIn(error)).toEqual([false, true]);
   });
 });
+
+describe('an enqueue', () => {
+  it('that is confirmed only by its receipt does not report that nothing was enqueued', async () => {
+    await using world = await World.open();
+    const client = await world.client({ sessionTtlMs: 60_000 });
+    await client.queue('q').enqueue('the first of its lane');
+    world.dropReply(client, { method: 'txn', where: isEnqueue });
+    // Prevent the client from reading back what it enqueued.
+    for (let i = 0; i < 60; i++) {
+      world.dropRequest(client, {
+        method: 'txn',
+        where: ({ then }) => then.every((op) => op.kind === 'get' && op.revision > 0n),
+      });
+    }
+
+    const enqueued = await world.run(outcome(client.queue('q').enqueue('x', { id: 'one' })));
+
+    expect(enqueued).toMatchObject({ code: 'OUTCOME_UNKNOWN' });
+    expect((await world.store.get('conclave/queue/q/job/one')).kvs).toHaveLength(1);
+  });
+});

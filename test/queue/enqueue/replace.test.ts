@@ -1,7 +1,8 @@
 import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
-import { type Conclave, prefix, type Queue } from '../../../src/index.js';
+import { type Conclave, prefix, type Queue, UnavailableError } from '../../../src/index.js';
 import { World } from '../../../src/testing/index.js';
+import { errorMatching } from '../../support/error-matching.js';
 import { isClaim, isRelease } from '../requests.js';
 
 const id = 'doc';
@@ -348,4 +349,29 @@ describe('maxWaitMs', () => {
     await expect(enqueueing).rejects.toThrow(/maxWaitMs/);
     expect(world.calls(client)).toHaveLength(before);
   });
+});
+
+it('replacing a job whose body another application overwrote fails after a bounded number of requests', async () => {
+  await using world = await World.open();
+  const client = await world.client();
+  const queue = client.queue('q');
+  await queue.enqueue('x', { id: 'a' });
+  await world.store.put('conclave/queue/q/job/a', 'not a job');
+  const before = world.calls(client).length;
+
+  await expect(world.run(queue.enqueue('y', { id: 'a', replace: true }))).rejects.toThrow(
+    errorMatching(UnavailableError, /overwrote/),
+  );
+  expect(world.calls(client).length - before).toBeLessThan(200);
+});
+
+it('replacing a job whose ready key was deleted puts it back in the queue', async () => {
+  await using world = await World.open();
+  const queue = (await world.client()).queue('q');
+  await queue.enqueue('x', { id: 'a' });
+  await world.store.remove(prefix('conclave/queue/q/ready/'));
+
+  await queue.enqueue('y', { id: 'a', replace: true });
+
+  expect(await queue.receive()).toMatchObject({ id: 'a', value: 'y' });
 });

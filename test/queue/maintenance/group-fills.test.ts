@@ -243,3 +243,13 @@ it('a job of a group does not overtake its predecessor when only the slot intend
   await one.ack();
   await (await world.run(early.queue('q', options).receive())).ack();
 });
+
+describe('a job', () => {
+  it('runs if its group has unlimited concurrency', async () => {
+    await using world = await World.open();
+    const queue = (await world.client()).queue('q', { groupConcurrency: Number.MAX_SAFE_INTEGER });
+    await queue.enqueue('x', { group: 'g' });
+
+    await (await world.run(queue.receive({ timeoutMs: 10_000 }))).ack();
+  });
+});

@@ -2,7 +2,9 @@ import { describe, expect, expectTypeOf, it, vi } from 'vitest';
 import type { Delivery, JobPage, JobsByState, JobsOptions, Queue } from '../../../src/index.js';
 import { openOverview } from '../../../src/dashboard/overview/open-overview.js';
 import { World } from '../../../src/testing/index.js';
+import { errorMatching } from '../../support/error-matching.js';
 import { mentioning } from '../../support/mentioning.js';
+import { idsOf } from '../listed-ids.js';
 
 async function idsIn(queue: Queue, state: keyof JobsByState, limit: number): Promise<string[]> {
   const ids: string[] = [];
@@ -150,5 +152,42 @@ describe('a dashboard page of large jobs', () => {
     expect(await refresh()).toEqual({ large: 0, starts: 'xxx', hasNext: true });
     await client.queue('q').change('job-1', { value: 'y'.repeat(400_000) });
     expect(await refresh()).toEqual({ large: 1, starts: 'xyx', hasNext: true });
+  });
+});
+
+describe('queue.jobs', () => {
+  it('lists the jobs of each state in pages, in delivery order', async () => {
+    await using world = await World.open();
+    const queue = (await world.client()).queue('q');
+    for (const [i, priority] of [0, 5, 0, 9, 5].entries())
+      await queue.enqueue({ i }, { id: `job/${i}`, priority });
+    for (const [i, delayMs] of [5_000, 1_000].entries()) await queue.enqueue(i, { id: `late/${i}`, delayMs });
+    for (const id of ['x', 'y', 'z']) await queue.enqueue('of a group', { id, group: 'ann' });
+    await world.settle();
+
+    for (const limit of [1, 2, 20]) {
+      expect(await idsOf(queue, 'ready', limit)).toEqual(['job/3', 'job/1', 'job/4', 'job/0', 'job/2', 'x']);
+      expect(await idsOf(queue, 'delayed', limit)).toEqual(['late/1', 'late/0']);
+      expect(await idsOf(queue, 'grouped', limit)).toEqual(['y', 'z']);
+    }
+    const deliveries = [await queue.receive(), await queue.receive()];
+    for (const limit of [1, 2]) expect(await idsOf(queue, 'running', limit)).toEqual(['job/1', 'job/3']);
+    await Promise.all(deliveries.map((delivery) => delivery.ack()));
+    expect((await queue.jobs({ state: 'ready', group: 'ann' })).jobs.map(({ id }) => id)).toEqual(['x']);
+    expect((await queue.jobs({ state: 'grouped', group: 'ann', limit: 1 })).jobs).toMatchObject([
+      { id: 'y' },
+    ]);
+  });
+
+  it.each([
+    [{ state: 'failed' }, errorMatching(RangeError, /state.*ready, grouped, delayed, held, running/)],
+    [{ limit: 101 }, errorMatching(RangeError, /limit.*\b100\b/)],
+    [{ after: 'elsewhere' }, errorMatching(RangeError, /after.*cursor/)],
+    [{ before: 'x' }, errorMatching(TypeError, '"before"')],
+  ])('rejects %j', async (options, error) => {
+    await using world = await World.open();
+    const client = await world.client();
+    await expect(client.queue('q').jobs(options as object)).rejects.toThrow(error);
+    expect(world.calls(client)).toEqual([]);
   });
 });

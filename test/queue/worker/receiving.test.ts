@@ -278,6 +278,67 @@ describe('a receive', () => {
     expect(delivery.value).toBe('x');
     await delivery.ack();
   });
+
+  it.each([
+    [1, 1],
+    [1, 3],
+    [3, 3],
+    [3, 5],
+  ])('of %i out of %i jobs claims exactly those jobs if its request is duplicated', async (wanted, count) => {
+    await using world = await World.open();
+    const client = await world.client();
+    const queue = client.queue('q');
+    for (let i = 0; i < count; i++) await queue.enqueue(i);
+    let isDoubled = false;
+    world.dropRequest(client, {
+      method: 'txn',
+      where: (request) => {
+        if (!isDoubled && isClaim(request)) {
+          isDoubled = true;
+          world.engine.execute('txn', request); // a duplicate request whose response is discarded
+        }
+        return false;
+      },
+    });
+
+    const receive = (): Promise<Delivery> => queue.receive({ timeoutMs: 10_000 });
+    const received = await world.run(Promise.all(Array.from({ length: wanted }, receive)));
+
+    expect(isDoubled).toBe(true);
+    expect(received.map(({ value }) => value)).toEqual(Array.from({ length: wanted }, (_, i) => i));
+    expect(await queue.inspect()).toMatchObject({ ready: count - wanted });
+    for (const delivery of received) await delivery.ack();
+    for (let i = wanted; i < count; i++) await (await receive()).ack();
+  });
+
+  it('with timeoutMs 0 does not wait while etcd is over quota, and the job is not lost', async () => {
+    await using world = await World.open();
+    const client = await world.client({ sessionTtlMs: 60_000 });
+    const queue = client.queue('q');
+    await queue.enqueue('x');
+    await (await queue.receive()).release();
+    world.engine.noSpace = true;
+
+    const received = world.run(outcome(queue.receive({ timeoutMs: 0 })));
+
+    expect(await received).toMatchObject({ code: 'WAIT_TIMEOUT' });
+    world.engine.noSpace = false;
+    await (await world.run(queue.receive({ timeoutMs: 10_000 }))).ack();
+  });
+
+  it('that starts while etcd is over quota keeps waiting', async () => {
+    await using world = await World.open();
+    const client = await world.client({ sessionTtlMs: 60_000 });
+    const other = (await world.client()).queue('q');
+    await (await client.mutex('m').acquire()).release();
+    world.engine.noSpace = true;
+    const received = client.queue('q').receive({ timeoutMs: 60_000 });
+    await world.advance(10_000);
+    world.engine.noSpace = false;
+    await other.enqueue('x');
+
+    await (await world.run(received)).ack();
+  });
 });
 
 async function put0(client: Conclave): Promise<void> {

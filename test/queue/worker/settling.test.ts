@@ -208,3 +208,17 @@ describe('a cancel', () => {
     expect(await next).toMatchObject({ code: 'WAIT_TIMEOUT' });
   });
 });
+
+describe('a job', () => {
+  it('that is retried with an infinite delay is never delivered again', async () => {
+    await using world = await World.open();
+    const queue = (await world.client()).queue('q');
+    await queue.enqueue('x');
+    await (await queue.receive()).retry({ delayMs: Infinity });
+
+    const next = outcome(queue.receive({ timeoutMs: 600_000 }));
+    await world.advance(600_000);
+
+    expect(await next).toMatchObject({ code: 'WAIT_TIMEOUT' });
+  });
+});

@@ -2,6 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
 import type { Delivery, QueueOptions, WorkOptions } from '../../../src/index.js';
 import { World } from '../../../src/testing/index.js';
+import { outcome } from '../../lock/observe.js';
 
 /**
  * Runs one job through `handler`, and returns the number of calls, the errors passed to `onError` and the
@@ -169,5 +170,26 @@ describe("a value that the worker's schema rejects", () => {
     expect(await queue.deadLetters.get('job')).toMatchObject({ attempts: 2 });
     await client.close();
     await receiving;
+  });
+});
+
+describe('work', () => {
+  it.each([
+    ['has no toString', Object.create(null) as unknown],
+    ['has a toString that returns no string', { toString: () => Symbol('text') }],
+  ])('records a failure if the thrown value %s', async (_, thrown) => {
+    await using world = await World.open();
+    const queue = (await world.client()).queue('q', { attempts: 1 });
+    await queue.enqueue('x', { id: 'one' });
+    const stop = new AbortController();
+    const work = (): never => {
+      throw thrown;
+    };
+    const working = outcome(queue.work(work, { signal: stop.signal }));
+    await world.advance(1_000);
+
+    expect(await queue.deadLetters.get('one')).toMatchObject({ reason: 'failed' });
+    stop.abort();
+    expect(await world.run(working)).toBeUndefined();
   });
 });

@@ -2,6 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { type QueueOptions, ResourceExhaustedError, type WorkOptions } from '../../../src/index.js';
 import { TransportError } from '../../../src/store/transport.js';
 import { type RequestTo, World } from '../../../src/testing/index.js';
+import { outcome } from '../../lock/observe.js';
 import { errorMatching } from '../../support/error-matching.js';
 import { isSettlement } from '../requests.js';
 
@@ -75,4 +76,34 @@ it('a settlement that etcd rejects is reported, and the worker continues', async
 
   expect(failed).toEqual(['bad']);
   expect(await queue.get('good')).toMatchObject({ state: 'completed' });
+});
+
+describe('work', () => {
+  it('stops all its workers when onError throws', async () => {
+    await using world = await World.open();
+    const [worker, other] = [await world.client(), await world.client()];
+    const ran: unknown[] = [];
+    const working = outcome(
+      worker.queue('q').work(
+        async ({ value, key }) => {
+          ran.push(value);
+          if (ran.length === 1) await world.store.remove(key); // the ack will find the claim lost
+        },
+        {
+          concurrency: 2,
+          onError: () => {
+            throw new Error('from onError');
+          },
+        },
+      ),
+    );
+    await other.queue('q').enqueue('first');
+    await world.advance(1_000);
+
+    expect(await world.run(working)).toMatchObject({ message: 'from onError' });
+    const count = ran.length;
+    await other.queue('q').enqueue('second');
+    await world.advance(5_000);
+    expect(ran).toHaveLength(count);
+  });
 });
