@@ -2,6 +2,8 @@ import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { describe, expect, it } from 'vitest';
 import { report } from '../../src/base/diagnostics.js';
 import { ClosedError, isConclaveError, UnavailableError } from '../../src/base/errors.js';
+import { World } from '../../src/testing/index.js';
+import { outcome } from '../lock/observe.js';
 
 describe('a Conclave error', () => {
   const cause = new Error('why');
@@ -43,5 +45,22 @@ describe('a diagnostic event', () => {
     unsubscribe(name, listener);
     report(name, payload);
     expect(received).toEqual([{ lagMs: 7 }]);
+  });
+});
+
+describe('errors', () => {
+  it('carry their details and are distinguished by code', async () => {
+    await using world = await World.open();
+    const client = await world.client();
+    const hold = await client.mutex('m').acquire();
+    const late = await outcome(client.mutex('m').acquire({ timeoutMs: 0 }));
+    await world.expireSession(client);
+    await world.settle();
+    const lost = await outcome(hold.release());
+
+    expect(late).toMatchObject({ code: 'WAIT_TIMEOUT', waitedMs: 0 });
+    expect(lost).toMatchObject({ key: hold.key, fencingToken: hold.fencingToken });
+    if (!isConclaveError(lost, 'HOLD_LOST') || !isConclaveError(lost.cause, 'SESSION_LOST')) throw lost;
+    expect(lost.cause.reason).toBe('revoked');
   });
 });

@@ -177,6 +177,30 @@ describe('argument validation before any request', () => {
   });
 });
 
+describe('options', () => {
+  it('that are misspelled or malformed are rejected before any request', async () => {
+    await using world = await World.open();
+    const client = await world.client();
+    const wrong = { timeout: 5 } as object;
+    const signal = new AbortController() as unknown as AbortSignal;
+    const calls = [
+      client.mutex('m').acquire(wrong),
+      client.mutex('m').acquire(5_000 as never),
+      client.mutex('m').acquire({ signal }),
+      client.mutex('m').tryAcquire(wrong),
+      client.mutex('m').run(() => 1, wrong),
+      client.withSession({ sessionTtlMs: 3_000 } as object),
+      client.close({ drainMs: 1 } as object),
+      client.store.txn({ then: [{ key: 'k', value: 'v' }] as never }),
+      client.store.txn({ if: [{}] as never }),
+      client.store.do({ kind: 'put' } as never),
+    ];
+
+    for (const call of calls) expect(await outcome(call)).toBeInstanceOf(TypeError);
+    expect(world.calls(client)).toEqual([]);
+  });
+});
+
 interface Args {
   readonly kind: WaitQueueKind;
   readonly place: NameOrPath;

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { type Conclave, UnavailableError } from '../../src/index.js';
 import { World } from '../../src/testing/index.js';
-import { outcome } from './observe.js';
+import { outcome, ticketsOf } from './observe.js';
 
 const sessionTtlMs = 60_000;
 const times = <T>(length: number, make: () => T) => Array.from({ length }, make);
@@ -114,4 +114,42 @@ it('tryTake needs no request while a local take is waiting in etcd', async () =>
   expect(world.calls(client)).toHaveLength(sent);
   await world.run(taking);
   await world.advance(60_000);
+});
+
+describe('tryAcquire', () => {
+  it('leaves no ticket if the lock is held', async () => {
+    await using world = await World.open();
+    await using hold = await (await world.client()).mutex('m').acquire();
+
+    expect(await (await world.client()).mutex('m').tryAcquire()).toBeUndefined();
+
+    expect((await ticketsOf(world, 'm')).map(({ key }) => key)).toEqual([hold.key]);
+  });
+
+  it('recognizes its own ticket if the response was lost', async () => {
+    await using world = await World.open();
+    const client = await world.client();
+    await (await client.mutex('warm-up').acquire()).release();
+    world.dropReply(client, { method: 'txn', nth: 1 });
+
+    await using hold = await world.run(client.mutex('m').tryAcquire());
+
+    expect(hold?.isHeld()).toBe(true);
+  });
+
+  it('returns undefined only once its request cannot acquire the lock later', async () => {
+    await using world = await World.open();
+    const client = await world.client();
+    const other = await world.client();
+    await (await client.mutex('warm-up').acquire()).release();
+    world.delayRequest(client, { method: 'txn', nth: 1, ms: 20_000 });
+    const trying = client.mutex('m').tryAcquire();
+    const hold = await other.mutex('m').acquire();
+
+    expect(await world.run(trying)).toBeUndefined();
+    await hold.release();
+    await world.advance(30_000);
+
+    expect(await ticketsOf(world, 'm')).toEqual([]);
+  });
 });
