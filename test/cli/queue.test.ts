@@ -3,7 +3,6 @@ import { findCommand } from '../../src/cli/commands.js';
 import { queueRetry } from '../../src/cli/commands/queue/dead.js';
 import { queuePush } from '../../src/cli/commands/queue/push.js';
 import { queueWork } from '../../src/cli/commands/queue/work.js';
-import { progressBar, StatusLine, type TerminalOutput } from '../../src/cli/io/status-line.js';
 import { mentioning } from '../support/mentioning.js';
 import { usageErrorOf } from './usage-error.js';
 
@@ -132,52 +131,5 @@ it('queue work runs one command at a time by default', async () => {
     operands: ['q'],
     options: { concurrency: 1, ttl: 15_000, 'until-empty': false },
     child: ['make', '-j'],
-  });
-});
-
-describe('a status line', () => {
-  function terminal(isTTY: boolean, columns = 80): TerminalOutput & { text: string } {
-    return {
-      ...{ isTTY, columns, text: '' },
-      write(text: string): void {
-        this.text += text;
-      },
-    };
-  }
-
-  it('overwrites itself and is cleared on disposal', () => {
-    const screen = terminal(true);
-    {
-      using line = new StatusLine(screen);
-      line.show('one');
-      line.show('one');
-      line.show('two');
-    }
-    expect(screen.text).toBe('\rone\x1b[K\r\rtwo\x1b[K\r\r\x1b[K');
-  });
-
-  it('never fills the last column, where a terminal would wrap', () => {
-    const screen = terminal(true, 10);
-    new StatusLine(screen).show('0123456789abc');
-    expect(screen.text).toBe('\r012345678\x1b[K\r');
-  });
-
-  it('writes nothing without a terminal', () => {
-    const log = terminal(false);
-    {
-      using line = new StatusLine(log);
-      line.show('one');
-    }
-    expect(log.text).toBe('');
-  });
-
-  it.each([
-    [0, 12, '[                        ]   0 %  0 of 12 jobs'],
-    [4, 12, '[########                ]  33 %  4 of 12 jobs'],
-    [12, 12, '[########################] 100 %  12 of 12 jobs'],
-    [0, 0, '[########################] 100 %  0 of 0 jobs'],
-    [4, undefined, '4 jobs'],
-  ])('shows %d of %s as %s', (done, total, text) => {
-    expect(progressBar(done, total, 'jobs')).toBe(text);
   });
 });

@@ -86,36 +86,6 @@ describe('tryAcquire of a mutex', () => {
   });
 });
 
-it('tryTake reports an outage while a local take is pending', async () => {
-  await using world = await World.open();
-  const client = await world.client({ sessionTtlMs });
-  const limiter = client.rateLimiter('r', { max: 10, perMs: 1_000 });
-  world.partition(client);
-  const taking = limiter.take();
-  await world.advance(100);
-
-  expect(await world.run(outcome(limiter.tryTake()))).toBeInstanceOf(UnavailableError);
-  world.heal(client);
-  await world.run(taking);
-  await world.advance(60_000);
-});
-
-it('tryTake needs no request while a local take is waiting in etcd', async () => {
-  await using world = await World.open();
-  const client = await world.client({ sessionTtlMs });
-  const limiter = client.rateLimiter('r', { max: 1, perMs: 1_000 });
-  await limiter.take();
-  const taking = limiter.take();
-  await world.advance(100);
-  const sent = world.calls(client).length;
-
-  expect(await limiter.tryTake()).toBe(false);
-
-  expect(world.calls(client)).toHaveLength(sent);
-  await world.run(taking);
-  await world.advance(60_000);
-});
-
 describe('tryAcquire', () => {
   it('leaves no ticket if the lock is held', async () => {
     await using world = await World.open();

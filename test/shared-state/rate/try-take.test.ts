@@ -1,11 +1,13 @@
 import { describe, expect, it } from 'vitest';
-import type { Conclave, RateLimiter } from '../../../src/index.js';
+import { type Conclave, type RateLimiter, UnavailableError } from '../../../src/index.js';
 import { prefix } from '../../../src/store/model/operations.js';
 import { World } from '../../../src/testing/index.js';
 import { outcome } from '../../lock/observe.js';
 
 const limiter = (client: Conclave, max = 1_000): RateLimiter =>
   client.rateLimiter('api', { max, perMs: 60_000 });
+
+const sessionTtlMs = 60_000;
 
 describe('tryTake', () => {
   it.each([
@@ -129,4 +131,34 @@ describe('tryTake', () => {
     expect(await world.run(Promise.all([aborted, trying]))).toEqual(['enough', true]);
     world.latency(client, {});
   });
+});
+
+it('tryTake reports an outage while a local take is pending', async () => {
+  await using world = await World.open();
+  const client = await world.client({ sessionTtlMs });
+  const limiter = client.rateLimiter('r', { max: 10, perMs: 1_000 });
+  world.partition(client);
+  const taking = limiter.take();
+  await world.advance(100);
+
+  expect(await world.run(outcome(limiter.tryTake()))).toBeInstanceOf(UnavailableError);
+  world.heal(client);
+  await world.run(taking);
+  await world.advance(60_000);
+});
+
+it('tryTake needs no request while a local take is waiting in etcd', async () => {
+  await using world = await World.open();
+  const client = await world.client({ sessionTtlMs });
+  const limiter = client.rateLimiter('r', { max: 1, perMs: 1_000 });
+  await limiter.take();
+  const taking = limiter.take();
+  await world.advance(100);
+  const sent = world.calls(client).length;
+
+  expect(await limiter.tryTake()).toBe(false);
+
+  expect(world.calls(client)).toHaveLength(sent);
+  await world.run(taking);
+  await world.advance(60_000);
 });
