@@ -4,10 +4,7 @@ import type { Backend } from '../store/contract.js';
 import { lockContract } from './lock.contract.js';
 import { Harness } from './harness.js';
 
-/**
- * Defines the tests that a mutex must pass on every backend. Tasks within one process are covered in
- * `lifetimes.test.ts`.
- */
+/** Defines the tests that a mutex must pass on every backend. */
 export function mutexContract(start: () => Promise<Backend>): void {
   const harness = Harness.on(start);
   const ticketCount = async ({ one }: Harness, place: Parameters<typeof one.mutex>[0]): Promise<number> => {
