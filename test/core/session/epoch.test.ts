@@ -11,6 +11,7 @@ const kv = (createRevision: bigint, modRevision: bigint): KeyValue => ({
   version: 1n,
   lease: 1n,
 });
+
 function bound(epoch: Epoch): Pick<Epoch, 'guard' | 'observe'> {
   return { guard: () => epoch.guard(), observe: (shown) => epoch.observe(shown) };
 }

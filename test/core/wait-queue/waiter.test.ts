@@ -13,6 +13,7 @@ import { outcome } from '../../lock/observe.js';
 import { mutexPrefix, rwLockPrefix, storedTickets } from '../../lock/wait-queues.js';
 
 type Lock = Pick<LockOf<Hold>, 'acquire'>;
+
 /** The two ways of waiting: a mutex watches its predecessor, and a writer watches the whole wait queue. */
 const waits = [
   ['for a mutex', (client: Conclave): Lock => client.mutex('m'), mutexPrefix('m')],

@@ -6,11 +6,10 @@ import { mark } from '../pair.js';
 
 type Start = (queue: Queue, handler: (job: Delivery) => Promise<void>, options: WorkOptions) => Promise<void>;
 
+const minute = 60_000;
 const hourMs = 3_600_000;
 const untilEmpty = { untilEmpty: true, onError() {} };
 const ignore = async (): Promise<void> => {};
-
-const minute = 60_000;
 
 describe.each<[string, Start]>([
   ['work', (queue, handler, options) => queue.work(handler, options)],
