@@ -5,8 +5,12 @@
  * 2. The ticket with the lowest create revision holds the lock, and that revision is its fencing token.
  * 3. Any other ticket watches its predecessor, and reads again when that is deleted (until-first.ts). A deletion
  *    alone never grants the lock: one revision must show that the ticket exists and that none is older.
- * 4. Release. Txn: if the ticket's create revision is unchanged, delete it (remove-ticket.ts). On a busy lock, this
- *    txn also compares the next ticket, and writes that proof to a key that its waiter watches (hand-over.ts).
+ * 4. Release. Txn: if the ticket's create revision is unchanged, delete it (remove-ticket.ts). The tasks of a process
+ *    queue locally, so if another one is waiting, this txn also creates its ticket, at the back of the wait queue.
+ *
+ * A lock is *busy* for a process that has to wait for it again within a second, in a short wait queue. The read of
+ * step 3 then also lists the next tickets. If the release follows within a second of step 1, it confirms that the
+ * next ticket exists, and writes that proof to a key that its waiter watches, which saves a read (hand-over.ts).
  *
  * If a holder crashes, its lease expires and etcd deletes its ticket. The next ticket then holds the lock, once it has
  * waited for any `lockDelayMs`. A holder that cannot renew its lease aborts `hold.signal` before the expiry
