@@ -31,6 +31,13 @@ interface Waiter extends WaitListener {
   firstSeen?: { readonly position: number; readonly at: number };
 }
 
+interface ChangedWaiters {
+  /** The waiters that have not been evaluated on the current state. */
+  readonly due?: readonly Waiter[];
+  /** The waiters that stopped waiting without a verdict. */
+  readonly aborted?: readonly Waiter[];
+}
+
 interface Subscription {
   /** The keys that the session watches on standby. Empty while it watches the whole wait queue. */
   readonly standbyKeys: readonly KeyValue[];
@@ -99,12 +106,12 @@ export class SessionWaiters {
   #evaluateNewWaiter(waiter: Waiter): void {
     const initialState = waiter.ticket.entries[0]?.initialState ?? unread;
     if (this.#isNewer(initialState)) this.#advance(initialState);
-    else this.#update([waiter]);
+    else this.#update({ due: [waiter] });
   }
 
   #remove(waiter: Waiter): void {
     const hadNoVerdict = this.#waiters.delete(waiter);
-    if (hadNoVerdict) this.#update([], [waiter]);
+    if (hadNoVerdict) this.#update({ aborted: [waiter] });
     if (this.#waiters.size === 0) this.#stopStallChecks();
   }
 
@@ -115,16 +122,11 @@ export class SessionWaiters {
   #advance(state: WaitQueueState): void {
     if (!this.#isNewer(state)) return;
     this.#state = state;
-    this.#update([...this.#waiters]);
+    this.#update({ due: [...this.#waiters] });
   }
 
-  /**
-   * Acts on a change of the state or of the waiters.
-   *
-   * @param due the waiters that have not been evaluated on the current state
-   * @param aborted the waiters that stopped waiting without a verdict
-   */
-  #update(due: readonly Waiter[] = [], aborted: readonly Waiter[] = []): void {
+  /** Acts on a change of the state or of the waiters. */
+  #update({ due = [], aborted = [] }: ChangedWaiters = {}): void {
     const state = this.#state;
     const finished = [...aborted, ...this.#deliverVerdicts(due)];
     let standbyKeys = noKeys;
