@@ -1,3 +1,4 @@
+import { invariant } from '../../base/invariant.js';
 import { isTime, type Timer } from '../../base/runtime.js';
 import { type HoldTimes, withHoldTimes } from '../wait-queue/ticket-value.js';
 import { Ticket } from '../wait-queue/ticket.js';
@@ -98,6 +99,7 @@ export class Grant implements Note {
 
   /** Adds a hold. */
   join(hold: GrantedHold): void {
+    invariant?.(!this.ticket.isRemoved, 'a removed ticket is never granted');
     this.#holds.add(hold);
   }
 
@@ -142,6 +144,7 @@ export class Grant implements Note {
    * meantime.
    */
   leave(hold: GrantedHold): Promise<boolean> {
+    invariant?.(this.#holds.has(hold), 'a hold leaves its grant only once');
     this.#holds.delete(hold);
     if (this.#holds.size > 0 || this.#isReplaced) return Promise.resolve(true);
     if (!this.#replacing) return this.#release(this.ticket);

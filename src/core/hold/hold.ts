@@ -1,6 +1,7 @@
 import { TracedActivity, type Scope, within } from '../../base/activity.js';
 import { boundMethod } from '../../base/bound-method.js';
 import { abortOn, Cancellation, whenAborted } from '../../base/cancellation.js';
+import { invariant } from '../../base/invariant.js';
 import {
   FencedOutError,
   type HoldFacts,
@@ -598,6 +599,7 @@ export class Hold implements AsyncDisposable {
   }
 
   #signalLoss(what: string, cause: Error): HoldLostError {
+    invariant?.(!this.#loss, 'a hold is lost only once');
     this.#state = 'lost';
     this.#loss = new HoldLostError(`${this.#title()} ${what}: ${cause.message}`, this, { cause });
     this.grant.cancelLimit(this);

@@ -1,4 +1,5 @@
 import { toText } from '../../base/bytes.js';
+import { invariant } from '../../base/invariant.js';
 import { handOverKey, sessionKey, ticketNameIn } from '../../base/keys.js';
 import { compare, type Op, put, txn } from '../../store/model/operations.js';
 import type { KeyValue } from '../../store/model/results.js';
@@ -54,6 +55,7 @@ export function opsToHandOver(ticket: Ticket): readonly Op[] {
   const [entry] = ticket.entries;
   const [, name, lease, createRevision] = idPattern.exec(successors[0] ?? '') ?? [];
   if (!entry || !name || !createRevision) return [];
+  invariant?.(BigInt(createRevision) > ticket.createRevision, 'a ticket hands over only to a younger ticket');
   const ours = handOverKey(session.key);
   const theirs = handOverKey(sessionKey(session.options.namespace, BigInt(`0x${lease}`)));
   const isWaiting = compare.createRevision(entry.waitQueue.keyOf(name), '=', BigInt(createRevision));

@@ -1,5 +1,6 @@
 import { equalBytes } from '../../base/bytes.js';
 import { type Signal, whenAborted } from '../../base/cancellation.js';
+import { invariant } from '../../base/invariant.js';
 import type { Link } from '../../base/linked-list.js';
 import { get } from '../../store/model/operations.js';
 import type { ResyncRead, PeriodicResync, Resyncable } from '../../store/watch/resync.js';
@@ -56,6 +57,10 @@ export class PredecessorWatch implements Resyncable, DeletionListener {
    * @throws AuthError or ClosedError if the watch fails permanently; the signal's reason
    */
   untilGone(predecessors: readonly Predecessor[], revision: bigint): Promise<bigint> {
+    invariant?.(
+      predecessors.every(({ createRevision }) => createRevision < this.ticket.createRevision),
+      'a predecessor is older than its waiter',
+    );
     this.#watchOnly(predecessors, revision);
     return new Promise((resolve, reject) => {
       this.#pendingWait = { revision, resolve, reject };

@@ -1,4 +1,5 @@
 import { countWhile } from '../../base/collections.js';
+import { invariant } from '../../base/invariant.js';
 import { type KeyText, keyText } from '../../store/model/key-text.js';
 import type { KeyValue, StoreEvent } from '../../store/model/results.js';
 import type { Replica, ViewSource } from '../../store/watch/range-view.js';
@@ -56,6 +57,7 @@ export class WaitQueueReplica implements Replica<WaitQueueState> {
   }
 
   apply(revision: bigint, events: readonly StoreEvent[]): void {
+    invariant?.(revision > this.#revision, 'the revision of a replica only increases');
     for (const event of events) {
       this.#events.push(event);
       const key = keyText(event.kv.key);
@@ -69,7 +71,11 @@ export class WaitQueueReplica implements Replica<WaitQueueState> {
 
   #setTicket(key: KeyText, next: KeyValue | undefined): void {
     const previous = this.#ticketsByKey.get(key);
-    if (previous) this.#tickets.splice(this.#countOlder(previous), 1);
+    if (previous) {
+      const position = this.#countOlder(previous);
+      invariant?.(this.#tickets[position] === previous, 'a replica lists each ticket once, oldest first');
+      this.#tickets.splice(position, 1);
+    }
     if (!next) {
       this.#ticketsByKey.delete(key);
       return;

@@ -1,6 +1,7 @@
 import type { LockFacts } from '../../base/activity.js';
 import { type Bytes, toText } from '../../base/bytes.js';
 import { Cancellation, type Signal } from '../../base/cancellation.js';
+import { invariant } from '../../base/invariant.js';
 import { messageKey, type MessageKind, ticketNameIn } from '../../base/keys.js';
 import { raceSignal } from '../../base/wait.js';
 import {
@@ -194,6 +195,11 @@ export class Ticket {
     return this.request.title;
   }
 
+  /** True once `recordRemoval` has been called. */
+  get isRemoved(): boolean {
+    return this.#isRemoved;
+  }
+
   /** Checks whether the ticket is in at least one of these wait queues. */
   isInAnyOf(store: Store, waitQueues: readonly WaitQueue[]): boolean {
     if (originalOf(this.session.store) !== store) return false;
@@ -257,6 +263,10 @@ export class Ticket {
     if (this.#isRemoved) return;
     this.#isRemoved = true;
     const { names, messages } = this.session;
+    invariant?.(
+      !messages.has(ticketNameIn(this.key)) || messages.of(this.key) === this.messages,
+      'the name of a ticket is not reused before its removal',
+    );
     messages.end(this.key);
     const { roleLease } = this.request;
     if (roleLease) roleLease.hasRemovals = true;

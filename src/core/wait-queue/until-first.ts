@@ -1,4 +1,5 @@
 import type { Signal } from '../../base/cancellation.js';
+import { invariant } from '../../base/invariant.js';
 import { raceSignal } from '../../base/wait.js';
 import { get } from '../../store/model/operations.js';
 import type { KeyValue } from '../../store/model/results.js';
@@ -154,6 +155,7 @@ async function checkAhead(
     // A candidate that waited for new credentials would block its role.
     { signal, backoff: fastBackoff, shouldRetry: request.roleLease ? isUnavailable : isUnreachable },
   );
+  invariant?.(revision >= createRevision, 'a check reads a revision that is no older than its ticket');
   const found = results.map(({ kvs }) => kvs[0]);
   const ticketExists = entries.every((_, i) => found[i]?.createRevision === createRevision);
   if (!ticketExists) return undefined;
@@ -163,6 +165,10 @@ async function checkAhead(
   const [predecessor] = predecessors;
   const oldestResult = results.at(-1);
   const [oldest, ...younger] = oldestResult?.kvs ?? [];
+  invariant?.(
+    predecessor !== undefined || oldest?.createRevision === createRevision,
+    'a ticket without a predecessor is the oldest in its wait queue',
+  );
   const isReported = predecessor !== undefined && oldest !== undefined && entry !== undefined;
   if (isReported) onBlocked(blockersOf(predecessor, oldest), entry.waitQueue);
   return {

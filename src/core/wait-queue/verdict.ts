@@ -1,5 +1,6 @@
+import { invariant } from '../../base/invariant.js';
 import { type WaitQueueState, positionOf } from './wait-queue.js';
-import { isAdmitted } from './rules.js';
+import { isAdmitted, isAdmittedNow } from './rules.js';
 import type { OnBlocked, Ticket } from './ticket.js';
 
 /**
@@ -8,7 +9,7 @@ import type { OnBlocked, Ticket } from './ticket.js';
  */
 export type Verdict = 'blocked' | 'admitted' | 'gone' | { readonly error: unknown };
 
-/** Evaluates a ticket's rule on one state of its wait queue. */
+/** Evaluates a ticket's rule on one state of its wait queue, and reports any blockers to `onBlocked`. */
 export function evaluate(ticket: Ticket, state: WaitQueueState | undefined, onBlocked: OnBlocked): Verdict {
   const { createRevision, key, request } = ticket;
   // A state that predates this ticket says nothing about it.
@@ -18,8 +19,19 @@ export function evaluate(ticket: Ticket, state: WaitQueueState | undefined, onBl
   const mine = state.tickets[position];
   if (!mine) return 'gone';
   const older = state.tickets.slice(0, position);
+  const predecessor = older.at(-1);
+  invariant?.(
+    request.isUnordered === true || predecessor?.createRevision !== createRevision,
+    'an ordered ticket has its own create revision',
+  );
   try {
-    if (isAdmitted(rule, older, mine, state.settings)) return 'admitted';
+    if (isAdmitted(rule, older, mine, state.settings)) {
+      invariant?.(
+        !rule.id || !predecessor || isAdmittedNow(rule, older.slice(0, -1), predecessor, state.settings),
+        'a rule with an id admits a ticket only if it admits its predecessor',
+      );
+      return 'admitted';
+    }
   } catch (error) {
     return { error };
   }
