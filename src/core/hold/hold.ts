@@ -262,7 +262,7 @@ export class Hold implements AsyncDisposable {
    *   etcd allows it again or the session ends.
    */
   release(): Promise<void> {
-    if (this.#defersRelease && !this.ended.aborted) {
+    if (this.#defersRelease && !this.checkEnded().aborted) {
       this.requestStop(new Error(`${this.#title()} is being released`));
       return Promise.resolve();
     }
@@ -388,17 +388,20 @@ export class Hold implements AsyncDisposable {
     return this.#defersRelease;
   }
 
-  /** Aborts when the hold is lost or released, but unlike `signal`, not when it is only asked to stop. */
-  protected get ended(): Cancellation {
+  /**
+   * Checks for a loss, which may abort `signal`. Returns a signal that aborts when the hold is lost or released,
+   * but unlike `signal`, not when it is only asked to stop.
+   */
+  protected checkEnded(): Cancellation {
     this.#checkForLoss();
     this.#ended ??= new Cancellation();
     if (this.#state !== 'held') this.#signalEnd();
     return this.#ended;
   }
 
-  /** Exposes `ended` to other classes. @internal */
+  /** Exposes `checkEnded` to other classes. @internal */
   endSignal(): AbortSignal {
-    return this.ended.signal;
+    return this.checkEnded().signal;
   }
 
   /** The spec with which this hold can be reacquired reentrantly. */
@@ -421,7 +424,7 @@ export class Hold implements AsyncDisposable {
    */
   async resolveDoubt(): Promise<void> {
     this.assertActive();
-    await this.session.untilValid(this.ended).catch(() => {});
+    await this.session.untilValid(this.checkEnded()).catch(() => {});
   }
 
   protected keyGone(key: string): void {
@@ -441,7 +444,7 @@ export class Hold implements AsyncDisposable {
   /** Calls `listener` when this hold and all holds that replace it have ended. */
   #whenFinished(listener: () => void): void {
     const latest = this.#latest();
-    whenAborted(latest.ended, () => {
+    whenAborted(latest.checkEnded(), () => {
       if (latest === this.#latest()) listener();
       else this.#whenFinished(listener);
     });

@@ -129,6 +129,13 @@ export interface TicketEntry {
   readonly ahead?: { readonly predecessor: KeyValue; readonly oldest: KeyValue };
 }
 
+/** When a ticket was created, and how this client learned of it. */
+export interface TicketOrigin {
+  readonly createRevision: bigint;
+  /** True if the request that created the ticket got a response, so no duplicate of it can be in flight. */
+  readonly gotResponse: boolean;
+}
+
 /**
  * A position in one or more wait queues. It consists of one key per wait queue, all created by one
  * transaction under the session's lease. Their create revision is both the position and the fencing token.
@@ -144,7 +151,6 @@ export class Ticket {
   readonly messages: TicketMessages;
   /** Aborts with an `AuthError` once the ticket's removal has to wait for new credentials. */
   readonly awaitingCredentials: Cancellation = new Cancellation();
-  /** True if the request that created the ticket got a response, so no duplicate of it can be in flight. */
   readonly #gotResponse: boolean;
   readonly #createdAt: number;
   #isRemoved = false;
@@ -155,30 +161,24 @@ export class Ticket {
 
   /**
    * Finds the ticket in read results by any one of its keys. If another of its keys was removed, that is
-   * detected while waiting.
-   *
-   * @param gotResponse true if the results come from the transaction that created the ticket
+   * detected while waiting. Pass `gotResponse` if the results come from the transaction that created the ticket.
    */
   static fromReads(
     seen: WaitQueueReads,
     request: TicketRequest,
     keys: readonly string[],
-    gotResponse = false,
+    { gotResponse = false }: { readonly gotResponse?: boolean } = {},
   ): Ticket | undefined {
     const mine = kvsOf(seen.results).find(({ key }) => keys.includes(toText(key)));
     if (!mine) return undefined;
     const entries = statesOf(request.waitQueues, seen).map(([waitQueue, initialState], i): TicketEntry => {
       return { waitQueue, initialState, key: keys[i] ?? '', isFirst: false };
     });
-    return new Ticket(request, entries, mine.createRevision, gotResponse);
+    return new Ticket(request, entries, { createRevision: mine.createRevision, gotResponse });
   }
 
-  constructor(
-    request: TicketRequest,
-    entries: readonly TicketEntry[],
-    createRevision: bigint,
-    gotResponse: boolean,
-  ) {
+  constructor(request: TicketRequest, entries: readonly TicketEntry[], origin: TicketOrigin) {
+    const { createRevision, gotResponse } = origin;
     this.request = request;
     this.session = request.session;
     this.key = entries[0]?.key ?? '';
@@ -257,9 +257,9 @@ export class Ticket {
    * Records that the ticket was removed, and frees its name for reuse if that is safe. This must be
    * idempotent, because the name may soon belong to another ticket.
    *
-   * @param isSettled true if no duplicate of the removal request can be in flight
+   * @param removal `isSettled` is true if no duplicate of the removal request can be in flight
    */
-  recordRemoval(isSettled: boolean): void {
+  recordRemoval({ isSettled }: { readonly isSettled: boolean }): void {
     if (this.#isRemoved) return;
     this.#isRemoved = true;
     const { names, messages } = this.session;

@@ -348,7 +348,7 @@ export const coreMutants: readonly Mutant[] = [
   {
     name: 'a leader resigns while its callback is running',
     file: 'src/core/hold/hold.ts',
-    find: 'if (this.#defersRelease && !this.ended.aborted) {',
+    find: 'if (this.#defersRelease && !this.checkEnded().aborted) {',
     replace: 'if (false) {',
     test: 'resign-in-lead',
     simulation: { workload: 'succession', size: 'micro', rule: 'overlap' },
@@ -915,8 +915,8 @@ export const coreMutants: readonly Mutant[] = [
   {
     name: 'a ticket name is reused while a request that refers to it may still arrive',
     file: 'src/core/wait-queue/remove-ticket.ts',
-    find: 'ticket.recordRemoval(existed && !attempts.isRepeated);',
-    replace: 'ticket.recordRemoval(true);',
+    find: '{ isSettled: existed && !attempts.isRepeated }',
+    replace: '{ isSettled: true }',
     test: 'lock-75',
   },
   {
