@@ -217,6 +217,13 @@ export const coreMutants: readonly Mutant[] = [
     simulation: { workload: 'mutex', size: 'micro', rule: 'liveness' },
   },
   {
+    name: 'a released ticket is passed to a local task that arrives during the release',
+    file: 'src/core/hold/acquirer.ts',
+    find: 'void seat.end(next);',
+    replace: 'void seat.end(next ?? ticket);',
+    simulation: { workload: 'mutex', size: 'micro', rule: 'invariant' },
+  },
+  {
     name: 'the new ticket from a requeue is forgotten',
     file: 'src/core/hold/acquirer.ts',
     find: 'next = removal.next;',
@@ -904,6 +911,13 @@ export const coreMutants: readonly Mutant[] = [
     find: 'newest?.count === 1',
     replace: '(newest?.count ?? 0) <= 2',
     test: 'turns-second-in-line',
+  },
+  {
+    name: 'a rewritten ticket moves to the back of a replica',
+    file: 'src/core/wait-queue/replica.ts',
+    find: 'this.#tickets.splice(this.#countOlder(next), 0, next);',
+    replace: 'this.#tickets.push(next);',
+    simulation: { workload: 'election', size: 'micro', rule: 'invariant' },
   },
   {
     name: 'restore: a local hand-over adopts a revived ticket',
