@@ -116,7 +116,7 @@ export class Leadership extends Hold {
     const wait = Wait.start(runtime, options, `${title}: transfer to ${key}`, session.store.timeoutMs);
     try {
       this.assertActive();
-      wait.abortOn(this.ended);
+      wait.abortOn(this.checkEnded());
       await this.#transfers.run(this.key, wait.ended, () => this.#appoint(key, wait));
     } finally {
       wait.end();
@@ -140,14 +140,15 @@ export class Leadership extends Hold {
     };
     const gone = (): never => {
       this.keyGone(this.key); // no effect if leadership was released in the meantime
-      throw this.ended.reason;
+      throw this.checkEnded().reason;
     };
     try {
       await appointSuccessor({ ticket, waitQueue: this.#waitQueue, request, gone }, key, wait);
       this.#successor = candidateId(key);
     } catch (error) {
       if (this.#transferTo !== undefined) ticket.session.runInBackground(this.#withdraw());
-      throw this.ended.aborted ? this.ended.reason : error;
+      const ended = this.checkEnded();
+      throw ended.aborted ? ended.reason : error;
     }
   }
 
@@ -155,7 +156,7 @@ export class Leadership extends Hold {
   async #withdraw(): Promise<void> {
     this.#transferTo = undefined;
     const { runtime } = this.grant.ticket.session.options;
-    const untilEnded = { signal: this.ended, shouldRetry: () => true };
+    const untilEnded = { signal: this.checkEnded(), shouldRetry: () => true };
     await retry(runtime, () => this.#write(), untilEnded).catch(() => {});
   }
 

@@ -59,7 +59,7 @@ export async function withdraw(
       return session.isAlive() && isUnavailableOrUnknown(error);
     },
   });
-  if (!outcome) ticket.recordRemoval(false);
+  if (!outcome) ticket.recordRemoval({ isSettled: false });
   return outcome;
 }
 

@@ -82,5 +82,6 @@ export const rules: Readonly<Record<string, string>> = {
   member: 'no etcd member panics',
   documented: 'a public method rejects only with the errors that its doc comment lists',
   error: 'only errors of the library are thrown, and nothing is left open',
+  invariant: 'every condition that the library passes to `invariant` is true',
   unhandled: 'there is no unhandled rejection',
 };

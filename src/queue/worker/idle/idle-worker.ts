@@ -105,7 +105,7 @@ export class IdleWorker {
 
   /** Records that a claim has removed the ticket. */
   markLeft(): void {
-    this.#ticket?.recordRemoval(true);
+    this.#ticket?.recordRemoval({ isSettled: true });
     this.#ticket = undefined;
     this.#joined = undefined;
   }
