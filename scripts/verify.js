@@ -27,7 +27,7 @@ const parts = new Map([
   ['dashboard', { setup: [etcd, chromium] }],
   ['etcd-versions', { setup: [etcd, newerEtcd] }],
   ['interop', { setup: [etcd, newerEtcd] }],
-  ['migration', { setup: [etcd, 'node scripts/ensure-redis.js'] }],
+  ['migration', { setup: [etcd, 'node scripts/ensure-postgres.js', 'node scripts/ensure-redis.js'] }],
   ['proxies', { setup: [etcd, newerEtcd, 'node scripts/ensure-proxies.js'] }],
   ['runtimes', { setup: [etcd] }],
   ['windows', { setup: [etcd, 'node scripts/ensure-wine.js'] }],

@@ -424,8 +424,10 @@ export abstract class Primitives {
    * Not guaranteed: that `fn` starts only once. If it throws, its process crashes, or the hold is lost before
    * the result is written, nothing is stored and a waiting caller runs next.
    *
+   * Run database migrations under a mutex instead, because the stored result outlives a reset of the database.
+   *
    * @example
-   * await conclave.once('migration/7', ({ signal }) => migrate({ signal }));
+   * await conclave.once('first-export', ({ signal }) => exportCatalog({ signal }));
    * @throws the error thrown by `fn`, only in the caller that ran it
    * @throws UnstorableResultError (an InvalidValueError) if `fn` completed, here or in another caller, but its
    *   result is not JSON or is too large. `fn` does not run again.
