@@ -33,7 +33,12 @@ import { shutdownOnSignals, type SignalShutdownOptions } from './shutdown/signal
 import { Primitives } from './primitives.js';
 
 export interface ConclaveOptions extends KeepAliveOptions {
-  /** The prefix of every key that Conclave creates. @default 'conclave' */
+  /**
+   * The prefix of the keys of locks, queues and the other primitives. It is not prepended to the keys that you
+   * pass to `store`, `commit` or `atomically`, or to a `path`.
+   *
+   * @default 'conclave'
+   */
   readonly namespace?: string | undefined;
   /**
    * The TTL of the session's lease, in milliseconds. This is how long etcd keeps the holds of a crashed
@@ -99,7 +104,7 @@ export interface CustomTransportOptions extends ConclaveOptions {
 export class Conclave extends Primitives implements AsyncDisposable {
   /**
    * The underlying key-value client. Use it to read, write and watch keys, and to run transactions guarded by
-   * `hold.guard()`.
+   * `hold.guard()`. It does not prepend the namespace, so all namespaces share its keys.
    */
   readonly store: Store;
   /** Closes the resources that only this Conclave uses. */
@@ -150,7 +155,7 @@ export class Conclave extends Primitives implements AsyncDisposable {
     warnOfStrayCharacters(client.namespace, client.reporter);
   }
 
-  /** The prefix of every key that this Conclave creates. */
+  /** The prefix of the keys of this Conclave's locks, queues and other primitives. */
   get namespace(): string {
     return this.client.namespace;
   }

@@ -100,7 +100,6 @@ async function enableAuthentication(operator: Operator): Promise<void> {
   operator.export({ ETCDCTL_USER: 'root', ETCDCTL_PASSWORD: password });
   operator.createPassword('billing');
   await operator.runDocumented('namespace');
-  await operator.runDocumented('service data');
   operator.createPassword('dashboard');
   await operator.runDocumented('observer');
 }
