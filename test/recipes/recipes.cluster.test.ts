@@ -277,6 +277,32 @@ describe('while etcd is intermittently unavailable', () => {
     expect((await worker.ended).status).toBe(0);
   });
 
+  it.concurrent('services: calls succeed during an outage, and while the group is empty after it', async ({
+    onTestFinished,
+  }) => {
+    await using own = await Cluster.start();
+    await using instance = await connect({ endpoints: own.endpoints, sessionTtlMs: 60_000 });
+    using prices = await OutsideService.start(() => 250);
+    const membership = await instance.group('prices').join(prices.urlFor('instance'));
+    const others = new RecipePrograms({ endpoint: own.endpoints[0]! });
+    onTestFinished(() => others[Symbol.asyncDispose](), 30_000); // also runs if the test times out
+    const { program: client, url } = await others.serve('services', {
+      'await instances.join(': '(',
+      'timeout(1_000)': 'timeout(30_000)',
+      'present = members;': 'present = members; console.log(`${members.length} listed`);',
+    });
+    const request = async (): Promise<string> => (await fetch(url)).text();
+    await client.printed('1 listed');
+
+    own.stop(0);
+    expect(await request()).toBe('250');
+    own.cont(0);
+    await membership.leave(); // a lost session has this effect too, but too briefly to send a request
+    await client.printed('0 listed');
+
+    expect(await request()).toBe('250');
+  });
+
   it.concurrent('feature flags: a change reaches a running process, and an invalid value or an etcd outage changes nothing', async ({
     onTestFinished,
   }) => {
