@@ -113,8 +113,8 @@ type MissingJobValue = { 'pass the job value as the third argument': true } & {
 const receivers = perClient<Queue>();
 
 /**
- * A job queue with workers in any number of processes. Each job runs on one worker at a time until a worker
- * completes it.
+ * A job queue with workers in any number of processes. Each job is claimed by one worker at a time until a
+ * worker completes it.
  *
  * Guarantees:
  * - At-least-once delivery: once `enqueue` resolves, the job is delivered until it is acknowledged,
@@ -129,8 +129,8 @@ const receivers = perClient<Queue>();
  * - The cost of enqueueing, claiming or settling a job does not grow with the number of waiting jobs, except
  *   that with `maxSize`, etcd counts them for each enqueue.
  *
- * Not guaranteed: that a job runs only once. Protect its writes with `delivery.guard()` or its
- * `fencingToken`.
+ * Not guaranteed: that a job runs only once, or that its attempts never overlap after a timeout or a freeze.
+ * Protect its writes with `delivery.guard()` or its `fencingToken`.
  *
  * Within one Conclave, concurrent `enqueue` calls share requests even if they use different `Queue` objects.
  * So do `receive` calls, if their objects have equal options and the same schema object.

@@ -48,7 +48,8 @@ export interface QueueOptions<Schema extends StandardSchema = StandardSchema> {
   readonly maxCrashes?: number | undefined;
   /**
    * The maximum number of waiting and running jobs, beyond which `enqueue` rejects. The limit is not stored
-   * in etcd, so each process applies its own value.
+   * in etcd, so each process applies its own value. Scheduled jobs, `next` jobs and retried dead letters can
+   * exceed it.
    *
    * @default Infinity
    */
@@ -80,6 +81,8 @@ export interface QueueOptions<Schema extends StandardSchema = StandardSchema> {
   /**
    * How long to retain results and caller-supplied ids after a job finishes, in milliseconds. Enqueueing the
    * same id within this time does not create a new job. Must be 0 (retain nothing) or from 1000 to 100 years.
+   *
+   * They can stay for 10% longer, so put the date in the id of a daily job instead of relying on its expiry.
    *
    * @default 3600000
    */

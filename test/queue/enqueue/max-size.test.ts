@@ -85,3 +85,18 @@ it('concurrent calls keep the limits of their own Queue objects', async () => {
 
   expect((await world.run(Promise.all(calls.map(outcome)))).map(isDone)).toEqual([true, false, false, true]);
 });
+
+it('retried dead letters can exceed the limit', async () => {
+  await using world = await World.open();
+  const queue = (await world.client()).queue('q', { maxSize: 1 });
+  for (const id of ['a', 'b']) {
+    await queue.enqueue(null, { id });
+    await (await world.run(queue.receive())).fail('broken');
+  }
+  await queue.enqueue(null);
+
+  await queue.deadLetters.retry('a');
+  await queue.deadLetters.retryAll();
+
+  expect(await queue.inspect()).toMatchObject({ ready: 3 });
+});

@@ -21,3 +21,21 @@ it('retained keys are spread over many leases, because etcd stalls while it dele
   await context.close();
   await store.close();
 });
+
+it.each([
+  ['one id is skipped every second day', () => 'digest', [true, false, true, false]],
+  ['the date in its id runs every day', (day: number) => `digest/${day}`, [true, true, true, true]],
+])('with a keepMs of 23 hours, a daily job with %s', async (_, idOf, expected) => {
+  await using world = await World.open({ fastForward: true, trace: false });
+  const created: boolean[] = [];
+  for (let day = 0; day < 4; day++) {
+    const client = await world.client();
+    const queue = client.queue('q', { keepMs: 23 * 3_600_000 });
+    created.push((await queue.enqueue(null, { id: idOf(day) })).created);
+    await world.run(queue.work(() => {}, { untilEmpty: true }));
+    await world.run(client.close());
+    await world.advance(24 * 3_600_000);
+  }
+
+  expect(created).toEqual(expected);
+});
