@@ -22,6 +22,66 @@ it('every method, class and option that the tables recommend is in the public AP
   expect(names.filter((name) => !api.has(name) && !foreign.includes(name))).toEqual([]);
 });
 
+// migration.md: silent-differences
+it('with the dialTimeoutMs of the first example, enqueue outlasts an outage of a minute', async () => {
+  await using world = await World.open();
+  const [standard, patient] = [await world.client(), await world.client({ dialTimeoutMs: 120_000 })];
+  const enqueueing = [standard, patient].map((client) => {
+    world.partition(client);
+    return client
+      .queue('q')
+      .enqueue(null)
+      .then(
+        ({ created }) => created,
+        () => 'rejected',
+      );
+  });
+
+  await world.advance(60_000);
+  for (const client of [standard, patient]) world.heal(client);
+
+  expect(await world.run(Promise.all(enqueueing))).toEqual(['rejected', true]);
+});
+
+// migration.md: silent-differences
+it('ids sort as text, and only the recent record of a canceled job has its value', async () => {
+  await using world = await World.open();
+  const queue = (await world.client()).queue('q', { keepRecent: 10 });
+  for (const id of [9, 10]) {
+    await queue.enqueue(id, { id });
+    await (await world.run(queue.receive())).fail('broken');
+  }
+  await queue.enqueue('value', { id: 'canceled' });
+  await queue.cancel('canceled');
+
+  expect((await queue.jobs({ state: 'dead' })).jobs.map(({ id }) => id)).toEqual(['10', '9']);
+  expect(await queue.get('canceled', { details: true })).not.toHaveProperty('value');
+  expect((await queue.recent({ state: 'cancelled' })).jobs).toMatchObject([{ value: 'value' }]);
+});
+
+// migration.md: silent-differences
+it.each([
+  [true, 10_000],
+  [false, 25_000],
+])('a handler that cannot stop releases its job at a shutdown: %s', async (releases, startsAtMs) => {
+  await using world = await World.open();
+  const [stopping, other] = [await world.client(), await world.client()];
+  await other.queue('q').enqueue(null);
+  void stopping.queue('q').work(async (job) => {
+    if (releases) job.signal.addEventListener('abort', () => void job.release());
+    await new Promise(() => {});
+  });
+  await world.advance(0);
+  const shutdown = stopping.shutdown();
+
+  const job = await world.run(other.queue('q').receive());
+
+  expect(world.now()).toBe(startsAtMs);
+  await job.ack();
+  await world.run(shutdown);
+  await world.advance(15_000); // the session of the abandoned handler expires
+});
+
 // migration.md: from-redis
 it('a lock needs no extension, tryAcquire never waits, and the signal reports a loss', async () => {
   await using world = await World.open();
