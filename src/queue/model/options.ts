@@ -34,7 +34,8 @@ export interface QueueOptions<Schema extends StandardSchema = StandardSchema> {
   /**
    * The timeout of each attempt, in milliseconds. When it expires, `delivery.signal` aborts and the attempt
    * fails. A group or `maxRunning` waits for the handler for the lesser of `drainTimeoutMs` and 10 s, and then
-   * continues beside it. It applies to the jobs that this process runs. `enqueue` can override it.
+   * continues beside it. During that wait, `step`, `commit` and `ack` already reject. A delivery from `receive`
+   * is released at the timeout. It applies to the jobs that this process runs. `enqueue` can override it.
    *
    * @default Infinity
    */
