@@ -190,7 +190,8 @@ it('an etcd outage loses the lock while the SQL continues, but that replica star
   next.child.kill('SIGKILL'); // or both replicas would race to record the migration
   await next.ended;
   await resume();
-  expect(await former.ended).toMatchObject({ status: 1, stderr: expect.stringContaining('HoldLostError') });
+  expect(await former.ended).toMatchObject({ status: 1 });
+  expect(former.stderr).toContain('HoldLostError');
   expect(await log()).toEqual(['start 1-users', ...sequential('1-users')]);
 });
 
