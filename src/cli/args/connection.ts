@@ -10,7 +10,7 @@ import { Signals } from '../signals.js';
 /** The global options, which every command accepts. */
 export const commonOptions = {
   endpoints: { value: 'URL,...', description: 'etcd endpoints (default http://127.0.0.1:2379)' },
-  namespace: { value: 'NAME', description: 'prefix of all keys (default conclave)' },
+  namespace: { value: 'NAME', description: "prefix of Conclave's keys (default conclave)" },
   username: {
     value: 'NAME',
     description: 'etcd user; prompts for the password unless CONCLAVE_PASSWORD or --password-file is set',
