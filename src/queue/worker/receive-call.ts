@@ -192,8 +192,8 @@ export class PendingReceives {
 
 /**
  * The rate limit token for the next job of one runner. It is reserved once a job is ready, before the
- * job is claimed, and spent when the handler starts. A throttled job therefore stays in the queue, and an
- * idle worker holds no token. While no rate applies, reserving and spending always succeed.
+ * job is claimed, and spent when the handler starts. A job without a token therefore stays in the queue, and
+ * an idle worker holds no token. While no rate applies, reserving and spending always succeed.
  */
 export class StartToken {
   readonly #context: QueueContext;

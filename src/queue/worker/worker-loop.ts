@@ -14,6 +14,15 @@
  * 4. Settle. Txn: if that key's create revision is unchanged, delete it and store the outcome (settle.ts). If the
  *    lease expires instead, the queue's maintenance returns the job, so it may run again.
  *
+ * The main difficulty is *contention*. A claim has to name its jobs, and every process wants the same first ones.
+ *
+ * - A busy process skips the search, and claims the jobs that its previous claim *read ahead*. They are only `assumed`
+ *   to be first, so the claim checks that. It also names *spares*, in case others are faster (claimer.ts).
+ * - Idle processes take turns. One whose turn has come has a `position`, which shows the jobs and the other idle
+ *   workers. If there are others, the claim `isShared`: it takes its share, and the process wakes others for the rest.
+ * - A small process that loses even its spares `isCongested`, and goes idle instead of retrying. If it has
+ *   `joinedBacklog`, the jobs are not a new burst, so it wakes no others, and the processes return one by one.
+ *
  * `Queue.receive` and `Queue.workBatches` share steps 1 and 2, and do not use `runJobs`. These can delay a start:
  *
  * - With `maxRunning`, a job needs a *permit* while it runs. With a rate limit, it needs a *rate token* to start.
@@ -26,6 +35,7 @@ import { AsyncResource } from 'node:async_hooks';
 import { inOwnContext, outsideCallbacks } from '../../base/callback-context.js';
 import { untilAborted, whenAborted } from '../../base/cancellation.js';
 import { isConclaveError } from '../../base/errors.js';
+import { invariant } from '../../base/invariant.js';
 import { keepProcessAlive, sleep } from '../../base/runtime.js';
 import { raceSignal, Wait, type WaitOptions } from '../../base/wait.js';
 import { isTransient } from '../../core/context/is-transient.js';
@@ -181,19 +191,55 @@ async function runAndSettle(worker: Worker, delivery: Delivery, onHandled: () =>
 
 // The consumer, which does steps 1 and 2 for all runners
 
-/**
- * A consumer starts with `searching`. With a backlog, it alternates between `claiming` and `continuing`. When the jobs
- * run out, or other workers should go first, it joins the idle workers. The other states follow an error, or jobs
- * that it could not claim. docs/internals/queues.md has the transitions.
- */
 type State =
   | { readonly name: 'searching'; readonly readAhead?: ReadAhead | undefined }
   | { readonly name: 'continuing'; readonly readAhead: ReadAhead }
   | { readonly name: 'joining' | 'idle' | 'isolating' }
   | ({ readonly name: 'claiming' } & Candidates)
-  | { readonly name: 'throttled'; readonly session: Session; readonly count: number }
+  | { readonly name: 'awaiting token'; readonly session: Session; readonly count: number }
   | { readonly name: 'deferring' | 'rechecking'; readonly jobs: readonly WaitingJob[] }
   | { readonly name: 'backing off'; readonly ms: number };
+
+/**
+ * What each state of a `Consumer` does, and the states that can follow it. With a backlog, a consumer alternates
+ * between `claiming` and `continuing`. In addition:
+ *
+ * - A transient error in any state leads to `backing off`, and any other error or an interruption to `searching`.
+ * - While no call is pending, it is `stopped`. It resumes with `continuing` or `joining` if that was next, and
+ *   otherwise with `searching`.
+ */
+const transitions: Readonly<Record<State['name'], readonly State['name'][]>> = {
+  // Reads the first jobs, or takes them from the response to a lost claim.
+  searching: ['claiming', 'idle'],
+  // Takes the jobs that the latest successful claim read ahead, unless that read does not suit the calls.
+  continuing: ['claiming', 'joining', 'searching'],
+  // Searches and joins the idle workers in one transaction. Only `work` and `workBatches` do so.
+  joining: ['claiming', 'idle', 'searching'],
+  // Waits for its turn among the idle workers, and goes to the back if no job is left by then.
+  idle: ['claiming', 'idle', 'searching'],
+  // Claims its share of the jobs.
+  claiming: [
+    'continuing', // it won, and read ahead
+    'joining', // it won, and did not read ahead
+    'searching', // it lost, or the jobs that were read ahead cannot start
+    'idle', // it won its share, or lost in its turn or under congestion
+    'backing off', // it lost, and an immediate retry would probably lose too
+    'awaiting token',
+    'rechecking',
+    'deferring',
+    'isolating',
+  ],
+  // Waits for a rate token.
+  'awaiting token': ['searching'],
+  // Renews the admissions of the first jobs.
+  rechecking: ['searching'],
+  // Delays the suspects that it cannot start.
+  deferring: ['searching'],
+  // Waits until its suspect may start, or has finished.
+  isolating: ['searching'],
+  // Waits after a transient error or a lost claim.
+  'backing off': ['searching'],
+};
 
 const searching: State = { name: 'searching' };
 const joining: State = { name: 'joining' };
@@ -334,7 +380,7 @@ export class Consumer {
       return;
     }
     if (state.name === 'claiming') return;
-    const waitsForChange = state.name === 'throttled' || state.name === 'isolating';
+    const waitsForChange = state.name === 'awaiting token' || state.name === 'isolating';
     if (waitsForChange || !isNeeded) {
       this.#interrupt.abort(interrupted);
     } else if (state.name === 'idle' && added) {
@@ -361,6 +407,7 @@ export class Consumer {
         const next = this.#step(state, this.#interrupt.signal);
         // A state that waits for a change must start before that change can happen.
         this.#state = next instanceof Promise ? await next : next;
+        invariant?.(transitions[state.name].includes(this.#state.name), 'a consumer follows `transitions`');
         if (state.name === 'claiming') failures = 0;
       } catch (error) {
         if (error === interrupted) {
@@ -392,7 +439,7 @@ export class Consumer {
         return this.#waitForJobs(signal);
       case 'claiming':
         return this.#screenAndClaim(state);
-      case 'throttled':
+      case 'awaiting token':
         return this.#waitForTokens(state.count, state.session, signal);
       case 'deferring':
         return this.#defer(state.jobs);
@@ -489,8 +536,6 @@ export class Consumer {
     const areRunnersBlocked = startable === 'wait' || startable === 'defer';
     const jobs = areRunnersBlocked ? screened : startable;
     const count = Math.min(jobs.length, pending.all.length, this.#claimer.shareOf(found, this.#unsettled));
-    // Wakes other idle workers for the remaining jobs. Under congestion, when claims keep losing to other
-    // processes, they return one by one instead.
     if (position && !(this.#claimer.isCongested && position.joinedBacklog))
       wakeSuccessors(this.#context, position, count);
     const calls = pending.take(count, ({ runner, token }) => {
@@ -501,7 +546,7 @@ export class Consumer {
     if (found.assumed) return searching; // the jobs come from an old read, and may not be worth waiting for
     if (startable === 'defer') return { name: 'deferring', jobs };
     if (startable === 'wait') return { name: 'isolating' };
-    return { name: 'throttled', session, count };
+    return { name: 'awaiting token', session, count };
   }
 
   /**
