@@ -5,7 +5,7 @@ import type { KeptTicket, Usage } from './kept-ticket.js';
 import { Stopwatch } from './stopwatch.js';
 
 /** A token that is set aside. It expires after at least a fifth of the window, normally a second more. */
-export interface Reservation {
+export interface ReservedToken {
   /** Checks whether the token can still be spent. */
   isValid(): boolean;
   /** Uses the token, whose window starts now. Call it only if `isValid()` has just returned true. */
@@ -28,7 +28,7 @@ export interface BlockOptions {
  * The tokens that this process has reserved with one ticket. A block passes through three phases:
  *
  * 1. `issuing`, for at most a fifth of the window.
- * 2. `ended`, while reservations are still open.
+ * 2. `ended`, while reserved tokens are neither spent nor refunded.
  * 3. `retired`. The unused tokens are returned, and the ticket is removed one window after the last use.
  */
 export class TokenBlock {
@@ -80,7 +80,7 @@ export class TokenBlock {
   }
 
   /** @returns undefined if no token is left */
-  reserve(): Reservation | undefined {
+  reserve(): ReservedToken | undefined {
     if (this.left < 1) return undefined;
     this.#reserved++;
     this.#endIfExhausted();
@@ -102,9 +102,9 @@ export class TokenBlock {
   }
 
   /**
-   * Stops issuing tokens, because a call needs more than are left. Reservations stay valid.
+   * Stops issuing tokens, because a call needs more than are left. Reserved tokens stay valid.
    *
-   * @returns a promise that resolves when the unused tokens have been returned, if there is no reservation
+   * @returns a promise that resolves when the unused tokens have been returned, if no token is reserved
    */
   async giveUp(): Promise<void> {
     this.#end(this.left > 0 ? 2 * this.#issued : this.#issued);

@@ -10,7 +10,7 @@ import { keepAliveWhileWaiting } from '../context/keep-alive-while-waiting.js';
 import { observedReason } from '../context/observed-reason.js';
 import type { KeptTicket } from './kept-ticket.js';
 import { parts, type Rate } from './rate.js';
-import { type Reservation, TokenBlock } from './token-block.js';
+import { type ReservedToken, TokenBlock } from './token-block.js';
 import { TokenWaitQueue, type TokenWaitQueueSpec } from './token-wait-queue.js';
 
 /**
@@ -106,17 +106,17 @@ export class TokenSupply {
    * @param onRetry called with each transient error
    * @param keep receives the token synchronously. Before a promise delivered it, the caller could reserve another
    */
-  async reserve(wait: Wait, onRetry: Waiter['onRetry'], keep: (token: Reservation) => void): Promise<void> {
+  async reserve(wait: Wait, onRetry: Waiter['onRetry'], keep: (token: ReservedToken) => void): Promise<void> {
     wait.ended.throwIfAborted();
     await this.#enqueue({ count: 1, wait, onRetry }, () => {
-      const reservation = this.#block?.reserve();
-      if (reservation) keep(reservation);
-      return reservation !== undefined;
+      const token = this.#block?.reserve();
+      if (token) keep(token);
+      return token !== undefined;
     });
   }
 
   /** Reserves one token if that needs no request and no other call is waiting. */
-  tryReserve(): Reservation | undefined {
+  tryReserve(): ReservedToken | undefined {
     return this.#waiters.isEmpty ? this.#block?.reserve() : undefined;
   }
 
@@ -170,14 +170,14 @@ export class TokenSupply {
   }
 
   /** Like `tryTake` for one token, but leaves it to the caller to spend or refund it. */
-  async reserveIfFree(wait: Wait): Promise<Reservation | undefined> {
-    let reservation: Reservation | undefined;
+  async reserveIfFree(wait: Wait): Promise<ReservedToken | undefined> {
+    let token: ReservedToken | undefined;
     const reserve = (): boolean => {
-      reservation = this.#block?.reserve();
-      return reservation !== undefined;
+      token = this.#block?.reserve();
+      return token !== undefined;
     };
     await this.#withoutQueuing({ count: 1, wanted: 1, wait }, reserve);
-    return reservation;
+    return token;
   }
 
   /**

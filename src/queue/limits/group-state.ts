@@ -110,7 +110,7 @@ export function countOf(starts: readonly Starts[], rate: Rate): number {
   return startsUnder(starts, rate).reduce((sum, { count }) => sum + count, 0);
 }
 
-/** Checks whether the stored starts and reservations leave no token. */
+/** Checks whether the stored starts and the reserved tokens leave no token free. */
 export function isExhausted({ starts, tokens }: GroupLimitState, rate: Rate): boolean {
   return countOf(starts, rate) + [...tokens.values()].filter((id) => id !== undefined).length >= rate.max;
 }
@@ -144,14 +144,14 @@ export interface RateUpdate {
   readonly state: GroupLimitState;
   readonly revision: bigint;
   readonly starts: readonly Starts[];
-  /** The ids of the jobs that have a reservation, by slot. */
+  /** The ids of the jobs that have a reserved token, by slot. */
   readonly reserved: ReadonlyMap<number, string>;
   /** The default for processes that have none. */
   readonly groupRate: Rate | undefined;
 }
 
 /**
- * Moves the spent tokens into the log, and writes the reservations. A concurrent claim that spends a reservation
+ * Moves the spent tokens into the log, and writes the reserved ones. A concurrent claim that spends a token
  * is no conflict, because that token is counted either way.
  */
 export function updateRateKeys(layout: QueueLayout, update: RateUpdate): Move {

@@ -101,14 +101,14 @@ export function needsReadyJobs(group: GroupSnapshot, lowestPriority: number): bo
   const mayOvertake = ({ lane, modRevision }: WaitingJob): boolean =>
     lane.priority > lowestPriority && [...slots.values()].some((slot) => slot.modRevision <= modRevision);
   if (waiting.slice(capacity).some(mayOvertake)) return true;
-  // The first job of an idle group has no reservation, and needs one as soon as another job has one.
+  // The first job of an idle group has no reserved token, and needs one as soon as another job has one.
   return (
     limits.rate !== undefined && slots.size > 0 && !hasRateKeys(state) && capacity > 0 && waiting.length > 0
   );
 }
 
-/** Returns the slots and ids of the reservations that count, because their jobs still have those slots. */
-export function reservationsOf({ state, slots }: GroupSnapshot): readonly (readonly [number, string])[] {
+/** Returns the slots and ids of the reserved tokens that count, because their jobs still have those slots. */
+export function reservedTokensOf({ state, slots }: GroupSnapshot): readonly (readonly [number, string])[] {
   return [...slots].flatMap(([slot, { id }]) => (state.tokens.get(slot) === id ? [[slot, id] as const] : []));
 }
 
@@ -128,7 +128,9 @@ export function freeTokens(group: GroupSnapshot): number {
     limits: { rate },
     starts,
   } = group;
-  return rate ? rate.max - countOf(starts, rate) - countUnlessReady(group, reservationsOf(group)) : Infinity;
+  return rate
+    ? rate.max - countOf(starts, rate) - countUnlessReady(group, reservedTokensOf(group))
+    : Infinity;
 }
 
 /** Returns how many of the ready and waiting jobs may start. */

@@ -20,7 +20,7 @@ import {
   type GroupSnapshot,
   needsReadyJobs,
   planGroup,
-  reservationsOf,
+  reservedTokensOf,
   returnsTokens,
   slotsIn,
 } from '../limits/plan-group.js';
@@ -219,8 +219,8 @@ export class GroupFill {
     const { name, revision, state, starts, limits, keeper } = group;
     const added = limits.rate ? jobs.map(({ slot, job }) => [slot, job.id] as const) : [];
     if (added.length === 0 && !hasRateKeys(state)) return noMove;
-    const reserved = new Map([...reservationsOf(group), ...added]);
-    // No claim would spend the earlier reservation of a job that is now admitted without a rate.
+    const reserved = new Map([...reservedTokensOf(group), ...added]);
+    // No claim would spend the earlier token of a job that is now admitted without a rate.
     const released = limits.rate ? [] : jobs.filter(({ slot, job }) => state.tokens.get(slot) === job.id);
     for (const { slot } of released) reserved.delete(slot);
     const isUnused = starts.length === 0 && (state.starts.length > 0 || reserved.size === 0);

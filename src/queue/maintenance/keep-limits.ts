@@ -147,7 +147,7 @@ class LimitKeeper {
     // A pause may have ended while no process was the keeper.
     if (!this.#hasFilledAll) await promoteAllWaiting(context);
     this.#hasFilledAll = true;
-    if (isResync) await this.#dropLostReservations();
+    if (isResync) await this.#dropLostTokens();
     await (this.#groupRate || this.#keysByGroup.size > 0 ? this.#enable() : this.#disableIfUnused(isResync));
   }
 
@@ -200,8 +200,8 @@ class LimitKeeper {
     for (const then of chunks(removals, maxBatchOps)) await client.store.commitAlone({ then }, { signal });
   }
 
-  /** A reservation outlives its job if the process that removed the job was lost before its fill. */
-  async #dropLostReservations(): Promise<void> {
+  /** A reserved token outlives its job if the process that removed the job was lost before its fill. */
+  async #dropLostTokens(): Promise<void> {
     const { context } = this.#loop;
     for (const groups of chunks([...this.#keysByGroup.keys()], maxBatchOps)) {
       const reserving = groups.filter((group) => {

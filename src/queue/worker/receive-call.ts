@@ -2,7 +2,7 @@ import type { Cancellation, Signal } from '../../base/cancellation.js';
 import { ResourceExhaustedError } from '../../base/errors.js';
 import { Wait } from '../../base/wait.js';
 import type { Hold } from '../../core/hold/hold.js';
-import type { Reservation } from '../../core/rate-tokens/token-block.js';
+import type { ReservedToken } from '../../core/rate-tokens/token-block.js';
 import type { TokenSupply } from '../../core/rate-tokens/token-supply.js';
 import { isSpaceExceeded } from '../../store/request/outcome.js';
 import { QueueLimits } from '../limits/queue-limits.js';
@@ -199,10 +199,10 @@ export class StartToken {
   readonly #context: QueueContext;
   readonly #default: TokenSupply | undefined;
   #supply: TokenSupply | undefined;
-  #reservation: Reservation | undefined;
-  /** The wait for a reservation, while there is one. */
+  #reserved: ReservedToken | undefined;
+  /** The wait for a token, while there is one. */
   #wait: Wait | undefined;
-  /** The number of consecutive reservations that expired between the claim and the start of the handler. */
+  /** The number of consecutive tokens that expired between the claim and the start of the handler. */
   #expiries = 0;
 
   /** @param supply the tokens of the worker's own `rate` */
@@ -212,7 +212,7 @@ export class StartToken {
     this.#supply = supply;
   }
 
-  /** Returns the tokens of the rate that applies now, and gives up a reservation of an earlier rate. */
+  /** Returns the tokens of the rate that applies now, and refunds a token of an earlier rate. */
   currentSupply(): TokenSupply | undefined {
     const supply = QueueLimits.of(this.#context).tokens ?? this.#default;
     if (supply === this.#supply) return supply;
@@ -223,26 +223,26 @@ export class StartToken {
   }
 
   get isReserved(): boolean {
-    return this.#reservation !== undefined;
+    return this.#reserved !== undefined;
   }
 
   /** Checks whether a token is reserved, and reserves one if that needs no request. */
   tryReserve(): boolean {
     const supply = this.currentSupply();
-    if (!supply || this.#reservation?.isValid()) return true;
-    this.#reservation?.refund();
-    this.#reservation = supply.tryReserve();
-    return this.#reservation !== undefined;
+    if (!supply || this.#reserved?.isValid()) return true;
+    this.#reserved?.refund();
+    this.#reserved = supply.tryReserve();
+    return this.#reserved !== undefined;
   }
 
   /** Like `tryReserve`, but also requests a token that is free. */
   async reserveIfFree(wait: Wait): Promise<boolean> {
     if (this.tryReserve()) return true;
     const supply = this.#supply;
-    const reservation = await supply?.reserveIfFree(wait);
-    if (wait.ended.aborted || supply !== this.#supply) reservation?.refund();
-    else this.#reservation = reservation;
-    return reservation !== undefined;
+    const reserved = await supply?.reserveIfFree(wait);
+    if (wait.ended.aborted || supply !== this.#supply) reserved?.refund();
+    else this.#reserved = reserved;
+    return reserved !== undefined;
   }
 
   /**
@@ -259,8 +259,8 @@ export class StartToken {
     this.#wait = wait;
     wait.abortOn(this.#context.client.closing);
     try {
-      await supply.reserve(wait, onRetry, (reservation) => {
-        this.#reservation = reservation;
+      await supply.reserve(wait, onRetry, (reserved) => {
+        this.#reserved = reserved;
       });
       return !wait.ended.aborted;
     } catch (error) {
@@ -276,15 +276,15 @@ export class StartToken {
   refund(): void {
     this.#wait?.ended.abort(undefined);
     this.#wait = undefined;
-    this.#reservation?.refund();
-    this.#reservation = undefined;
+    this.#reserved?.refund();
+    this.#reserved = undefined;
   }
 
   /** Spends the token. Returns false if it has expired, in which case no handler may start. */
   spend(): boolean {
     const isReserved = this.tryReserve();
-    this.#reservation?.spend();
-    this.#reservation = undefined;
+    this.#reserved?.spend();
+    this.#reserved = undefined;
     this.#expiries = isReserved ? 0 : this.#expiries + 1;
     return isReserved;
   }
@@ -304,7 +304,7 @@ export class StartToken {
       await this.currentSupply()?.take(1, wait);
       return true;
     } catch {
-      return false; // a permanent error recurs in the next reservation
+      return false; // a permanent error recurs in the next `reserve`
     } finally {
       wait.end();
     }

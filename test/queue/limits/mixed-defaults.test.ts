@@ -282,7 +282,7 @@ describe('a job that starts without a rate keeps no token', () => {
     await expectWholeRate(t);
   });
 
-  it('and starts even if its reservation was deleted', async () => {
+  it('and starts even if its reserved token was deleted', async () => {
     await using t = await Tenants.open();
     await reserveAsProducer(t);
     await t.operator.store.txn({ then: [remove('conclave/queue/q/limits/a/token-0')] });

@@ -4,7 +4,7 @@ import { World } from '../../../src/testing/index.js';
 import { errorMatching } from '../../support/error-matching.js';
 import { isClaim, isSettlement } from '../requests.js';
 
-it('workers across processes start no more jobs than the rate allows, and leave throttled jobs in the queue', async () => {
+it('workers across processes start no more jobs than the rate allows, and leave rate-limited jobs in the queue', async () => {
   await using world = await World.open();
   const clients = await Promise.all(Array.from({ length: 3 }, () => world.client()));
   const stop = new AbortController();
@@ -28,7 +28,7 @@ it('workers across processes start no more jobs than the rate allows, and leave 
   expect([ready, running, dead]).toEqual([40 - started.length, [], 0]);
 });
 
-it('a throttled job can be canceled, and its timeout has not started yet', async () => {
+it('a rate-limited job can be canceled, and its timeout has not started yet', async () => {
   await using world = await World.open();
   const queue = (await world.client()).queue('q', { timeoutMs: 1_000, attempts: 1 });
   const stop = new AbortController();
@@ -145,7 +145,7 @@ it.each<[string, (queue: Queue) => Promise<unknown>, readonly string[]]>([
   expect(started).toEqual(expected);
 });
 
-it('a throttled worker stops requesting tokens while the queue is paused', async () => {
+it('a rate-limited worker stops requesting tokens while the queue is paused', async () => {
   await using world = await World.open();
   const worker = await world.client();
   const queue = (await world.client()).queue('q');
@@ -181,7 +181,7 @@ it('a worker whose watch lags requests only one token for a job that is gone', a
   expect(world.revision - before).toBeLessThan(10);
 });
 
-it('a job that expires while it is throttled never starts, and uses no token', async () => {
+it('a job that expires while it is rate-limited never starts, and uses no token', async () => {
   await using world = await World.open();
   const queue = (await world.client()).queue('q');
   await queue.enqueue(0, { id: 'a' });
