@@ -417,7 +417,7 @@ describe('a search', () => {
     await restore('overtaken');
     await soon(search.first(1, signal));
     const inFlight = search.first(1, signal);
-    await late.finish({ revision: header.revision, results: responses as never }, signal, 0);
+    await late.finish({ revision: header.revision, results: responses as never }, { signal, enough: 0 });
     for (const found of [inFlight, search.first(1, signal)])
       expect((await soon(found)).jobs.map(({ id }) => id)).toEqual(['x']);
   });

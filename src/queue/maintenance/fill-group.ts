@@ -121,7 +121,7 @@ export class GroupFill {
     const limits = this.#limitsOf(state, keeper);
     // A waiting job can change nothing in a full group, unless it has a higher priority than a ready job.
     const isFull = !recheck && floors.length === 1 && slots.size >= limits.concurrency;
-    const { revision, jobs: waiting } = await finish(reading, signal, isFull ? 0 : count);
+    const { revision, jobs: waiting } = await finish(reading, { signal, enough: isFull ? 0 : count });
     const starts = keeper ? this.#unexpiredStarts(state, keeper) : state.starts;
     const snapshot = { name: group, revision, waiting, ready: [], slots, state, limits, starts, keeper };
     if (!recheck && !needsReadyJobs(snapshot, search.lowestPriority)) return snapshot;

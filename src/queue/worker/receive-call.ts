@@ -134,11 +134,13 @@ export class PendingReceives {
         this.#restart(call, 'needs another permit');
   }
 
-  /** Releases all permits but the first `count` that no claim has moved. */
-  keepPermits(count: number): void {
-    for (const call of this.#all) if (call.isPermitMoved) this.#restart(call, 'needs another permit');
-    const surplus = this.#all.filter(({ permit }) => permit).slice(count);
-    for (const call of surplus) this.#restart(call, 'needs another permit');
+  /** Releases all permits but the first that no claim has moved. */
+  keepOnePermit(): void {
+    this.#releasePermitsExcept(this.#all.find(({ permit, isPermitMoved }) => permit && !isPermitMoved));
+  }
+
+  releasePermits(): void {
+    this.#releasePermitsExcept(undefined);
   }
 
   /** Releases all permits. Their calls get no job and request no new permit until `delay` has settled. */
@@ -169,14 +171,22 @@ export class PendingReceives {
     for (const { token } of this.#all) token.refund();
   }
 
-  /** Records a transient error, or its absence, in these calls and in those of a claim in flight. */
+  /** Records a transient error in these calls and in those of a claim in flight. */
   setFailure(error: unknown, claiming: readonly PendingReceive[] = []): void {
-    if (!error && !this.#failure) return;
     this.#failure = error;
-    for (const call of [...claiming, ...this.#all]) {
-      if (error) noteRetry(call, this.#title, error);
-      else call.wait.clearReason();
-    }
+    for (const call of [...claiming, ...this.#all]) noteRetry(call, this.#title, error);
+  }
+
+  clearFailure(claiming: readonly PendingReceive[] = []): void {
+    if (!this.#failure) return;
+    this.#failure = undefined;
+    for (const { wait } of [...claiming, ...this.#all]) wait.clearReason();
+  }
+
+  #releasePermitsExcept(kept: PendingReceive | undefined): void {
+    for (const call of this.#all) if (call.isPermitMoved) this.#restart(call, 'needs another permit');
+    for (const call of this.#all)
+      if (call.permit && call !== kept) this.#restart(call, 'needs another permit');
   }
 
   #restart(call: PendingReceive, reason: Restart): void {

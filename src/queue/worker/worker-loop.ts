@@ -386,7 +386,7 @@ export class Consumer {
     } else if (state.name === 'idle' && added) {
       // A call with `timeoutMs: 0` needs a search now, and an idle worker must not keep a token.
       if (added.wait.immediate || added.token.isReserved) this.#interrupt.abort(interrupted);
-      else this.#pending.keepPermits(1);
+      else this.#pending.keepOnePermit();
     }
   }
 
@@ -421,7 +421,7 @@ export class Consumer {
     }
     stopListening();
     this.#idleWorker.leave();
-    this.#pending.setFailure(undefined);
+    this.#pending.clearFailure();
     const next = this.#state.name === 'continuing' || this.#state === joining ? this.#state : searching;
     this.#state = { name: 'stopped', next };
   }
@@ -463,7 +463,7 @@ export class Consumer {
     const wanted = this.#claimer.wanted(all.length);
     const canUseReadAhead = readAhead?.session === session && immediate.length === 0;
     const found = canUseReadAhead
-      ? await readAhead.finish(signal, 1)
+      ? await readAhead.untilOneJob(signal)
       : await this.#search.first(limit, signal, [get(layout.controls)], wanted);
     return this.#onFound(found, session, immediate);
   }
@@ -478,7 +478,7 @@ export class Consumer {
     if (session !== readAhead.session || this.#pending.immediate.length > 0) return searching;
     // A search and one claim cost less than two claims.
     if (readAhead.limit < this.#claimer.wanted(this.#pending.all.length)) return searching;
-    const { jobs } = await readAhead.finish(signal, 0); // uses only the jobs that were already read
+    const { jobs } = await readAhead.jobsAlreadyRead();
     const [first] = jobs;
     if (!first) return joining;
     // The read is old, so the claim checks that no job precedes these. A lane holds the jobs of one priority.
@@ -492,13 +492,13 @@ export class Consumer {
     const { immediate, all } = this.#pending;
     if (immediate.length > 0 || !this.#pending.runner) return searching;
     const limit = this.#claimer.searchLimit(all.length);
-    const found = await this.#idleWorker.joinAndSearch(session, limit, signal);
+    const found = await this.#idleWorker.joinAndSearch(session, { limit, signal });
     return found ? this.#onFound(found, session, immediate) : searching;
   }
 
   /** Goes idle if the queue is empty or paused. The `immediate` calls, which have `timeoutMs: 0`, then time out. */
   #onFound(found: SearchResult, session: Session, immediate: readonly PendingReceive[]): State {
-    this.#pending.setFailure(undefined);
+    this.#pending.clearFailure();
     const suspect = this.#isolation.nextSuspect; // this process has made room for it, so it goes first
     const jobs = suspect ? [suspect] : found.jobs;
     const pause = QueueLimits.of(this.#context).observe(found.revision, found.others[0]?.kvs);
@@ -599,7 +599,7 @@ export class Consumer {
       });
       plan.session.runInBackground(delivered); // `close` waits for it
       const result = await claiming;
-      this.#pending.setFailure(undefined, callsWithoutJob);
+      this.#pending.clearFailure(callsWithoutJob);
       // The next claim would compete with the download of large values, and its jobs would overtake these.
       if (this.#context.bodies.reading) await this.#context.bodies.reading;
       return result;
@@ -775,7 +775,7 @@ export class Consumer {
   async #defer(jobs: readonly WaitingJob[]): Promise<State> {
     this.#idleWorker.leave();
     await this.#isolation.defer(jobs);
-    this.#pending.keepPermits(0);
+    this.#pending.releasePermits();
     return searching;
   }
 
@@ -791,7 +791,7 @@ export class Consumer {
   #releasePermitsAndTokens(): void {
     this.#permits.acquireOneAhead();
     for (const { runner } of this.#pending.all) runner?.listener?.idle();
-    this.#pending.keepPermits(1);
+    this.#pending.keepOnePermit();
     this.#pending.refundTokens();
   }
 

@@ -53,8 +53,7 @@ export class IdleWorker {
    */
   async joinAndSearch(
     session: Session,
-    limit: number,
-    signal: AbortSignal,
+    { limit, signal }: { readonly limit: number; readonly signal: AbortSignal },
   ): Promise<SearchResult | undefined> {
     const { client, layout, search, waitQueue } = this.#context;
     const { reads, finish } = search.prepare(limit, [
@@ -70,7 +69,7 @@ export class IdleWorker {
       },
     });
     if (reading?.revision !== ticket.createRevision) return undefined;
-    const found = await finish(reading, signal, 1);
+    const found = await finish(reading, { signal, enough: 1 });
     this.#joined = positionIn(this.#context, ticket, { ...found, sentAt });
     return found;
   }
@@ -81,7 +80,7 @@ export class IdleWorker {
    * @throws the signal's reason; SessionLostError; ConflictError if another client removed the ticket
    */
   async waitForJobs(session: Session, signal: AbortSignal, workerStop?: AbortSignal): Promise<IdlePosition> {
-    if (!this.#ticket) await this.joinAndSearch(session, 1, signal);
+    if (!this.#ticket) await this.joinAndSearch(session, { limit: 1, signal });
     const ticket = await this.join(session, signal);
     signal.throwIfAborted();
     const stop = new AbortController();
