@@ -426,7 +426,7 @@ describe('a search', () => {
     const search = await searchAhead();
     await restore('bumped');
     const { responses } = await soon(client.store.txn({ then: search.probeReads() }));
-    expect(search.mayHaveJobs(responses as never)).toBe(true);
+    expect(search.observeProbe(responses as never)).toBe(true);
   });
 
   it('moves a floor that has an older revision than the one that it knew', async () => {

@@ -161,9 +161,8 @@ export class PendingReceives {
       if (!wait.ended.aborted) throw error;
     });
     if (isReserved) return;
-    wait.setReason(
-      token.currentSupply()?.describeShortage("the queue's rate limit") ?? 'the limits have changed',
-    );
+    const supply = token.switchToCurrentRate();
+    wait.setReason(supply?.describeShortage("the queue's rate limit") ?? 'the limits have changed');
     this.timeOut([poll]);
   }
 
@@ -222,8 +221,8 @@ export class StartToken {
     this.#supply = supply;
   }
 
-  /** Returns the tokens of the rate that applies now, and refunds a token of an earlier rate. */
-  currentSupply(): TokenSupply | undefined {
+  /** Gives up the tokens of an earlier rate. @returns the supply of the rate that applies now */
+  switchToCurrentRate(): TokenSupply | undefined {
     const supply = QueueLimits.of(this.#context).tokens ?? this.#default;
     if (supply === this.#supply) return supply;
     this.refund();
@@ -236,9 +235,9 @@ export class StartToken {
     return this.#reserved !== undefined;
   }
 
-  /** Checks whether a token is reserved, and reserves one if that needs no request. */
+  /** Reserves a token if that needs no request, unless it has a valid one. @returns whether a job may start */
   tryReserve(): boolean {
-    const supply = this.currentSupply();
+    const supply = this.switchToCurrentRate();
     if (!supply || this.#reserved?.isValid()) return true;
     this.#reserved?.refund();
     this.#reserved = supply.tryReserve();
@@ -262,7 +261,7 @@ export class StartToken {
    * @throws AuthError, ClosedError
    */
   async reserve(onRetry: (error: unknown) => void): Promise<boolean> {
-    const supply = this.currentSupply();
+    const supply = this.switchToCurrentRate();
     if (!supply || this.tryReserve()) return true;
     if (this.#wait) return false;
     const wait = Wait.start(this.#context.client.runtime, {}, 'rate');
@@ -311,7 +310,7 @@ export class StartToken {
     const wait = Wait.start(this.#context.client.runtime, {}, 'rate');
     for (const signal of signals) wait.abortOn(signal);
     try {
-      await this.currentSupply()?.take(1, wait);
+      await this.switchToCurrentRate()?.take(1, wait);
       return true;
     } catch {
       return false; // a permanent error recurs in the next `reserve`

@@ -639,7 +639,7 @@ export class Consumer {
         // No `await` comes between the checks below and `resolve`. From then on, the `Delivery` signals a loss.
         if (!messages.forced && runtime.wallNow() <= (read.job.body.expiresAt ?? Infinity)) {
           if (call?.wait.ended.aborted) recipient = this.#takeNextCall();
-          const delivery = this.#deliveryOf(read, { call, recipient }, uncount);
+          const delivery = this.#createDelivery(read, { call, recipient }, uncount);
           if (recipient) recipient.resolve(delivery);
           else await delivery[Symbol.asyncDispose](); // returns the job to the queue, and never rejects
           return;
@@ -692,7 +692,7 @@ export class Consumer {
    *
    * @throws SessionLostError, in which case no delivery exists
    */
-  #deliveryOf(
+  #createDelivery(
     { job, value }: ReadJob,
     { call, recipient }: Record<'call' | 'recipient', PendingReceive | undefined>,
     uncount: () => void,
@@ -745,7 +745,7 @@ export class Consumer {
     const requested = new Map<unknown, number>();
     for (const call of this.#pending.all) {
       const { token } = call;
-      const supply = token.currentSupply();
+      const supply = token.switchToCurrentRate();
       const before = requested.get(supply) ?? 0;
       if (!supply || before === count) continue;
       requested.set(supply, before + 1);

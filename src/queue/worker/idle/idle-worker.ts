@@ -14,7 +14,7 @@ import type { Search, SearchResult } from '../../model/search.js';
 import { type ProfileOptions, workerTicketSpec } from '../worker-stats.js';
 import { IdleWait } from './idle-wait.js';
 import { PositionWatch } from './position-watch.js';
-import { type IdleContext, type IdlePosition, maxNeighbors, positionIn } from './position.js';
+import { type IdleContext, type IdlePosition, maxNeighbors, observePosition } from './position.js';
 
 /** A process's ticket in the wait queue of idle workers. It only marks a position, and never becomes a hold. */
 export class IdleWorker {
@@ -70,7 +70,7 @@ export class IdleWorker {
     });
     if (reading?.revision !== ticket.createRevision) return undefined;
     const found = await finish(reading, { signal, enough: 1 });
-    this.#joined = positionIn(this.#context, ticket, { ...found, sentAt });
+    this.#joined = observePosition(this.#context, ticket, { ...found, sentAt });
     return found;
   }
 

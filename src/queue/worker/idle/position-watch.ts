@@ -145,9 +145,9 @@ export class PositionWatch implements Resyncable {
     const onResult = (revision: bigint, results: readonly GetResult[]): void => {
       const [controls, ...probe] = results.slice(keysRead.reads.length);
       const pause = QueueLimits.of(this.#context).observe(revision, controls?.kvs);
+      const mayHaveJobs = !pause && (expectsJobs || search.observeProbe(probe));
       // The added revision makes the wait react even if etcd has not changed since it read its position.
-      if (!pause && (expectsJobs || search.mayHaveJobs(probe)))
-        this.#wait?.changed({ kind: 'unreported job', revision: revision + 1n });
+      if (mayHaveJobs) this.#wait?.changed({ kind: 'unreported job', revision: revision + 1n });
       keysRead.onResult(revision, results);
     };
     return { reads, keyCount: reads.length, onResult };

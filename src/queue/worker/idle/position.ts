@@ -63,13 +63,17 @@ export async function readPosition(
   const sentAt = client.runtime.now();
   const reads = [get(layout.controls), ...waitQueue.neighborQueries(ticket.createRevision, maxNeighbors)];
   const found = await readAtLeast(ticket.createRevision, search.first(maxSharedJobs, signal, reads));
-  const position = positionIn(context, ticket, { ...found, sentAt });
+  const position = observePosition(context, ticket, { ...found, sentAt });
   if (!position) return ticket.explainGone(signal);
   return position;
 }
 
-/** Decodes a search that also read the controls and the neighbors. Returns undefined if the ticket is gone. */
-export function positionIn(
+/**
+ * Decodes a search that also read the controls and the neighbors, and updates the queue's known limits.
+ *
+ * @returns undefined if the ticket is gone
+ */
+export function observePosition(
   context: IdleContext,
   ticket: Ticket,
   { revision, jobs, others, sentAt }: SearchResult & { readonly sentAt: number },
