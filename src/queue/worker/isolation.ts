@@ -11,7 +11,7 @@ import type { DelayedTarget } from '../model/target.js';
 import { transition } from '../model/transition.js';
 
 /** How long a running job keeps others from starting. It may be waiting for one of them. */
-const exclusiveMs = 60_000;
+export const exclusiveMs = 60_000;
 /** How long after its crash a suspect waits for an idle process, before a busy one makes room for it. */
 const makeRoomAfterMs = 60_000;
 /** Deferred suspects return one by one, at random within this time or a tenth of their wait. */

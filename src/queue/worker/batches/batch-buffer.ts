@@ -4,6 +4,7 @@ import { sleep } from '../../../base/runtime.js';
 import { restartDelayMs } from '../../../store/request/retry.js';
 import type { QueueContext } from '../../model/context.js';
 import { crashCount } from '../../model/crashes.js';
+import { maxClaims } from '../claim.js';
 import type { Delivery } from '../delivery.js';
 import { Preemption } from '../prefetch/preemption.js';
 import { StartToken } from '../receive-call.js';
@@ -12,7 +13,7 @@ import type { Consumer } from '../worker-loop.js';
 import { ExpectedJobs } from './expected-jobs.js';
 
 /** The maximum number of pending receives. It fills one claim and lets that claim read ahead for the next. */
-const maxPending = 100;
+const maxPending = 2 * maxClaims;
 
 interface Job {
   readonly delivery: Delivery;

@@ -3,6 +3,7 @@ import { checkIntegerRange } from '../../../base/numbers.js';
 import { checkOptions } from '../../../base/wait.js';
 import type { QueueContext } from '../../model/context.js';
 import type { Delivery } from '../delivery.js';
+import { exclusiveMs } from '../isolation.js';
 import { supervisorOptionNames, type WorkerContext, WorkerSupervisor } from '../supervisor.js';
 import type { WorkOptions } from '../work.js';
 import type { Consumer } from '../worker-loop.js';
@@ -38,8 +39,8 @@ const knownOptions: readonly (keyof BatchWorkOptions)[] = [
   ...supervisorOptionNames,
 ];
 
-/** Well below the minute for which a suspect waits for the jobs that its process has claimed. */
-const longestWaitMs = 30_000;
+/** Well below the time for which a suspect waits for the jobs that its process has claimed. */
+const longestWaitMs = exclusiveMs / 2;
 
 /** The longest that a batch waits for the jobs of a backlog, unless `maxWaitMs` is longer. */
 const maxFillMs = 1_000;

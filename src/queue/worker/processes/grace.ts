@@ -2,13 +2,13 @@ import { whenAborted } from '../../../base/cancellation.js';
 import type { Timer } from '../../../base/runtime.js';
 import type { ClientContext } from '../../../core/context/client-context.js';
 import type { DrainOptions } from '../../../core/context/drain.js';
-import { defaultDrainTimeoutMs } from '../../../core/session/stop-sequence.js';
+import { abortTimeoutMs, defaultDrainTimeoutMs } from '../../../core/session/stop-sequence.js';
 
 /**
- * The longest grace period after the drain of a shutdown. The client closes 5 s after that drain, and the job
- * of a killed handler has to return to the queue before then.
+ * The longest grace period after the drain of a shutdown. The client closes `abortTimeoutMs` after that drain, and
+ * the job of a killed handler has to return to the queue before then.
  */
-const afterDrainMs = 3_000;
+const afterDrainMs = abortTimeoutMs - 2_000;
 
 /** Decides when the process of a handler that ignores its `signal` is killed. */
 export class Grace {
