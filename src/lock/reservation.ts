@@ -104,7 +104,7 @@ export class Reservations {
       if (fencingToken !== undefined && holder?.createRevision !== fencingToken) return undefined;
       if (holder && this.#isCoveredBy(holder, extension))
         return serializable({ key: toText(holder.key), fencingToken: holder.createRevision });
-      // Both writes share a request slot, because a short lease would expire while its ticket waits behind a burst.
+      // Both writes share a credit, because a short lease would expire while its ticket waits behind a burst.
       return this.#client.store.throttle.run({ signal: wait.signal }, () =>
         this.#write(holder, extension, wait),
       );

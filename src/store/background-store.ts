@@ -5,7 +5,7 @@ import type { Store } from './store.js';
 
 /**
  * Returns the same store for work that other processes depend on. Its requests do not wait behind the application's
- * calls, only behind each other (see `Throttle`). `commit` needs no slot, because its transactions share requests.
+ * calls, only behind each other (see `Throttle`). `commit` needs no credit, because its transactions share requests.
  */
 export const backgroundStore: (store: Store) => Store = weakMemo((store: Store) =>
   withOptions(store, asBackground),

@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import type { Conclave } from '../../src/index.js';
-import { slots } from '../../src/store/request/throttle.js';
+import { credits } from '../../src/store/request/throttle.js';
 import { World } from '../../src/testing/index.js';
 
 let world: World;
@@ -27,12 +27,12 @@ it('writes a limited number of keys at a time, and the others do not time out wh
   const writes = Promise.all(callMany(800, setLimits));
 
   await world.advance(100);
-  expect(world.calls(client).length - sent).toBe(slots.initial);
+  expect(world.calls(client).length - sent).toBe(credits.initial);
   await world.run(writes);
   expect(world.now() - startedAt).toBeGreaterThan(1.5 * client.store.timeoutMs);
 });
 
-it('fails all waiting writes after one timeout in an outage, and frees their slots', async () => {
+it('fails all waiting writes after one timeout in an outage, and frees their credits', async () => {
   const startedAt = world.now();
   world.partition(client);
 
@@ -46,10 +46,10 @@ it('fails all waiting writes after one timeout in an outage, and frees their slo
   await world.run(setLimits('later'));
 });
 
-it('keeps the call order of a key that waits for a slot, and skips an aborted write', async () => {
+it('keeps the call order of a key that waits for a credit, and skips an aborted write', async () => {
   const queue = client.queue('q');
   const controller = new AbortController();
-  const others = callMany(slots.usual, setLimits);
+  const others = callMany(credits.usual, setLimits);
   const aborted = setLimits('aborted', controller.signal).catch((reason: unknown) => reason);
   const ordered = [3, 4].map((concurrency) => queue.setLimits({ group: 'g', concurrency }));
   controller.abort('stop');
@@ -61,15 +61,15 @@ it('keeps the call order of a key that waits for a slot, and skips an aborted wr
   expect(await queue.limits({ group: 'g' })).toMatchObject({ concurrency: 4 });
 });
 
-it('does not deadlock if more writes than there are slots make writes of their own', async () => {
+it('does not deadlock if more writes than there are credits make writes of their own', async () => {
   const settings = client.settings('s');
   const update = (name: string) => settings.update(name, () => settings.set(`${name}/inner`, 1).then(String));
-  await world.run(Promise.all(callMany(slots.max + 1, update)));
+  await world.run(Promise.all(callMany(credits.max + 1, update)));
 
   const entries = [{ name: 's', when: '@yearly' }];
   for (const set of [entries, []])
     await world.run(
-      Promise.all(callMany(slots.max + 1, (name) => client.queue(name).scheduleAll('set', set))),
+      Promise.all(callMany(credits.max + 1, (name) => client.queue(name).scheduleAll('set', set))),
     );
   expect(await client.queue('n100').schedules()).toEqual([]);
 });

@@ -45,7 +45,7 @@ it('200 concurrent readers all succeed with tryAcquire', async () => {
 
   const holds = await world.run(Promise.all(Array.from({ length: 200 }, () => read.tryAcquire())));
 
-  expect(world.now() - startedAt).toBeLessThanOrEqual(60); // five round trips, and one more because 200 exceed the throttle's slots
+  expect(world.now() - startedAt).toBeLessThanOrEqual(60); // five round trips, and one more because 200 exceed the throttle's credits
   expect(holds.filter((hold) => hold?.isHeld())).toHaveLength(200);
   expect(world.calls(client).length - before).toBeLessThanOrEqual(400);
   await world.run(Promise.all(holds.map(async (hold) => hold?.release())));

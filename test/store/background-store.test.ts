@@ -5,7 +5,7 @@ import { weakMemo } from '../../src/base/collections.js';
 import { sleep } from '../../src/base/runtime.js';
 import { type Conclave, prefix, type Queue } from '../../src/index.js';
 import { backgroundStore } from '../../src/store/background-store.js';
-import { reservedSlots, slots } from '../../src/store/request/throttle.js';
+import { credits, guaranteedCredits } from '../../src/store/request/throttle.js';
 import type { Store } from '../../src/store/store.js';
 import { World } from '../../src/testing/index.js';
 
@@ -32,7 +32,7 @@ async function timeOf(promise: Promise<unknown>): Promise<number> {
 }
 
 describe('work that other processes depend on, in a process with a burst of calls', () => {
-  /** Slow enough for the fewest slots, so that a small burst lasts for 60 round trips. */
+  /** Slow enough for the fewest credits, so that a small burst lasts for 60 round trips. */
   const roundTripMs = 520;
   let other: Conclave;
   let queue: Queue;
@@ -40,7 +40,7 @@ describe('work that other processes depend on, in a process with a burst of call
   /** Expects `event` within the bound of the progress guarantee. */
   async function expectDuringBurst(event: () => Promise<unknown>): Promise<void> {
     world.latency(busy, { requestMs: roundTripMs / 2, replyMs: roundTripMs / 2 });
-    void reads(busy.store, 60 * slots.min);
+    void reads(busy.store, 60 * credits.min);
     expect(await timeOf(event())).toBeLessThanOrEqual(20 * roundTripMs);
     world.latency(busy, { requestMs: 0, replyMs: 0 });
   }
@@ -151,18 +151,18 @@ describe('background requests', () => {
   it("do not wait for a response to the application's burst", async () => {
     const burst = reads(busy.store, 1_000);
 
-    expect(await timeOf(reads(backgroundStore(busy.store), reservedSlots))).toBe(100);
+    expect(await timeOf(reads(backgroundStore(busy.store), guaranteedCredits))).toBe(100);
     await world.run(burst);
   });
 
   it.each([
     ['application', (store: Store) => [backgroundStore(store), store] as const],
     ['background', (store: Store) => [store, backgroundStore(store)] as const],
-  ])('share the slots, so that the %s gets half of them beside a burst', async (_, storesOf) => {
+  ])('share the credits, so that the %s gets half of them beside a burst', async (_, storesOf) => {
     const [first, second] = storesOf(busy.store);
     const burst = reads(first, 3_000);
 
-    expect(await timeOf(reads(second, slots.initial))).toBe(200);
+    expect(await timeOf(reads(second, credits.initial))).toBe(200);
     await world.run(burst);
   });
 
@@ -182,7 +182,7 @@ describe('background requests', () => {
   });
 });
 
-it('the maintenance of a thousand queues stays within the slots when all of their jobs are due', async () => {
+it('the maintenance of a thousand queues stays within the credits when all of their jobs are due', async () => {
   const producer = await world.client();
   const names = times(1_000, (i) => `q${i}`);
   await world.run(Promise.allSettled(names.map((name) => busy.queue(name).receive({ timeoutMs: 0 }))));
@@ -201,8 +201,8 @@ it('the maintenance of a thousand queues stays within the slots when all of thei
   const inFlight = [...new Set(sentAt)].map(
     (now) => sentAt.filter((at) => at <= now && now < at + roundTripMs).length,
   );
-  expect(Math.max(...inFlight)).toBeGreaterThanOrEqual(slots.initial);
-  expect(Math.max(...inFlight)).toBeLessThanOrEqual(slots.initial + reservedSlots);
+  expect(Math.max(...inFlight)).toBeGreaterThanOrEqual(credits.initial);
+  expect(Math.max(...inFlight)).toBeLessThanOrEqual(credits.initial + guaranteedCredits);
   world.latency(busy, { requestMs: 0, replyMs: 0 });
   await world.advance(2_000);
   expect(

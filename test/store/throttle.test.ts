@@ -10,7 +10,7 @@ import {
   UnavailableError,
 } from '../../src/index.js';
 import { raftNoOpTxn } from '../../src/store/model/operations.js';
-import { slots } from '../../src/store/request/throttle.js';
+import { credits } from '../../src/store/request/throttle.js';
 import { World } from '../../src/testing/index.js';
 import { limitThroughput } from '../support/slow-etcd.js';
 
@@ -65,25 +65,25 @@ describe('a burst on a healthy etcd', () => {
   it.each([
     { name: 'reads', call: read, serviceMs: 8 },
     { name: 'writes', call: write, serviceMs: 32 },
-  ])('uses fewer slots while $name are slow', async ({ call, serviceMs }) => {
+  ])('uses fewer credits while $name are slow', async ({ call, serviceMs }) => {
     limitThroughput(world, client, { serviceMs });
 
     expect(await world.run(burst(1_000, call))).toEqual({ ok: 1_000 });
   });
 
-  it('uses more slots on a distant etcd, and starts over with the next burst', async () => {
+  it('uses more credits on a distant etcd, and starts over with the next burst', async () => {
     world.latency(client, { requestMs: 50, replyMs: 50 });
 
-    // The slots double in each round trip.
+    // The credits double in each round trip.
     for (let i = 0; i < 2; i++) expect(await timeOf(burst(128 + 256 + 512 + 2 * 1_024 + 1, read))).toBe(600);
   });
 
-  it('does not use more slots if that only makes requests queue up', async () => {
+  it('does not use more credits if that only makes requests queue up', async () => {
     limitThroughput(world, client, { serviceMs: 0.25 });
     const reads = burst(5_000, read);
     await world.advance(500);
 
-    expect(await timeOf(client.health())).toBeLessThanOrEqual((slots.usual + 2) * 0.25);
+    expect(await timeOf(client.health())).toBeLessThanOrEqual((credits.usual + 2) * 0.25);
     await world.run(reads);
   });
 
@@ -118,16 +118,16 @@ describe('a burst on a healthy etcd', () => {
     await world.advance(8_000);
     world.resume(client);
 
-    expect(await world.run(cancels)).toEqual({ ok: 4_000 - slots.max, UNAVAILABLE: slots.max });
+    expect(await world.run(cancels)).toEqual({ ok: 4_000 - credits.max, UNAVAILABLE: credits.max });
   });
 
-  it('needs a receipt only for each slot', async () => {
+  it('needs a receipt only for each credit', async () => {
     world.latency(client, { requestMs: 1, replyMs: 1 });
 
     await world.run(burst(2_000, (i) => client.counter(`${i}`).set(1)));
 
     const receipts = await world.store.get(prefix('conclave/did/'), { countOnly: true });
-    expect(receipts.count).toBeLessThanOrEqual(slots.max);
+    expect(receipts.count).toBeLessThanOrEqual(credits.max);
   });
 });
 
@@ -297,10 +297,10 @@ describe('a burst in an outage', () => {
     const writes = burst(1_000, write);
 
     expect(await timeOf(writes)).toBe(5_000);
-    expect(await writes).toEqual({ OUTCOME_UNKNOWN: slots.initial, UNAVAILABLE: 1_000 - slots.initial });
+    expect(await writes).toEqual({ OUTCOME_UNKNOWN: credits.initial, UNAVAILABLE: 1_000 - credits.initial });
     world.heal(client);
     await world.run(read());
-    expect(await stored()).toBe(slots.initial);
+    expect(await stored()).toBe(credits.initial);
   });
 
   it('fails one timeout after the last response', async () => {
@@ -344,7 +344,7 @@ describe('a burst in an outage', () => {
   it.each([
     ['writes', write],
     ['reads', read],
-  ])('fails over as fast as a lone call if %s fill the slots on a frozen member', async (_, call) => {
+  ])('fails over as fast as a lone call if %s use all credits on a frozen member', async (_, call) => {
     await client.queue('q').enqueue(0);
     world.latency(client, { requestMs: 1, replyMs: 1 });
     await world.advance(3_000);
@@ -356,7 +356,7 @@ describe('a burst in an outage', () => {
     world.mend();
   });
 
-  it('determines the outcomes of all slots after the session has ended', async () => {
+  it('determines the outcomes of all writes in flight after the session has ended', async () => {
     await client.counter('opens the session').add();
     world.latency(client, { requestMs: 1, replyMs: 1 });
     for (let i = 0; i < 2; i++) world.dropReply(client, { method: 'txn' }); // the first call, and a batch

@@ -270,7 +270,7 @@ it.each<[string, Scenario]>([
   expect(await reportOf(scenario)).toBeUndefined();
 });
 
-it('sees no order between shards that wait for the same request slot', async () => {
+it('sees no order between shards whose requests wait for each other', async () => {
   const report = await reportOf(async (client, world) => {
     // An order from any shard to the last one, which has to wait for a slot, would complete a cycle.
     for (let shard = 0; shard < 64; shard++) await nest(client, 'x/shards/64', `x/shards/${shard}`);

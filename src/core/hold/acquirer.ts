@@ -56,7 +56,7 @@ export interface AcquirerOptions {
   readonly isReentrant?: boolean | undefined;
   /** Selects the `RoleLease` for a ticket of `acquire`. @default the session's lease @internal */
   readonly roleLeaseOf?: (session: Session) => TicketRequest['roleLease'];
-  /** Whether `acquire` waits for a background slot of the `Throttle`, because any call may start it. @default false */
+  /** Whether `acquire` needs a background credit of the `Throttle`, because any call may start it. @default false */
   readonly isThrottled?: boolean;
   /** Replaces the standard way to wait. @default waits until the spec's rule admits the ticket */
   readonly waitStrategy?: WaitStrategy;

@@ -21,9 +21,9 @@ export interface ShardWorkersOptions extends Omit<WheneverHeldOptions, 'signal'>
 }
 
 /** The maximum number of mutexes being requested concurrently. */
-const maxRequestSlots = 64;
+const maxRequests = 64;
 /** A request stops counting toward that limit when its mutex is acquired, or after this time. */
-const requestSlotMs = 100;
+const requestCountsMs = 100;
 
 /**
  * Runs the work for one member's shards. Work on a shard runs while the shard is assigned to the member and
@@ -34,7 +34,7 @@ export class ShardWorkers {
   readonly #layout: ShardsLayout;
   readonly #options: ShardWorkersOptions;
   readonly #spec: TicketSpec;
-  readonly #requestSlots = new asyncMutex.Semaphore(maxRequestSlots);
+  readonly #requests = new asyncMutex.Semaphore(maxRequests);
   readonly #running = new Map<number, { readonly stop: AbortController; readonly stopped: Cancellation }>();
   #wanted: ReadonlySet<number> = new Set();
 
@@ -88,12 +88,12 @@ export class ShardWorkers {
       queuesLocally: 'until released',
     });
     const acquire = async (acquireSignal: AbortSignal): Promise<Hold> => {
-      const [, release] = await this.#requestSlots.acquire();
+      const [, release] = await this.#requests.acquire();
       const acquiring = acquirer.acquire(this.#spec, { signal: acquireSignal }, (grant) => new Hold(grant));
-      // Free the request slot after at most `requestSlotMs`. Otherwise, shards that other members are slow to
+      // The request counts for at most `requestCountsMs`. Otherwise, shards that other members are slow to
       // release would delay the requests for free shards.
-      // With `then`, the lock-order check would attribute this hold to the shard that gets the slot next.
-      void settledWithin(this.#client.runtime, acquiring, requestSlotMs).finally(release);
+      // With `then`, the lock-order check would attribute this hold to the shard that is requested next.
+      void settledWithin(this.#client.runtime, acquiring, requestCountsMs).finally(release);
       return acquiring;
     };
     await wheneverHeld(

@@ -100,9 +100,9 @@ interface Call<T> extends RetryLoopOptions {
   readonly skipsStalls: boolean;
   /** Whether a duplicate of the request could do harm. */
   readonly isUnsafeToRepeat: boolean;
-  /** Undefined if the call needs no slot of the `Throttle`. */
+  /** Undefined if the call needs no credit of the `Throttle`. */
   readonly traffic: Traffic | undefined;
-  hasSlot: boolean;
+  hasCredit: boolean;
   /** Whether `Failover` may abandon an attempt. */
   readonly mayBeAbandoned: boolean;
   /**
@@ -220,7 +220,7 @@ export class Caller {
       skipsStalls: this.skipsStalls && options.timeoutMs === undefined,
       isUnsafeToRepeat: request.isMutation && !isRepeatable,
       traffic: trafficOf(request, options),
-      hasSlot: false,
+      hasCredit: false,
       mayBeAbandoned: isRepeatable || request.isRecoverable === true,
       backoff: request.isRecoverable ? fastBackoff : defaultBackoff,
       signal: new Cancellation(),
@@ -234,12 +234,12 @@ export class Caller {
     };
     const forget = signal && whenAborted(signal, () => call.signal.abort(signal.reason));
     const link = this.#inFlight.add(call);
-    call.hasSlot = call.traffic !== undefined && this.throttle.tryAcquire(call.traffic);
+    call.hasCredit = call.traffic !== undefined && this.throttle.tryAcquire(call.traffic);
     try {
-      if (call.traffic && !call.hasSlot) {
+      if (call.traffic && !call.hasCredit) {
         const waiting = { what: request.what, signal: call.signal, timeoutMs: options.timeoutMs };
         call.until = (await this.throttle.acquire(call.traffic, waiting)) + this.#runtime.now();
-        call.hasSlot = true;
+        call.hasCredit = true;
       }
       const response = await retry(this.#runtime, () => this.#attempt(call), call);
       if (call.proxiedError && reportsNoEffect(response)) throw call.proxiedError;
@@ -248,7 +248,7 @@ export class Caller {
       signal?.throwIfAborted();
       throw this.#explain(error, call, limitMs);
     } finally {
-      this.#releaseSlot(call);
+      this.#releaseCredit(call);
       forget?.();
       this.#inFlight.remove(link);
     }
@@ -287,9 +287,9 @@ export class Caller {
     const wroteAt = request.isMutation ? sentAt : undefined;
     const { raftTerm } = markAtSend;
     // Before the first response there is no term to compare with, and connecting explains a delay.
-    const isMonitored = raftTerm > 0n && (call.mayBeAbandoned || (call.hasSlot && this.throttle.isBusy));
+    const isMonitored = raftTerm > 0n && (call.mayBeAbandoned || (call.hasCredit && this.throttle.isBusy));
     // The application's write keeps waiting for an unresponsive member, but must not block other calls.
-    const giveUp = call.mayBeAbandoned || !call.isUnsafeToRepeat ? abandon : () => this.#releaseSlot(call);
+    const giveUp = call.mayBeAbandoned || !call.isUnsafeToRepeat ? abandon : () => this.#releaseCredit(call);
     const monitored = isMonitored && this.#failover.monitor({ endpoint, sentAt, raftTerm, abandon: giveUp });
     this.responses.recordSent(sentAt);
     if (request.isMutation) this.#writes.recordSent();
@@ -329,9 +329,9 @@ export class Caller {
     }
   }
 
-  #releaseSlot(call: Call<unknown>): void {
-    if (call.traffic && call.hasSlot) this.throttle.release(call.traffic);
-    call.hasSlot = false;
+  #releaseCredit(call: Call<unknown>): void {
+    if (call.traffic && call.hasCredit) this.throttle.release(call.traffic);
+    call.hasCredit = false;
   }
 
   /** A read proves progress only for its own traffic, because a member can serve reads while all writes hang. */

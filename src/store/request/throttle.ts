@@ -6,14 +6,15 @@ import type { Runtime, Timer } from '../../base/runtime.js';
 import type { WriteHealth } from './write-health.js';
 
 /**
- * The number of slots. `usual` is two full batches, so that etcd applies one while the other is prepared. More help
- * only if the latency comes from distance, which shows in responses that stay as fast as the first ones.
+ * The number of *credits*, each of which allows one request in flight. `usual` is two full batches, so that etcd
+ * applies one while the other is prepared. More help only if the latency comes from distance, which shows in responses
+ * that stay as fast as the first ones.
  *
  * With a fixed 256, a burst of reads fails on a simulated etcd that serves 125 requests per second, and a round trip
  * of 100 ms allows only 2,560 requests per second. With a fixed 128, concurrent additions to 1,000 counters lose
  * about 15% of their throughput (etcd 3.6 on loopback, two cores).
  */
-export const slots: Readonly<Record<'min' | 'initial' | 'usual' | 'max', number>> = {
+export const credits: Readonly<Record<'min' | 'initial' | 'usual' | 'max', number>> = {
   min: 32,
   initial: 128,
   usual: 256,
@@ -21,16 +22,16 @@ export const slots: Readonly<Record<'min' | 'initial' | 'usual' | 'max', number>
 };
 /** A read is retried after three times as long. */
 const slowResponseMs = 500;
-/** Each kind of traffic may use this many slots even if the other has taken all of them. */
-export const reservedSlots: number = slots.min / 2;
+/** Each kind of traffic may use this many credits even if the other has taken all of them. */
+export const guaranteedCredits: number = credits.min / 2;
 
 /** Who needs a request: a call of the application, or work that other processes depend on. */
 export type Traffic = 'application' | 'background';
 
 /** The calls of one kind of traffic. */
 interface Share {
-  usedSlots: number;
-  /** Each function removes its call from the list, and gives it a slot unless it has timed out. */
+  usedCredits: number;
+  /** Each function removes its call from the list, and gives it a credit unless it has timed out. */
   readonly waiting: LinkedList<() => void>;
   readonly backlog: Backlog;
 }
@@ -45,15 +46,15 @@ interface WaitingCall {
 
 /**
  * Limits the requests in flight. Without a limit, a burst queues up in this process and in etcd until all of its
- * requests time out. Instead, calls wait for a slot in call order, and their timeouts restart whenever etcd serves
+ * requests time out. Instead, calls wait for a credit in call order, and their timeouts restart whenever etcd serves
  * a request. In an outage, every call still fails after one timeout.
  *
- * Each kind of `Traffic` waits separately, and a free slot goes to the kind that uses fewer. A burst of one kind
+ * Each kind of `Traffic` waits separately, and a free credit goes to the kind that uses fewer. A burst of one kind
  * therefore neither delays nor starves the other.
  *
- * A request is `unthrottled` if it must not be late, like a release or a probe, or if the holder of a slot may
+ * A request is `unthrottled` if it must not be late, like a release or a probe, or if the holder of a credit may
  * wait for it, which could otherwise deadlock. That includes the requests of `Session.store` and every
- * `Store.commit`, so a call that uses one to start new work acquires the slot itself, with `run`.
+ * `Store.commit`, so a call that uses one to start new work acquires the credit itself, with `run`.
  */
 export class Throttle {
   /** When a burst last made progress. That restarts the timeouts of whole calls, through their `Backlog`. */
@@ -61,7 +62,7 @@ export class Throttle {
   readonly #runtime: Runtime;
   readonly #writes: WriteHealth;
   readonly #shares: Readonly<Record<Traffic, Share>>;
-  #slots = slots.initial;
+  #credits = credits.initial;
   /** The latest and the shortest response time of this burst. */
   #responseMs = 0;
   #fastestMs = Infinity;
@@ -70,23 +71,23 @@ export class Throttle {
     this.#runtime = runtime;
     this.#writes = writes;
     const share = (): Share => ({
-      usedSlots: 0,
+      usedCredits: 0,
       waiting: new LinkedList(),
       backlog: new Backlog(runtime, timeoutMs),
     });
     this.#shares = { application: share(), background: share() };
   }
 
-  get #usedSlots(): number {
-    return this.#shares.application.usedSlots + this.#shares.background.usedSlots;
+  get #usedCredits(): number {
+    return this.#shares.application.usedCredits + this.#shares.background.usedCredits;
   }
 
-  /** Whether so many slots are in use that an unresponsive member could block all of them. */
+  /** Whether so many credits are in use that an unresponsive member could block all of them. */
   get isBusy(): boolean {
-    return this.#usedSlots > slots.min / 2;
+    return this.#usedCredits > credits.min / 2;
   }
 
-  /** Runs `work` in a slot, synchronously if one is free. @throws the errors of `acquire` and of `work` */
+  /** Runs `work` with a credit, synchronously if one is free. @throws the errors of `acquire` and of `work` */
   async run<T>(call: WaitingCall, work: () => Promise<T>, traffic: Traffic = 'application'): Promise<T> {
     if (!this.tryAcquire(traffic)) await this.acquire(traffic, call);
     try {
@@ -98,13 +99,13 @@ export class Throttle {
 
   tryAcquire(traffic: Traffic): boolean {
     const share = this.#shares[traffic];
-    if (!this.#hasSlotFor(share) || !share.waiting.isEmpty) return false;
-    share.usedSlots++;
+    if (!this.#hasCreditFor(share) || !share.waiting.isEmpty) return false;
+    share.usedCredits++;
     return true;
   }
 
   /**
-   * Waits for a slot, after `tryAcquire` has failed.
+   * Waits for a credit, after `tryAcquire` has failed.
    *
    * @returns the milliseconds that remain of the timeout
    * @throws UnavailableError on timeout, or the signal's reason
@@ -128,7 +129,7 @@ export class Throttle {
         // A write that is sent without time for its response would only become unknown.
         if (remainingMs <= (timeoutMs === undefined ? 0 : 1.5 * this.#responseMs)) return onTimeout();
         leave();
-        share.usedSlots++;
+        share.usedCredits++;
         resolve(remainingMs);
       });
       const unsubscribe = whenAborted(signal, () => {
@@ -139,11 +140,11 @@ export class Throttle {
   }
 
   release(traffic: Traffic): void {
-    this.#shares[traffic].usedSlots--;
+    this.#shares[traffic].usedCredits--;
     for (let admit = this.#nextCall(); admit; admit = this.#nextCall()) admit();
-    if (this.#usedSlots > 0) return;
+    if (this.#usedCredits > 0) return;
     // etcd may be slower at the next burst.
-    this.#slots = slots.initial;
+    this.#credits = credits.initial;
     this.#responseMs = 0;
     this.#fastestMs = Infinity;
   }
@@ -152,7 +153,7 @@ export class Throttle {
    * Records that etcd has served a request that was sent at `sentAt`.
    *
    * A member can serve reads while every write hangs, so an unthrottled read does not count, and no read extends the
-   * other traffic's waits for slots.
+   * other traffic's waits for credits.
    *
    * @param traffic the waiting calls whose timeouts restart
    */
@@ -166,26 +167,26 @@ export class Throttle {
     if (this.#writes.check()) this.advancedAt = now;
     this.#responseMs = now - sentAt;
     this.#fastestMs = Math.min(this.#fastestMs, this.#responseMs);
-    this.#slots += Math.sign(this.#targetSlots() - this.#slots);
+    this.#credits += Math.sign(this.#targetCredits() - this.#credits);
   }
 
-  #hasSlotFor({ usedSlots }: Share): boolean {
-    return this.#usedSlots < this.#slots || usedSlots < reservedSlots;
+  #hasCreditFor({ usedCredits }: Share): boolean {
+    return this.#usedCredits < this.#credits || usedCredits < guaranteedCredits;
   }
 
-  /** Returns the waiting call that gets a slot now, if any. */
+  /** Returns the waiting call that gets a credit now, if any. */
   #nextCall(): (() => void) | undefined {
     const { application, background } = this.#shares;
     const isBackgroundNext =
       application.waiting.isEmpty ||
-      (!background.waiting.isEmpty && background.usedSlots <= application.usedSlots);
+      (!background.waiting.isEmpty && background.usedCredits <= application.usedCredits);
     const share = isBackgroundNext ? background : application;
-    return this.#hasSlotFor(share) ? share.waiting.first : undefined;
+    return this.#hasCreditFor(share) ? share.waiting.first : undefined;
   }
 
-  #targetSlots(): number {
-    if (this.#responseMs > slowResponseMs) return slots.min;
-    return this.#responseMs < 1.5 * this.#fastestMs ? slots.max : slots.usual;
+  #targetCredits(): number {
+    if (this.#responseMs > slowResponseMs) return credits.min;
+    return this.#responseMs < 1.5 * this.#fastestMs ? credits.max : credits.usual;
   }
 
   #startTimeout(
