@@ -1,3 +1,4 @@
+import { invariant } from '../../base/invariant.js';
 import { unthrottled } from '../../store/request/caller.js';
 import type { Store } from '../../store/store.js';
 import { parts } from './rate.js';
@@ -47,6 +48,7 @@ export class BlockLeases {
 
   /** Records that a ticket no longer needs the lease, and revokes it after the last one. Never rejects. */
   async release(lease: BlockLease): Promise<void> {
+    invariant?.(lease.tickets > 0, 'a ticket releases its lease only once');
     lease.tickets--;
     if (lease.tickets > 0) return;
     this.discard(lease);

@@ -1,4 +1,5 @@
 import { whenAborted } from '../../base/cancellation.js';
+import { invariant } from '../../base/invariant.js';
 import type { Timer } from '../../base/runtime.js';
 import type { ClientContext } from '../context/client-context.js';
 import type { KeptTicket, Usage } from './kept-ticket.js';
@@ -96,7 +97,10 @@ export class TokenBlock {
     };
     return {
       isValid: () => isOpen && this.#phase !== 'retired' && this.#age.elapsedMs() <= this.#validMs,
-      spend: () => close(true),
+      spend: () => {
+        invariant?.(isOpen && this.#phase !== 'retired', 'a token is spent once, and in time');
+        close(true);
+      },
       refund: () => close(false),
     };
   }
@@ -124,6 +128,7 @@ export class TokenBlock {
   }
 
   #endIfExhausted(): void {
+    invariant?.(this.#issued <= this.#ticket.weight, 'a block issues only the tokens of its ticket');
     if (this.#issued === this.#ticket.weight) this.#end(2 * this.#issued);
   }
 

@@ -1,4 +1,5 @@
 import { weakMemo } from '../../base/collections.js';
+import { invariant } from '../../base/invariant.js';
 import { get, txn } from '../../store/model/operations.js';
 import { kvsOf } from '../../store/model/results.js';
 import type { Store } from '../../store/store.js';
@@ -64,12 +65,17 @@ export class Isolation {
     return next?.queue === this.#context.layout.prefix ? next.job : undefined;
   }
 
+  isSuspect({ record }: Pick<WaitingJob, 'record'>): boolean {
+    const { runtime } = this.#context.client;
+    return record.crashes > 0 && isSuspect(record, this.#options.maxCrashes, runtime.wallNow());
+  }
+
   /** Returns the leading jobs that may start now, or what to do if the first one may not. */
   startable(jobs: readonly WaitingJob[]): readonly WaitingJob[] | 'wait' | 'defer' {
     const { nextSuspect } = this;
     if (nextSuspect) return jobs[0] === nextSuspect && !this.#isBusy() ? [nextSuspect] : 'wait';
     if (this.#hasRun((run) => run.isSuspect && this.#excludes(run))) return 'wait';
-    const firstSuspect = jobs.findIndex((job) => this.#isSuspect(job));
+    const firstSuspect = jobs.findIndex((job) => this.isSuspect(job));
     if (firstSuspect < 0) return jobs;
     if (firstSuspect > 0) return jobs.slice(0, firstSuspect);
     return this.#acceptsSuspect() && !this.#isBusy() ? jobs.slice(0, 1) : 'defer';
@@ -91,13 +97,13 @@ export class Isolation {
       if (job && makesRoom && this.#acceptsSuspect())
         this.#process.next = { queue: layout.prefix, job, since: runtime.now() };
     };
-    await Promise.all(jobs.filter((job) => this.#isSuspect(job)).map(deferOne));
+    await Promise.all(jobs.filter((job) => this.isSuspect(job)).map(deferOne));
   }
 
   /** Counts a job as running until the returned function is called. */
   track(job: Pick<WaitingJob, 'record'>): () => void {
     const { runs, next } = this.#process;
-    const run = { queue: this.#context.layout.prefix, isSuspect: this.#isSuspect(job), since: this.#now() };
+    const run = { queue: this.#context.layout.prefix, isSuspect: this.isSuspect(job), since: this.#now() };
     runs.add(run);
     if (run.isSuspect && run.since >= this.#yieldsUntil) this.#yieldsFrom = run.since + turnMs;
     if (job === next?.job) {
@@ -105,6 +111,7 @@ export class Isolation {
       this.#yieldAfter(next.since);
     }
     return () => {
+      invariant?.(runs.has(run), 'a job stops counting as running only once');
       runs.delete(run);
       if (run.isSuspect) this.#yieldAfter(run.since);
     };
@@ -147,11 +154,6 @@ export class Isolation {
   #hasRun(matches: (run: Run) => boolean): boolean {
     for (const run of this.#process.runs) if (matches(run)) return true;
     return false;
-  }
-
-  #isSuspect({ record }: Pick<WaitingJob, 'record'>): boolean {
-    const { runtime } = this.#context.client;
-    return record.crashes > 0 && isSuspect(record, this.#options.maxCrashes, runtime.wallNow());
   }
 
   #now(): number {

@@ -1,5 +1,6 @@
 import { abortOn, Cancellation, untilAborted, whenAborted } from '../../base/cancellation.js';
 import { isConclaveError } from '../../base/errors.js';
+import { invariant } from '../../base/invariant.js';
 import { LinkedList } from '../../base/linked-list.js';
 import { sleep } from '../../base/runtime.js';
 import type { Wait } from '../../base/wait.js';
@@ -65,6 +66,7 @@ export class Permits {
 
   /** Waits until this process may have another call with a permit and no job. Call `leave` when that has ended. */
   async enter({ ended, immediate }: Wait): Promise<void> {
+    invariant?.(this.#waiting.isEmpty || this.#ahead >= this.#maxAhead, 'a call waits only without room');
     if (immediate || this.#ahead < this.#maxAhead) {
       this.#ahead++;
       return;
@@ -82,6 +84,7 @@ export class Permits {
   }
 
   leave(): void {
+    invariant?.(this.#ahead > 0, 'a call leaves only after it has entered');
     this.#ahead--;
     this.#resumeWaiting();
   }

@@ -1,6 +1,6 @@
-/**
- * Coalesces progress reports. One write is in flight at a time, and only the latest report waits for the next.
- */
+import { invariant } from '../../base/invariant.js';
+
+/** Coalesces progress reports: while one is being written, only the latest waits for the next write. */
 export class ProgressWriter {
   readonly #write: (report: string) => Promise<void>;
   #inFlight: Promise<void> | undefined;
@@ -32,6 +32,7 @@ export class ProgressWriter {
   }
 
   #start(report: string): Promise<void> {
+    invariant?.(!this.#inFlight, 'one progress report is written at a time');
     this.#inFlight = this.#write(report).finally(() => {
       this.#inFlight = undefined;
     });

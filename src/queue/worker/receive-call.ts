@@ -1,5 +1,6 @@
 import type { Cancellation, Signal } from '../../base/cancellation.js';
 import { ResourceExhaustedError } from '../../base/errors.js';
+import { invariant } from '../../base/invariant.js';
 import { Wait } from '../../base/wait.js';
 import type { Hold } from '../../core/hold/hold.js';
 import type { ReservedToken } from '../../core/rate-tokens/token-block.js';
@@ -112,6 +113,7 @@ export class PendingReceives {
 
   /** Returns calls that got no job to the front, because they have waited longest. */
   putBack(calls: readonly PendingReceive[]): void {
+    invariant?.(!calls.some((call) => this.#all.includes(call)), 'a call is pending only once');
     this.#all.unshift(...calls.filter(({ wait }) => !wait.ended.aborted));
   }
 
@@ -269,6 +271,7 @@ export class StartToken {
     wait.abortOn(this.#context.client.closing);
     try {
       await supply.reserve(wait, onRetry, (reserved) => {
+        invariant?.(!this.#reserved, 'a runner has at most one reserved token');
         this.#reserved = reserved;
       });
       return !wait.ended.aborted;

@@ -515,6 +515,10 @@ export class Consumer {
     if (this.#pending.all.length === 0) return searching;
     const session = await raceSignal(this.#context.client.session(), signal);
     const position = await this.#idleWorker.waitForJobs(session, signal, this.#pending.runner?.stop);
+    invariant?.(
+      signal.aborted || !this.#pending.all.some(({ token }) => token.isReserved),
+      'an idle worker keeps no rate token',
+    );
     if (position.jobs.length > 0) return { name: 'claiming', session, jobs: position.jobs, position };
     this.#idleWorker.leave();
     return idle;
@@ -578,7 +582,13 @@ export class Consumer {
 
   /** Sends a claim, and delivers its jobs in the background. The calls that get no job become pending again. */
   async #sendAndDeliver(calls: readonly PendingReceive[], plan: PlannedClaim): Promise<ClaimResult> {
-    const untrack = this.#track(plan.jobs[0], plan.session); // a suspect is claimed alone, so one job represents all
+    invariant?.(
+      plan.jobs.length === 1 ||
+        !calls.some(({ runner }) => runner) ||
+        !plan.jobs.some((job) => this.#isolation.isSuspect(job)),
+      'a runner claims a suspect alone',
+    );
+    const untrack = this.#track(plan.jobs[0], plan.session); // so the first job represents all
     let callsWithoutJob = calls;
     try {
       const claiming = this.#claimer.send(plan, calls);

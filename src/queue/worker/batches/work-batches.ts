@@ -1,4 +1,5 @@
 import { whenAborted } from '../../../base/cancellation.js';
+import { invariant } from '../../../base/invariant.js';
 import { checkIntegerRange } from '../../../base/numbers.js';
 import { checkOptions } from '../../../base/wait.js';
 import type { QueueContext } from '../../model/context.js';
@@ -136,6 +137,10 @@ class BatchWorker {
       timer?.cancel();
     }
     await Promise.all([this.#buffer.close(), ...this.#batches]);
+    invariant?.(
+      this.#buffer.size === 0 && this.#freeHandlers === this.#settings.concurrency,
+      'a worker that has stopped has no buffered job and no batch',
+    );
   }
 
   /** Does what is due. @returns the time until more is due, unless a job arrives or a handler finishes */

@@ -1,4 +1,5 @@
 import { whenAborted } from '../../../base/cancellation.js';
+import { invariant } from '../../../base/invariant.js';
 import type { Timer } from '../../../base/runtime.js';
 import { QueueLimits } from '../../limits/queue-limits.js';
 import type { QueueContext } from '../../model/context.js';
@@ -44,7 +45,7 @@ export class Prefetcher {
   readonly #options: PrefetcherOptions;
   readonly #depth: Depth;
   readonly #preemption: Preemption;
-  /** The jobs in claim order. It is empty while a runner is waiting. */
+  /** The jobs in claim order. */
   readonly #buffer: Prefetched[] = [];
   readonly #waiters: Waiter[] = [];
   /** When each busy runner got its job. */
@@ -93,6 +94,7 @@ export class Prefetcher {
 
   /** Resolves when the jobs that are being returned to the queue have been released. */
   async drain(): Promise<void> {
+    invariant?.(this.#buffer.length === 0, 'a worker that has stopped keeps no prefetched job');
     await Promise.all(this.#releases);
   }
 
@@ -112,6 +114,7 @@ export class Prefetcher {
   }
 
   #refill(runner: Runner | undefined = this.#waiters[0]?.runner): void {
+    invariant?.(this.#buffer.length === 0 || this.#waiters.length === 0, 'a job waits only for busy runners');
     if (!runner || this.#releases.size > 0) return;
     if (this.#hasStoredLimits()) this.#claimForWaiters();
     else this.#claimToDepth(runner);

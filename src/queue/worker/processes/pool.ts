@@ -1,3 +1,4 @@
+import { invariant } from '../../../base/invariant.js';
 import type { Reporter } from '../../../base/reporter.js';
 import { sleep } from '../../../base/runtime.js';
 import { raceSignal } from '../../../base/wait.js';
@@ -58,6 +59,7 @@ export class Pool {
   }
 
   release(child: HandlerProcess): void {
+    invariant?.(!this.#free.includes(child), 'a process is released only once');
     this.#free.push(child);
   }
 
