@@ -1241,6 +1241,20 @@ export const queueMutants: readonly Mutant[] = [
     test: 'queue-permit-settling',
   },
   {
+    name: 'worker invariants: a claim from an old read does not check for earlier jobs',
+    file: 'src/queue/worker/claimer.ts',
+    find: 'assumed?.if ?? []',
+    replace: '[]',
+    simulation: { workload: 'queue', size: 'micro', rule: 'invariant' },
+  },
+  {
+    name: 'worker invariants: a runner claims other jobs with a suspect',
+    file: 'src/queue/worker/isolation.ts',
+    find: 'jobs.slice(0, 1)',
+    replace: 'jobs',
+    simulation: { workload: 'progress-crashes', size: 'micro', rule: 'invariant' },
+  },
+  {
     name: 'simulated limits: a postponement stores no pause',
     file: 'src/queue/worker/settle.ts',
     find: '(inputs.pause ?? [])',
