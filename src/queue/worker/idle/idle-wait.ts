@@ -21,7 +21,10 @@ import { wakeAll } from './wake-up.js';
 
 /** The number of workers at the back that check for stalls. They were alive most recently. */
 const backupCount = 5;
-/** Up to this many idle workers are all backups. Two events per job cost them less than changing their role. */
+/**
+ * Up to this many idle workers are all backups. Two events per job cost them less than changing their role, which
+ * takes a read and seven watches. The limit keeps the events below 30 per job.
+ */
 const maxAllBackups = 11;
 /** How long the first job or the wait queue may stay unchanged before the workers ahead count as stalled. */
 const minStallMs = 250;

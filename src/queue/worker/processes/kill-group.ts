@@ -1,7 +1,10 @@
 /** Windows has no process groups. */
 export const hasGroups: boolean = process.platform !== 'win32';
 
-/** Kills a handler process and its subprocesses, except those that have their own process group. */
+/**
+ * Kills a handler process and its subprocesses, except those that have their own process group. On Windows, it kills
+ * only that process: one that kills itself has no time for `taskkill`.
+ */
 export function killGroup(pid: number): void {
   try {
     process.kill(hasGroups ? -pid : pid, 'SIGKILL');
