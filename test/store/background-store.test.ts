@@ -4,7 +4,7 @@ import { untilAborted } from '../../src/base/cancellation.js';
 import { weakMemo } from '../../src/base/collections.js';
 import { sleep } from '../../src/base/runtime.js';
 import { type Conclave, prefix, type Queue } from '../../src/index.js';
-import { backgroundStore } from '../../src/store/background-store.js';
+import { backgroundStore } from '../../src/store/traffic-classes.js';
 import { credits, guaranteedCredits } from '../../src/store/request/throttle.js';
 import type { Store } from '../../src/store/store.js';
 import { World } from '../../src/testing/index.js';

@@ -1,7 +1,7 @@
 import { abortOn, Cancellation, type Signal } from '../../base/cancellation.js';
 import type { Timer } from '../../base/runtime.js';
 import { raceSignal } from '../../base/wait.js';
-import { backgroundStore } from '../../store/background-store.js';
+import { backgroundStore } from '../../store/traffic-classes.js';
 import type { ClientContext } from '../context/client-context.js';
 import { withLeaseCapacity } from '../session/lease-pool.js';
 import { isAdmittedImmediately, untilWaitQueueAdmits } from '../wait-queue/until-admitted.js';

@@ -1,7 +1,7 @@
 import { toText } from '../../base/bytes.js';
 import { isConclaveError } from '../../base/errors.js';
 import { folderPrefix, parseMessageKey, type WaitQueueFolder, ticketNameIn } from '../../base/keys.js';
-import { backgroundStore } from '../../store/background-store.js';
+import { backgroundStore } from '../../store/traffic-classes.js';
 import { compare, remove } from '../../store/model/operations.js';
 import type { Store } from '../../store/store.js';
 import type { SessionMessages } from './ticket-messages.js';

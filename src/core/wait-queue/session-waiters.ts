@@ -2,7 +2,7 @@ import { detached } from '../../base/callback-context.js';
 import { Cancellation, type Signal } from '../../base/cancellation.js';
 import { sleep } from '../../base/runtime.js';
 import { raceSignal } from '../../base/wait.js';
-import { backgroundStore } from '../../store/background-store.js';
+import { backgroundStore } from '../../store/traffic-classes.js';
 import type { KeyValue } from '../../store/model/results.js';
 import { Front, minSessionsAhead } from './front.js';
 import { type WaitQueue, type WaitQueueState, maxShortQueueKeys, positionOf, unread } from './wait-queue.js';

@@ -9,7 +9,7 @@ import type { Session } from '../../core/session/session.js';
 import { untilAdmitted } from '../../core/wait-queue/until-admitted.js';
 import type { Ticket, TicketSpec } from '../../core/wait-queue/ticket.js';
 import { WaitQueue } from '../../core/wait-queue/wait-queue.js';
-import { backgroundStore } from '../../store/background-store.js';
+import { backgroundStore } from '../../store/traffic-classes.js';
 import { prefix as keysUnder } from '../../store/model/operations.js';
 import { restartBackoff, restartDelayMs } from '../../store/request/retry.js';
 

@@ -7,7 +7,7 @@ import { defaultDrainTimeoutMs } from '../../core/session/stop-sequence.js';
 import { get } from '../../store/model/operations.js';
 import type { KeyValue } from '../../store/model/results.js';
 import { type ReadItem, ReadPacer } from '../../store/read/read-pacer.js';
-import { unthrottledStore } from '../../store/background-store.js';
+import { unthrottledStore } from '../../store/traffic-classes.js';
 import { backoffMs, retry } from '../../store/request/retry.js';
 import { failureText, withFailure } from '../model/attempts.js';
 import type { QueueContext } from '../model/context.js';

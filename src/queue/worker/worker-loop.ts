@@ -42,7 +42,7 @@ import { isTransient } from '../../core/context/is-transient.js';
 import { limitAttempt } from '../../core/context/with-wait.js';
 import type { Hold } from '../../core/hold/hold.js';
 import type { Session } from '../../core/session/session.js';
-import { backgroundStore } from '../../store/background-store.js';
+import { backgroundStore } from '../../store/traffic-classes.js';
 import { get } from '../../store/model/operations.js';
 import { isAwaitingCredentials } from '../../store/request/rejections.js';
 import { backoffMs, defaultBackoff, restartDelayMs } from '../../store/request/retry.js';

@@ -4,7 +4,7 @@ import type { GetOp } from '../model/operations.js';
 import { maxBatchOps } from '../request/txn-limit.js';
 import { readTogether } from './read-together.js';
 import type { GetResult } from '../model/results.js';
-import { unthrottledStore } from '../background-store.js';
+import { unthrottledStore } from '../traffic-classes.js';
 import type { Store } from '../store.js';
 
 export interface Reading {

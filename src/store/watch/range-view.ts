@@ -5,7 +5,7 @@ import type { Runtime, Timer } from '../../base/runtime.js';
 import { get, type GetOptions, type KeyRange } from '../model/operations.js';
 import type { KeyValue, StoreEvent } from '../model/results.js';
 import { readAtLeast } from '../read/read-at-least.js';
-import { unthrottledStore } from '../background-store.js';
+import { unthrottledStore } from '../traffic-classes.js';
 import { isUnreachable, retry } from '../request/retry.js';
 import type { Store } from '../store.js';
 import type { PeriodicResync, Resyncable, ResyncRead } from './resync.js';

@@ -4,7 +4,7 @@ import type { Runtime, Timer } from '../../base/runtime.js';
 import type { GetOp } from '../model/operations.js';
 import { readTogether } from '../read/read-together.js';
 import type { GetResult } from '../model/results.js';
-import { unthrottledStore } from '../background-store.js';
+import { unthrottledStore } from '../traffic-classes.js';
 import { maxBatchOps } from '../request/txn-limit.js';
 import type { Store } from '../store.js';
 

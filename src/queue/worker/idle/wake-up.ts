@@ -1,5 +1,5 @@
 import { chunks } from '../../../base/collections.js';
-import { backgroundStore } from '../../../store/background-store.js';
+import { backgroundStore } from '../../../store/traffic-classes.js';
 import { compare, type Compare, prefix, put, txn, type TxnOp } from '../../../store/model/operations.js';
 import type { KeyValue } from '../../../store/model/results.js';
 import { isUnreachableOrUnknown, retry } from '../../../store/request/retry.js';
