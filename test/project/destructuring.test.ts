@@ -47,7 +47,7 @@ it('has a case for every public type with methods that a callback receives', () 
   const needed = [...publicTypes]
     .filter(([name, type]) => passed.has(name) || basesOf(type).some((base) => passed.has(base.name!.text)))
     .map(([name]) => name)
-    // ProcessDelivery is tested in queue/worker/processes.realtime.test.ts.
+    // ProcessDelivery is tested in queue/worker/processes/processes.realtime.test.ts.
     .filter((name) => methodsOf(name).length > 0 && name !== 'ProcessDelivery');
 
   expect(Object.keys(cases).sort()).toEqual(needed.sort());

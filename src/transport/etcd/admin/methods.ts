@@ -42,7 +42,7 @@ export interface RpcCodec<Request, Response> {
 
 /**
  * Maps each administration call to its etcd RPC. etcd3 silently replaces an unknown enum name with the first
- * value of the enum, so test/transport/etcd/auth-admin.cluster.test.ts and maintenance.cluster.test.ts
+ * value of the enum, so test/transport/etcd/admin/auth-admin.cluster.test.ts and maintenance.cluster.test.ts
  * verify the names by their effect.
  */
 export const adminMethods: {

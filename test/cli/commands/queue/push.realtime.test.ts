@@ -1,0 +1,61 @@
+import { Readable } from 'node:stream';
+import { expect, it, onTestFinished, vi } from 'vitest';
+import { queuePush } from '../../../../src/cli/commands/queue/push.js';
+import { connect, get, prefix } from '../../../../src/index.js';
+import { devServer } from '../../../../src/testing/index.js';
+
+it('queue push accepts a longer line of JSON than of text', async () => {
+  const server = await devServer();
+  onTestFinished(() => server.close());
+  onTestFinished(() => void vi.restoreAllMocks());
+  for (const stream of [process.stdout, process.stderr]) vi.spyOn(stream, 'write').mockReturnValue(true);
+  const push = (line: string, format: string): Promise<unknown> => {
+    vi.spyOn(process, 'stdin', 'get').mockReturnValue(Readable.from([Buffer.from(line)]) as never);
+    return queuePush.run(['q', '-', '--as', format, '--endpoints', server.address]);
+  };
+  const escaped = `"${'\\u0061'.repeat(200_000)}"`;
+
+  await push('a'.repeat(899_998), 'text');
+  await push(escaped, 'json');
+  await expect(push(escaped, 'text')).rejects.toThrow(/line 1 .* 900000/);
+});
+
+it('queue push stores lines with NUL bytes, and warns once', async () => {
+  const server = await devServer();
+  onTestFinished(() => server.close());
+  onTestFinished(() => void vi.restoreAllMocks());
+  vi.spyOn(process, 'stdin', 'get').mockReturnValue(Readable.from([Buffer.from('a\nb\0\nc\0\n')]) as never);
+  const stdout = vi.spyOn(process.stdout, 'write').mockReturnValue(true);
+  const stderr = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
+
+  await queuePush.run(['q', '-', '--endpoints', server.address]);
+
+  expect(stdout.mock.calls.join('')).toMatch(/^3 /);
+  expect(stderr.mock.calls).toEqual([[expect.stringMatching(/line 2 .*NUL/)]]);
+});
+
+it('queue push reports the jobs that it stored before a failure', async () => {
+  const server = await devServer();
+  onTestFinished(() => server.close());
+  await using client = await connect({ endpoints: [server.address] });
+  // Two of these lines fit in a transaction, and etcd has room for one such transaction.
+  const lines = Buffer.from(`${'x'.repeat(600_000)}\n`.repeat(3));
+  const { engine } = server;
+  const execute = engine.execute.bind(engine);
+  engine.execute = (method, request) => {
+    engine.noSpace = execute('get', get(prefix('conclave/queue/q/ready/'))).count > 0;
+    return execute(method, request);
+  };
+  onTestFinished(() => void vi.restoreAllMocks());
+  vi.spyOn(process, 'stdin', 'get').mockReturnValue(Readable.from([lines]) as never);
+  const stdout = vi.spyOn(process.stdout, 'write').mockReturnValue(true);
+  const stderr = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
+
+  await expect(queuePush.run(['q', '-', '--json', '--endpoints', server.address])).rejects.toThrow(
+    /space|quota/,
+  );
+
+  expect(stdout.mock.calls.join('').match(/"created":\s*true/g)).toHaveLength(2);
+  expect(stderr.mock.calls.join('')).toContain('at least 2 enqueued before the command stopped');
+  expect(await client.queue('q').inspect()).toMatchObject({ ready: 2 });
+});

@@ -1,0 +1,90 @@
+import fc from 'fast-check';
+import { afterEach, describe, expect, it, vi } from 'vitest';
+import { findCommand } from '../../../src/cli/commands.js';
+import { readStdin, stdinLines } from '../../../src/cli/io/stdin.js';
+
+afterEach(() => void vi.restoreAllMocks());
+
+/** Replaces stdin, and counts the chunks that are read. */
+function pipe(chunks: readonly Buffer[]): { reads: number } {
+  const stdin = {
+    reads: 0,
+    *[Symbol.iterator]() {
+      for (const chunk of chunks) {
+        stdin.reads++;
+        yield chunk;
+      }
+    },
+  };
+  vi.spyOn(process, 'stdin', 'get').mockReturnValue(stdin as never);
+  return stdin;
+}
+
+async function readLines(maxLength?: number): Promise<string[]> {
+  const all: string[] = [];
+  for await (const lines of stdinLines(maxLength)) all.push(...lines);
+  return all;
+}
+
+it.each(['utf8', 'utf16le'] as const)('splits lines of %s wherever the chunks end', async (encoding) => {
+  const texts = fc.string({ unit: fc.constantFrom('a', 'é', ' ', '\r', '\n') }).map((text) => `${text}.`);
+  await fc.assert(
+    fc.asyncProperty(texts, fc.integer({ min: 1, max: 5 }), async (text, size) => {
+      const bytes = Buffer.from(`\ufeff${text}`, encoding);
+      pipe(Array.from(bytes, (_, i) => bytes.subarray(i * size, (i + 1) * size)));
+      expect(await readLines()).toEqual(text.split(/\r\n|\n|\r/).map((line) => line.trim() && line));
+    }),
+  );
+});
+
+it('stops reading at the first line that is too long and not blank', async () => {
+  const stdin = pipe(['abcd\r', '\n      \n', 'abc', 'de', 'f\n'].map((text) => Buffer.from(text)));
+  await expect(readLines(4)).rejects.toMatchObject({
+    status: 64,
+    message: expect.stringContaining('line 3') as unknown,
+  });
+  expect(stdin.reads).toBe(4);
+});
+
+it('drops the byte order marks that start a line, wherever the chunks end', async () => {
+  const bytes = Buffer.from('\ufeffa\r\n\ufeff\ufeffb\ufeff\n\ufeff\n\ufeffc');
+  for (const chunks of [[bytes], Array.from(bytes, (byte) => Buffer.of(byte))]) {
+    pipe(chunks);
+    expect(await readLines()).toEqual(['a', 'b\ufeff', '', 'c']);
+  }
+});
+
+function prepareConfigSet(): Promise<unknown> {
+  const { command, args } = findCommand(['config', 'set', 'limits', '-']);
+  return command!.prepare(args);
+}
+
+describe.each([
+  ['a line of JSON', () => readLines()],
+  ['config set', prepareConfigSet],
+])('%s', (_, read) => {
+  it('stops reading a value that is far too large to store', async () => {
+    const stdin = pipe(Array<Buffer>(10).fill(Buffer.alloc(1_000_000, '1,')));
+    await expect(read()).rejects.toMatchObject({
+      status: 64,
+      message: expect.stringContaining('900000') as unknown,
+    });
+    expect(stdin.reads).toBe(6);
+  });
+
+  it('accepts the largest value, even if it is escaped and padded', async () => {
+    pipe([Buffer.alloc(1_000_000, ' '), Buffer.from(`"${'\\u0061'.repeat(899_998)}"`)]);
+    await expect(read()).resolves.toBeDefined();
+  });
+});
+
+it('does not limit the total size of the lines', async () => {
+  pipe(Array<Buffer>(12).fill(Buffer.from(`${'a'.repeat(500_000)}\n`)));
+  expect(await readLines()).toHaveLength(12);
+});
+
+it('stops reading bytes that no request can carry', async () => {
+  const stdin = pipe(Array<Buffer>(5_000).fill(Buffer.alloc(2 ** 20)));
+  await expect(readStdin()).rejects.toMatchObject({ status: 64 });
+  expect(stdin.reads).toBe(2_048);
+});
