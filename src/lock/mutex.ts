@@ -8,9 +8,9 @@
  * 4. Release. Txn: if the ticket's create revision is unchanged, delete it (remove-ticket.ts). The tasks of a process
  *    queue locally, so if another one is waiting, this txn also creates its ticket, at the back of the wait queue.
  *
- * A lock is *busy* for a process that has to wait for it again within a second, in a short wait queue. The read of
- * step 3 then also lists the next tickets. If the release follows within a second of step 1, it confirms that the
- * next ticket exists, and writes that proof to a key that its waiter watches, which saves a read (hand-over.ts).
+ * A lock is *busy* for a process that waits for it again within a second, in a short wait queue (`isTakingTurns`). The
+ * read of step 3 then also lists the next tickets. If the release follows within a second of step 1, it confirms that
+ * the next ticket exists, and writes that proof to a key that the next waiter watches, saving it a read (hand-over.ts).
  *
  * If a holder crashes, its lease expires and etcd deletes its ticket. The next ticket then holds the lock, once it has
  * waited for any `lockDelayMs`. A holder that cannot renew its lease aborts `hold.signal` before the expiry

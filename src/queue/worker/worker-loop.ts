@@ -17,10 +17,10 @@
  * The main difficulty is *contention*. A claim has to name its jobs, and every process wants the same first ones.
  *
  * - A busy process skips the search, and claims the jobs that its previous claim *read ahead*. They are only `assumed`
- *   to be first, so the claim checks that. It also names *spares*, in case others are faster (claimer.ts).
+ *   to be first, so the claim checks that. Once others have been faster, it also names *spare* jobs (claimer.ts).
  * - Idle processes take turns. One whose turn has come has a `position`, which shows the jobs and the other idle
- *   workers. If there are others, the claim `isShared`: it takes its share, and the process wakes others for the rest.
- * - A small process that loses even its spares `isCongested`, and goes idle instead of retrying. If it has
+ *   workers. If there are others, its claim `isShared` and takes only a share. The first one wakes others for the rest.
+ * - A process with few runners that loses even its spares `isCongested`, and goes idle instead of retrying. If it then
  *   `joinedBacklog`, the jobs are not a new burst, so it wakes no others, and the processes return one by one.
  *
  * `Queue.receive` and `Queue.workBatches` share steps 1 and 2, and do not use `runJobs`. These can delay a start:
@@ -200,6 +200,17 @@ type State =
   | { readonly name: 'deferring' | 'rechecking'; readonly jobs: readonly WaitingJob[] }
   | { readonly name: 'backing off'; readonly ms: number };
 
+const searching: State = { name: 'searching' };
+const joining: State = { name: 'joining' };
+const idle: State = { name: 'idle' };
+/** The abort reason that cancels a state's requests and waits. It is shared, to save a stack trace per abort. */
+const interrupted = new Error('the pending receives have changed');
+
+/** How often to check whether an isolation has ended by time, or by a job of another `Queue` object. */
+const isolationPollMs = 1_000;
+
+type ConsumerContext = ClaimerContext & ReadContext & { readonly maintenance: QueueMaintenance };
+
 /**
  * What each state of a `Consumer` does, and the states that can follow it. With a backlog, a consumer alternates
  * between `claiming` and `continuing`. In addition:
@@ -240,17 +251,6 @@ const transitions: Readonly<Record<State['name'], readonly State['name'][]>> = {
   // Waits after a transient error or a lost claim.
   'backing off': ['searching'],
 };
-
-const searching: State = { name: 'searching' };
-const joining: State = { name: 'joining' };
-const idle: State = { name: 'idle' };
-/** The abort reason that cancels a state's requests and waits. It is shared, to save a stack trace per abort. */
-const interrupted = new Error('the pending receives have changed');
-
-/** How often to check whether an isolation has ended by time, or by a job of another `Queue` object. */
-const isolationPollMs = 1_000;
-
-type ConsumerContext = ClaimerContext & ReadContext & { readonly maintenance: QueueMaintenance };
 
 /** Fetches jobs for all pending calls of one `Queue`, with one search and one transaction for all of them. */
 export class Consumer {
@@ -588,7 +588,7 @@ export class Consumer {
         !plan.jobs.some((job) => this.#isolation.isSuspect(job)),
       'a runner claims a suspect alone',
     );
-    const untrack = this.#track(plan.jobs[0], plan.session); // so the first job represents all
+    const untrack = this.#track(plan.jobs[0], plan.session); // the first job represents all, as checked above
     let callsWithoutJob = calls;
     try {
       const claiming = this.#claimer.send(plan, calls);
