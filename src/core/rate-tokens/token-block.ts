@@ -98,7 +98,7 @@ export class TokenBlock {
     return {
       isValid: () => isOpen && this.#phase !== 'retired' && this.#age.elapsedMs() <= this.#validMs,
       spend: () => {
-        invariant?.(isOpen && this.#phase !== 'retired', 'a token is spent once, and in time');
+        invariant?.(isOpen && this.#phase !== 'retired', 'a token is spent once, before its block retires');
         close(true);
       },
       refund: () => close(false),

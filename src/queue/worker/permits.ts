@@ -66,7 +66,7 @@ export class Permits {
 
   /** Waits until this process may have another call with a permit and no job. Call `leave` when that has ended. */
   async enter({ ended, immediate }: Wait): Promise<void> {
-    invariant?.(this.#waiting.isEmpty || this.#ahead >= this.#maxAhead, 'a call waits only without room');
+    invariant?.(this.#waiting.isEmpty || this.#ahead >= this.#maxAhead, 'calls wait only at the limit');
     if (immediate || this.#ahead < this.#maxAhead) {
       this.#ahead++;
       return;

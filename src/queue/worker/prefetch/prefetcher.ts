@@ -114,7 +114,10 @@ export class Prefetcher {
   }
 
   #refill(runner: Runner | undefined = this.#waiters[0]?.runner): void {
-    invariant?.(this.#buffer.length === 0 || this.#waiters.length === 0, 'a job waits only for busy runners');
+    invariant?.(
+      this.#buffer.length === 0 || this.#waiters.length === 0,
+      'no job is buffered while a runner waits',
+    );
     if (!runner || this.#releases.size > 0) return;
     if (this.#hasStoredLimits()) this.#claimForWaiters();
     else this.#claimToDepth(runner);
