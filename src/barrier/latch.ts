@@ -321,8 +321,7 @@ export class CountDownLatch {
    *
    * The view reports an opening without delay, but may skip revisions. Arrivals only accumulate, so a skip
    * can hide an opening only together with a reset, and the last revision before that reset reveals it.
-   *
-   * If the latch does not exist yet, a whole generation could fit in a skip, so this watches the count instead.
+   * If the latch does not exist yet, a whole generation could fit in a skip, so this watches its count key instead.
    */
   async #watch(
     known: LatchState,

@@ -18,8 +18,8 @@ import { parts, type Rate } from './rate.js';
 
 /**
  * How long a block of which less than half is free waits for more, per ticket, so that a long wait queue stops
- * fragmenting. It waits for at most a fifth of the window. Delaying the larger parts too would recur in every window,
- * and cost a saturated limiter up to 7% of its rate in virtual time.
+ * fragmenting. It waits for at most a fifth of the window. If a block waited although half of it is free, that delay
+ * would recur in every window, and cost a saturated limiter up to 7% of its rate in virtual time.
  */
 const remainderDelayMs = 10_000;
 

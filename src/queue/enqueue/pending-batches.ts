@@ -173,7 +173,12 @@ export function rejectWithdrawn(batches: readonly Batch[]): readonly Batch[] {
   return batches.filter((batch) => !batch.isWithdrawn);
 }
 
-/** The timeout of one batch. The promises of `withBacklogTimeout` would cost as much as encoding a job. */
+/**
+ * The timeout of one batch. The promises of `withBacklogTimeout` would cost as much as encoding a job.
+ *
+ * It interrupts no request. If a transaction had the deadline of its oldest call, none would have time to complete
+ * under steady load after an outage.
+ */
 export class EnqueueTimeout implements BacklogCall {
   readonly cancel: () => void;
   /** Undefined until the batch is queued. */
@@ -206,9 +211,6 @@ export class EnqueueTimeout implements BacklogCall {
 /**
  * The `signal` of one enqueue call. Calls share transactions, so an abort never interrupts a request. The call
  * rejects immediately, and its jobs are omitted from every transaction that is built afterward.
- *
- * A timeout interrupts no request either. If a transaction had the deadline of its oldest call, none would have time
- * to complete under steady load after an outage.
  */
 export class EnqueueAbort {
   readonly signal: AbortSignal;

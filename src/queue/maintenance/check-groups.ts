@@ -170,10 +170,8 @@ async function withoutDelayedJobs(
 
 /**
  * Deletes the floors of lanes, unless their group has received a job since `revision`. If there are too many
- * delayed jobs to compare, it restores the floors that new delayed jobs need afterward.
- *
- * If this process crashes in between, such a job waits until a newer release runs maintenance, or until another job
- * is enqueued in its lane.
+ * delayed jobs to compare, it restores the floors that new delayed jobs need afterward. If this process crashes
+ * before that, an older release cannot promote such a job until another job is enqueued in its lane.
  *
  * @returns the number of floors that stay deleted
  */

@@ -46,10 +46,10 @@ const toleranceMs = 1_000;
  * process gives a different time when the job arrives, the job is first moved to that time, unless a stall
  * of this process explains the difference.
  *
- * An event that the network holds up looks like a producer whose clock is behind, and extends the delay by that time.
- * A `change` or `replace` that keeps the due time removes the delay from the record, because it would otherwise
- * restart here. A pending correction survives that, unless a read finds the job already changed and due before the
- * watch has reported its arrival.
+ * An event that the network holds up looks like a producer whose clock is behind, so its lag extends the delay.
+ * A `change` or `replace` that keeps the due time removes the delay from the record, or this task would restart the
+ * delay. A pending correction survives that, unless a read finds the job already changed and due before the watch has
+ * reported its arrival.
  */
 export function promoteDelayed(loop: TaskLoop): TaskPass {
   const { client, layout, signal } = loop.context;

@@ -288,9 +288,8 @@ export class TaskLoop {
 
   /**
    * Verifies the mirror, usually in one read of only the keys that changed since the last one. The watch
-   * stays open, because a new watch on an idle stream would need a new login.
-   *
-   * etcd expires the auth token of a stream on which no watch was created for five minutes.
+   * stays open, because a new watch on an idle stream would need a new login: etcd expires the auth token of a stream
+   * on which no watch was created for five minutes.
    */
   async #isInSync(): Promise<boolean> {
     this.#resyncAt = Infinity;

@@ -233,7 +233,7 @@ function release(
         to,
         body: nextRun.body,
       });
-    // If another dependency is enqueued again at this moment, the job starts without waiting for that run.
+    // If a dependency beyond these is enqueued again at this moment, the job starts without waiting for that run.
     const compared = guarded.slice(0, client.store.txnLimit.scale(maxGuarded));
     const areFinished = { if: compared.flatMap((other) => isFinished(layout, other)), then: [] };
     return combineMoves([areFinished, transition(layout, { cause: 'unblock', from: location, to })]);

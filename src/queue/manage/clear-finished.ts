@@ -96,8 +96,8 @@ class FinishedClearing {
   /**
    * Also spares the dependencies of jobs that become held during the call, as when a flow is repeated.
    *
-   * Comparing `held` in each deletion instead would make etcd load it. A dependent that is enqueued at the moment of
-   * a deletion can therefore be dead-lettered, as when an outcome expires.
+   * The watch can miss a dependent that is enqueued at the moment of a deletion, which is then dead-lettered, as when
+   * an outcome expires. A comparison in each deletion would prevent that, but would make etcd load all held jobs.
    */
   async #watchHeld(signal: AbortSignal): Promise<void> {
     const { client, layout } = this.#context;

@@ -54,11 +54,11 @@ export class DeadRetention {
   }
 
   /**
-   * Restarts the lease if the write took longer than its margin. With a `keepDeadMs` of 0, deletes the dead letter,
-   * which had to be written because a job that leaves no key in etcd's history counts as completed. Never rejects.
+   * Restarts the lease if the write took longer than its margin, so that an outage does not use up `keepDeadMs`. If
+   * the restart fails, the time counts from when the lease was chosen. Never rejects.
    *
-   * An outage during the write therefore does not use up the time. If the restart fails, the time counts from when
-   * the lease was chosen.
+   * With a `keepDeadMs` of 0, deletes the dead letter, which had to be written because a job that leaves no key in
+   * etcd's history counts as completed.
    */
   async afterWrite(id: string): Promise<void> {
     const { store, runtime } = this.#context.client;

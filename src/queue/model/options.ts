@@ -35,7 +35,7 @@ export interface QueueOptions<Schema extends StandardSchema = StandardSchema> {
    * The timeout of each attempt, in milliseconds. When it expires, `delivery.signal` aborts and the attempt
    * fails. A group or `maxRunning` waits for the handler for the lesser of `drainTimeoutMs` and 10 s, and then
    * continues beside it. During that wait, `step`, `commit` and `ack` already reject. A delivery from `receive`
-   * is released at the timeout. It applies to the jobs that this process runs. `enqueue` can override it.
+   * is released at the timeout. The option applies to the jobs that this process runs. `enqueue` can override it.
    *
    * @default Infinity
    */
@@ -83,7 +83,7 @@ export interface QueueOptions<Schema extends StandardSchema = StandardSchema> {
    * How long to retain results and caller-supplied ids after a job finishes, in milliseconds. Enqueueing the
    * same id within this time does not create a new job. Must be 0 (retain nothing) or from 1000 to 100 years.
    *
-   * They can stay for 10% longer, so put the date in the id of a daily job instead of relying on its expiry.
+   * Both can stay up to 10% longer, so put the date in the id of a daily job instead of relying on its expiry.
    *
    * @default 3600000
    */

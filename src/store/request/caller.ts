@@ -334,7 +334,7 @@ export class Caller {
     call.hasCredit = false;
   }
 
-  /** A read proves progress only for its own traffic, because a member can serve reads while all writes hang. */
+  /** A read proves progress only for its own traffic, if any, because a member can serve reads while writes hang. */
   #served({ traffic, request }: Call<unknown>, sentAt: number): void {
     this.responses.recordResponse();
     if (request.isMutation) this.#writes.recordServed();

@@ -152,9 +152,6 @@ export class Throttle {
   /**
    * Records that etcd has served a request that was sent at `sentAt`.
    *
-   * A member can serve reads while every write hangs, so an unthrottled read does not count, and no read extends the
-   * other traffic's waits for credits.
-   *
    * @param traffic the waiting calls whose timeouts restart
    */
   advance(sentAt: number, traffic: Traffic | 'all'): void {

@@ -155,9 +155,8 @@ class Expiry {
   }
 
   /**
-   * etcd measures across restarts of processes, and this process measures across elections.
-   *
-   * If both happen, the time from the last write to the election is lost, which only delays the expiry.
+   * etcd measures across restarts of processes, and this process measures across elections. After both a restart and
+   * an election, the time from the last write to the election is lost, which only delays the expiry.
    */
   async #elapsedMs({ lease }: KeyValue): Promise<number> {
     const { client, signal } = this.#context;

@@ -3,7 +3,7 @@ export const hasGroups: boolean = process.platform !== 'win32';
 
 /**
  * Kills a handler process and its subprocesses, except those that have their own process group. On Windows, it kills
- * only that process: one that kills itself has no time for `taskkill`.
+ * only that process. The parent uses `taskkill` there, but a process that kills itself has no time for that.
  */
 export function killGroup(pid: number): void {
   try {
