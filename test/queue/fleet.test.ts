@@ -13,7 +13,7 @@ it('a fleet with idle workers starts 700 jobs per second promptly', async () => 
   expect(figures.events).toBeLessThanOrEqual(10);
 });
 
-it('a job in a fleet of single-slot workers costs about six requests', async () => {
+it('a job in a fleet of workers with one runner costs about six requests', async () => {
   const figures = await runFleet({ load: 0.7, jobs: 300 });
 
   expect(figures.requests).toBeLessThanOrEqual(6.3);
@@ -21,7 +21,7 @@ it('a job in a fleet of single-slot workers costs about six requests', async () 
   expect(figures.events).toBeLessThanOrEqual(6);
 });
 
-it('a backlog keeps the slots of near and far workers in use', async () => {
+it('a backlog keeps the runners of near and far workers busy', async () => {
   const figures = await runFleet({ jobs: 250 });
 
   expect(figures.faults).toBe(0);
@@ -85,7 +85,7 @@ it('too many workers for their etcd do not reduce the throughput', async () => {
   expect(figures.kB).toBeLessThanOrEqual(18);
 });
 
-it('throttled and paused tenants do not delay the others, and their jobs cost no more than twice as much', async () => {
+it('rate-limited and paused tenants do not delay the others, and their jobs cost no more than twice as much', async () => {
   const fleet = { workers: 10, groupConcurrency: 4, heldJobs: 50, jobs: 150 };
   const others = { load: 0.5, tenants: 90 };
   const limited = { throttled: 5, paused: 5 };

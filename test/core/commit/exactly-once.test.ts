@@ -166,7 +166,7 @@ describe('a transaction that the network duplicates', () => {
   it('is applied once, even if it is undone before the duplicate arrives #hold-1', async () => {
     await using world = await World.open();
     await using at = await harness(world);
-    await commitExactlyOnceAcrossSessions(at.context, { if: [], then: [put('other', 'x')] }, never); // leaves a receipt in the slot
+    await commitExactlyOnceAcrossSessions(at.context, { if: [], then: [put('other', 'x')] }, never); // leaves a receipt under the key
     world.repeatRequest(at.peer, { method: 'txn', where: isWork, ms: 1_000, isSilent: true });
     const committing = commitExactlyOnceAcrossSessions(at.context, make, never);
     await world.settle();
@@ -440,7 +440,7 @@ describe('an abandoned transaction', () => {
     expect(await times(world)).toBe(0);
   });
 
-  it('keeps its receipt slot, so that a late duplicate does not overwrite another receipt #hold-9', async () => {
+  it('keeps its receipt key, so that a late duplicate does not overwrite another receipt #hold-9', async () => {
     await using world = await World.open();
     await using at = await harness(world);
     const dropBump = { method: 'txn', where: isBump, isSilent: true } as const;

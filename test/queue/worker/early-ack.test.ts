@@ -37,7 +37,7 @@ describe('a job whose handler outlasts an outage of etcd', () => {
   );
 });
 
-it('a handler that acknowledges first keeps its slot, and a shutdown waits for it', async () => {
+it('a handler that acknowledges first keeps its runner, and a shutdown waits for it', async () => {
   await using world = await World.open();
   const client = await world.client();
   const queue = client.queue('q');

@@ -215,7 +215,7 @@ it('idle workers request no tokens, and cannot save them up for a burst', async 
   expect(Math.min(...started.slice(3).map((at, i) => at - started[i]!))).toBeGreaterThanOrEqual(1_000);
 });
 
-it('a single job uses a single token, however many slots and processes are idle', async () => {
+it('a single job uses a single token, however many runners and processes are idle', async () => {
   await using world = await World.open();
   const clients = [await world.client(), await world.client(), await world.client()];
   const options = { rate: { max: 100, perMs: 60_000 }, concurrency: 50 };
