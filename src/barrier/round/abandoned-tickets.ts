@@ -1,6 +1,7 @@
 import { toText } from '../../base/bytes.js';
 import { whenAborted } from '../../base/cancellation.js';
 import { weakMemo } from '../../base/collections.js';
+import { originalOf } from '../../base/overlay.js';
 import type { Wait } from '../../base/wait.js';
 import type { Session } from '../../core/session/session.js';
 import { ConcurrencyLimit } from '../../core/wait-queue/concurrency-limit.js';
@@ -117,7 +118,8 @@ export class AbandonedTickets {
     const calls = [...this.#calls.values()].flatMap((each) => [...each.keys()]);
     for (const [{ signal, store, leaseId }, owned] of bySession(calls)) {
       if (!signal.aborted) continue;
-      store.lease.timeToLive(leaseId).then(
+      const { lease } = originalOf(store); // throttled, because no call waits for these checks
+      lease.timeToLive(leaseId).then(
         ({ grantedTtlSeconds }) => {
           // The remaining time is no proof, because it is also negative while a lease awaits revocation.
           if (grantedTtlSeconds === 0) for (const call of owned.values()) this.forget(call);
