@@ -1,0 +1,3 @@
+import { invariantContract } from './invariant.contract.js';
+
+invariantContract();
