@@ -3,6 +3,7 @@ import { type Bytes, toText } from '../../base/bytes.js';
 import { Cancellation, type Signal } from '../../base/cancellation.js';
 import { invariant } from '../../base/invariant.js';
 import { messageKey, type MessageKind, ticketNameIn } from '../../base/keys.js';
+import { originalOf } from '../../base/overlay.js';
 import { raceSignal } from '../../base/wait.js';
 import {
   compare,
@@ -14,7 +15,6 @@ import {
   type TxnOp,
 } from '../../store/model/operations.js';
 import { type KeyValue, kvsOf, type OpResult } from '../../store/model/results.js';
-import { originalOf } from '../../base/overlay.js';
 import type { Store } from '../../store/store.js';
 import type { RoleLease } from '../session/role-lease.js';
 import type { Session } from '../session/session.js';
