@@ -9,7 +9,7 @@ type EventName = keyof DiagnosticEvents;
 
 const windowMs = 60_000;
 
-/** The lines of one throttled message. It exists only for the minute after the first of them. */
+/** The lines of one limited message. It exists only for the minute after the first of them. */
 interface Window {
   count: number;
   /** For each scope that has logged the message, the summary to write if any of its lines are suppressed. */
@@ -37,7 +37,7 @@ export function reporterFor(logger: Logger | undefined, clock: Clock): Reporter 
   );
 }
 
-/** Writes the events of one client to its logger, and throttles the messages that have a limit per minute. */
+/** Writes the events of one client to its logger, and limits how often some messages appear per minute. */
 class EventLog {
   readonly rules = logRules();
   readonly errors = new WeakSet<object>();

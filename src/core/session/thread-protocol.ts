@@ -4,10 +4,8 @@ import type { KeyValue } from '../../store/model/results.js';
 
 /**
  * The main thread's view of the cluster. It is sent with every command, so that the keep-alive thread is
- * never behind.
- *
- * The thread can therefore leave a deposed leader, and does not mistake a read from before a ticket's creation for
- * the ticket's deletion.
+ * never behind. The thread can therefore leave a deposed leader, and does not mistake a read from before a ticket's
+ * creation for the ticket's deletion.
  */
 export interface ClusterView {
   readonly generation: number;
