@@ -55,7 +55,7 @@ const conclave = await connect({
 });
 
 // The namespace is not prepended to the service's own keys, so they need a prefix.
-const data = `${conclave.namespace}/app`;
+const data = `${conclave.namespace}/app:`;
 
 // One replica opens the account, once. All others, now and after later deploys, get the stored result.
 const { account } = await conclave.once('carrier-account', ({ signal }) =>
@@ -78,11 +78,11 @@ const dashboard = createUi(conclave);
 function ship(order) {
   /** @param {Hold} hold */
   const book = async (hold) => {
-    const booked = await read(`${data}/parcels/${order}`);
+    const booked = await read(`${data}parcels/${order}`);
     if (booked !== undefined) return booked;
     const { parcel } = await callCarrier('parcels', { id: order, account }, hold.signal);
     await notifications.enqueue({ type: 'shipped', order, parcel }, { id: `shipped/${order}` });
-    await hold.commit([put(`${data}/parcels/${order}`, parcel)]); // Fenced: etcd rejects it if the lock was lost.
+    await hold.commit([put(`${data}parcels/${order}`, parcel)]); // Fenced: etcd rejects it if the lock was lost.
     return parcel;
   };
   return conclave.mutex(`orders/${order}`).run(book, { timeoutMs: 10_000 });
@@ -105,12 +105,12 @@ async function notificationOf(order) {
  */
 async function trackDeliveries(leadership) {
   const { signal, stopping } = leadership;
-  let cursor = (await read(`${data}/delivery-cursor`)) ?? '0';
+  let cursor = (await read(`${data}delivery-cursor`)) ?? '0';
   while (!stopping.aborted) {
     const { orders, next } = await callCarrier('deliveries', { id: cursor, account }, signal);
     for (const order of orders)
       await notifications.enqueue({ type: 'delivered', order }, { id: `delivered/${order}` });
-    if (next !== cursor) await leadership.commit([put(`${data}/delivery-cursor`, next)]);
+    if (next !== cursor) await leadership.commit([put(`${data}delivery-cursor`, next)]);
     cursor = next;
     await sleep(1_000, undefined, { signal: stopping });
   }

@@ -11,7 +11,9 @@ import { atomically, connect, toText } from 'conclave';
 
 const target = process.env.CONCLAVE_ENDPOINTS ?? 'memory:visits';
 const clients = await Promise.all([1, 2, 3, 4].map(() => connect(target)));
-const [{ store }] = clients;
+const [{ store, namespace }] = clients;
+const naiveKey = `${namespace}/app:visits/naive`;
+const atomicKey = `${namespace}/app:visits/atomic`;
 const visitsEach = 25;
 
 /** @param {(client: import('conclave').Conclave) => Promise<unknown>} visit */
@@ -28,28 +30,26 @@ const read = async (key) => {
 };
 
 await onAllClients(async (client) => {
-  const [kv] = (await client.store.get('visits/naive')).kvs;
-  await client.store.put('visits/naive', String(Number(kv ? toText(kv.value) : 0) + 1));
+  const [kv] = (await client.store.get(naiveKey)).kvs;
+  await client.store.put(naiveKey, String(Number(kv ? toText(kv.value) : 0) + 1));
 });
-const naive = Number(await read('visits/naive'));
+const naive = Number(await read(naiveKey));
 console.log(`read, then write:  ${naive < 100 ? 'some updates were lost' : '100, by luck'}`);
 
 let runs = 0;
 await onAllClients((client) =>
   atomically(client.store, async (txn) => {
     runs++;
-    const visits = Number((await txn.getText('visits/atomic')) ?? 0);
-    txn.put('visits/atomic', String(visits + 1));
+    const visits = Number((await txn.getText(atomicKey)) ?? 0);
+    txn.put(atomicKey, String(visits + 1));
   }),
 );
-console.log(
-  `atomically:        ${await read('visits/atomic')}${runs > 100 ? ', after retrying conflicts' : ''}`,
-);
+console.log(`atomically:        ${await read(atomicKey)}${runs > 100 ? ', after retrying conflicts' : ''}`);
 
 await onAllClients((client) => client.counter('visits').add());
 console.log(`counter:           ${(await clients[0].counter('visits').get()).value}`);
 
-await store.remove('visits/naive');
-await store.remove('visits/atomic');
+await store.remove(naiveKey);
+await store.remove(atomicKey);
 await clients[0].counter('visits').set(0);
 await Promise.all(clients.map((client) => client.close()));

@@ -10,8 +10,9 @@ import { atomically, connect, prefix, toText } from 'conclave';
 
 const target = process.env.CONCLAVE_ENDPOINTS ?? 'memory:bank';
 const clients = await Promise.all([1, 2, 3].map(() => connect(target)));
-const [{ store }] = clients;
-const accounts = ['anna', 'ben', 'cleo', 'dora'].map((name) => `bank/${name}`);
+const [{ store, namespace }] = clients;
+const bank = `${namespace}/app:bank/`;
+const accounts = ['anna', 'ben', 'cleo', 'dora'].map((name) => bank + name);
 for (const account of accounts) await store.put(account, '100');
 
 async function transfer(client, from, to, amount) {
@@ -27,7 +28,7 @@ async function transfer(client, from, to, amount) {
 
 async function audit(client) {
   return atomically(client.store, async (txn) => {
-    const balances = (await txn.getAll(prefix('bank/'))).map(({ value }) => Number(toText(value)));
+    const balances = (await txn.getAll(prefix(bank))).map(({ value }) => Number(toText(value)));
     return { sum: balances.reduce((a, b) => a + b), isAnyNegative: balances.some((each) => each < 0) };
   });
 }
@@ -50,5 +51,5 @@ console.log(
   `audits:    ${audits.length}, ${isConsistent ? 'all with a total of 400 and no negative balance' : 'FAILED'}`,
 );
 
-await store.remove(prefix('bank/'));
+await store.remove(prefix(bank));
 await Promise.all(clients.map((client) => client.close()));

@@ -224,7 +224,7 @@ describe('a deploy lets a running request finish', () => {
 
     expect(await leader.ended).toEqual({ status: 0, stdout: 'stopping\n7: seven\n', stderr: '' });
     expect(feed.calls).toMatchObject([{ state: 'completed' }]);
-    expect(toText((await conclave.store.get('deploy/app/feed-seen')).kvs[0]!.value)).toBe('7');
+    expect(toText((await conclave.store.get('deploy/app:feed-seen')).kvs[0]!.value)).toBe('7');
   });
 
   it.concurrent('services: the instance deregisters, and still responds', async () => {
