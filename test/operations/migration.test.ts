@@ -61,26 +61,29 @@ it('ids sort as text, and only the recent record of a canceled job has its value
 
 // migration.md: silent-differences
 it.each([
-  [true, 10_000],
-  [false, 25_000],
-])('a handler that cannot stop releases its job at a shutdown: %s', async (releases, startsAtMs) => {
-  await using world = await World.open();
-  const [stopping, other] = [await world.client(), await world.client()];
-  await other.queue('q').enqueue(null);
-  void stopping.queue('q').work(async (job) => {
-    if (releases) job.signal.addEventListener('abort', () => void job.release());
-    await new Promise(() => {});
-  });
-  await world.advance(0);
-  const shutdown = stopping.shutdown();
+  ['when the handler releases it', true, 10_000],
+  ['otherwise only when the session expires', false, 25_000],
+])(
+  'after a shutdown, the job of a handler that cannot stop is redelivered %s',
+  async (_, releases, startsAtMs) => {
+    await using world = await World.open();
+    const [stopping, other] = [await world.client(), await world.client()];
+    await other.queue('q').enqueue(null);
+    void stopping.queue('q').work(async (job) => {
+      if (releases) job.signal.addEventListener('abort', () => void job.release());
+      await new Promise(() => {});
+    });
+    await world.advance(0);
+    const shutdown = stopping.shutdown();
 
-  const job = await world.run(other.queue('q').receive());
+    const job = await world.run(other.queue('q').receive());
 
-  expect(world.now()).toBe(startsAtMs);
-  await job.ack();
-  await world.run(shutdown);
-  await world.advance(15_000); // the session of the abandoned handler expires
-});
+    expect(world.now()).toBe(startsAtMs);
+    await job.ack();
+    await world.run(shutdown);
+    await world.advance(15_000); // the session of the abandoned handler expires
+  },
+);
 
 // migration.md: from-redis
 it('a lock needs no extension, tryAcquire never waits, and the signal reports a loss', async () => {
