@@ -1,10 +1,34 @@
 import { describe, expect, it } from 'vitest';
+import { createTicket } from '../../../src/core/wait-queue/create-ticket.js';
+import { noOlderTicket } from '../../../src/core/wait-queue/rules.js';
+import { ticketSpec, type TicketRequest } from '../../../src/core/wait-queue/ticket.js';
+import { WaitQueue } from '../../../src/core/wait-queue/wait-queue.js';
 import { put, WaitTimeoutError } from '../../../src/index.js';
+import { Queue } from '../../../src/queue/queue.js';
 import { type RequestTo, World } from '../../../src/testing/index.js';
 import { outcome, ticketsOf } from '../../lock/observe.js';
 import { isTicketCreation, opened } from '../../lock/wait-queues.js';
 
 describe('ticket creation', () => {
+  // The tickets of idle workers read nothing, so no read keeps them out of the same group commit.
+  it('gives each ticket its own revision, even if it does not read the wait queue #ticket-own-revision', async () => {
+    await using world = await World.open();
+    const { client } = Queue.contextOf((await world.client()).queue('q'));
+    const request: TicketRequest = {
+      waitQueues: [new WaitQueue({ prefix: 'tickets/', title: 'tickets' })],
+      title: 'tickets',
+      spec: ticketSpec(noOlderTicket),
+      session: await client.session(),
+      views: client.views,
+      reads: 'nothing',
+    };
+    const { signal } = new AbortController();
+
+    const tickets = await Promise.all([1, 2, 3].map(() => createTicket(request, { signal })));
+
+    expect(new Set(tickets.map(({ createRevision }) => createRevision)).size).toBe(3);
+  });
+
   // guarantees.md: lost-response
   it('is recovered if its response is lost, and the lock is held', async () => {
     await using world = await World.open();

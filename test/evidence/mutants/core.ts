@@ -804,6 +804,13 @@ export const coreMutants: readonly Mutant[] = [
     test: 'revived-not-adopted',
   },
   {
+    name: 'two tickets that read nothing share a create revision',
+    file: 'src/core/wait-queue/create-ticket.ts',
+    find: 'request.isUnordered ? [] : waitQueues',
+    replace: '[]',
+    test: 'ticket-own-revision',
+  },
+  {
     name: 'tryAcquire ignores changes made since its read',
     file: 'src/core/wait-queue/create-ticket.ts',
     find: 'if (isAdmittedImmediately(ticket)) return ticket;',
