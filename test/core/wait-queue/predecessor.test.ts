@@ -1,4 +1,4 @@
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import { put, remove, txn } from '../../../src/index.js';
 import { type RequestTo, World } from '../../../src/testing/index.js';
 import { mutexPrefix, opened, storedTickets, watched } from '../../lock/wait-queues.js';
@@ -73,6 +73,39 @@ describe('the removal of the preceding ticket', () => {
 
     expect(waiting.isResolved).toBe(true);
     await (await waiting.promise).release();
+  });
+
+  it('is checked with a backoff while reads are stale, even if the high-water mark misses that', async () => {
+    await using world = await World.open();
+    const { engine } = world;
+    // As in a `TranslatedWatchStream` from a server without Raft terms, events do not raise the mark.
+    const watchStream = engine.watchStream.bind(engine);
+    engine.watchStream = (listener) =>
+      watchStream({
+        ended: (error) => listener.ended(error),
+        message: (message) =>
+          listener.message(
+            message.events.length > 0 ? { ...message, header: { ...message.header, revision: 1n } } : message,
+          ),
+      });
+    const [holder, waiter] = [await opened(world), await opened(world)];
+    const hold = await holder.mutex('m').acquire();
+    const waiting = waiter.mutex('m').acquire();
+    await world.settle();
+    const check = world.calls(waiter).findLast(({ method }) => method === 'txn')?.request as RequestTo<'txn'>;
+    const stale = engine.execute('txn', check);
+    world.latency(waiter, { replyMs: 1 });
+
+    engine.execute('remove', remove(hold.key));
+    const execute = vi.spyOn(engine, 'execute').mockReturnValue(stale);
+    await world.advance(200);
+    const checks = execute.mock.calls.length;
+    execute.mockRestore();
+
+    await world.run((await world.run(waiting)).release());
+    await outcome(hold.release());
+    expect(checks).toBeGreaterThan(1);
+    expect(checks).toBeLessThan(20);
   });
 });
 
