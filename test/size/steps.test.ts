@@ -62,6 +62,9 @@ describe('the cost per participant in one process hardly grows with their number
       await holdTogether(times(limit, () => client.semaphore('s', { limit }).acquire()));
     },
 
+    'candidates of an election': (client, count) =>
+      Promise.all(times(count, async () => (await client.election('e').campaign('candidate')).resign())),
+
     'tasks that arrive at a latch and wait': async (client, count) => {
       const latch = client.latch('l', { count });
       const waiting: Promise<void>[] = [];

@@ -170,6 +170,23 @@ describe('in a long wait queue', () => {
 });
 
 describe('a waiter on standby', () => {
+  it('shares its watch and its checks for stalls with the other waiters of its session', async () => {
+    await using world = await World.open({ trace: false });
+    await addWaiters(world, 16, 1);
+    const client = await opened(world, 60_000);
+    const watchesBefore = world.watches(client).length;
+    for (let i = 0; i < 10; i++) void outcome(client.semaphore('s').acquire());
+    await world.advance(1_000);
+    const callsBefore = world.calls(client).length;
+
+    await world.advance(3_000);
+
+    expect({
+      watches: world.watches(client).length - watchesBefore,
+      requests: world.calls(client).length - callsBefore,
+    }).toEqual({ watches: 1, requests: 3 });
+  });
+
   it('is admitted by a higher limit, although the waiters just ahead have stalled', async () => {
     await using world = await World.open({ trace: false });
     const { waiters, semaphore } = await addWaiters(world, 16);
