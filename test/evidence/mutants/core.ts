@@ -565,7 +565,7 @@ export const coreMutants: readonly Mutant[] = [
     test: 'hold-5',
   },
   {
-    name: 'exactly once: a receipt slot is reused after an unknown outcome',
+    name: 'exactly once: a receipt key is reused after an unknown outcome',
     file: 'src/core/session/receipts.ts',
     find: "if (!isConclaveError(error, 'OUTCOME_UNKNOWN')) this",
     replace: 'this',

@@ -39,7 +39,7 @@ export const sharedStateMutants: readonly Mutant[] = [
     test: 'proposal-receipt',
   },
   {
-    name: 'counter: a withdrawal deletes the next proposal in its slot',
+    name: 'counter: a withdrawal deletes the next proposal under its key',
     file: 'src/shared-state/counter/proposal.ts',
     find: "[compare.value(this.#key, '=', this.#value)]",
     replace: '[]',
