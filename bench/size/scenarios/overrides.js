@@ -22,7 +22,8 @@ export async function run({ connect, phase, sleep, until }, size) {
     await until(() => started.handled === size + 3);
     return started;
   });
-  await sleep(1_000); // The first pass of maintenance may still be removing the floors of idle groups.
+  // Maintenance removes the floors of idle groups, and checks all groups 3 s after their last change (`GroupWatch`).
+  await sleep(5_000);
   await phase('change one', async () => {
     await queue.setLimits({ group: 'slow', ...limits });
     await until(() => worker.handled === size + 4);
