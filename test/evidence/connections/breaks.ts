@@ -56,7 +56,7 @@ export const breaks: EnduranceTest = {
     );
     for (const [what, most] of Object.entries(maxLeaked) as [keyof Footprint, number][]) {
       const all = footprints.map((each) => each[what]);
-      const left = slopeOf(all.slice(warmUp)) / broken;
+      const left = (what === 'bytes' ? slopeOf : medianGrowthOf)(all.slice(warmUp)) / broken;
       report.figure(`${what} left by each`, left.toFixed(3));
       // A short run is too noisy for the heap size, so it checks only the counts.
       if (isLong || what !== 'bytes')
@@ -167,6 +167,15 @@ function withoutBackoff(timers: Set<object>): Runtime {
 function heapBytes(): number {
   collectGarbage();
   return process.memoryUsage().heapUsed;
+}
+
+/**
+ * Returns the median growth per sample. A leak grows with every batch, whereas a client's first periodic resync, after
+ * 15 s, creates some objects only once.
+ */
+function medianGrowthOf(values: readonly number[]): number {
+  const steps = values.slice(1).map((value, i) => value - (values[i] ?? 0));
+  return steps.sort((a, b) => a - b)[Math.floor(steps.length / 2)] ?? 0;
 }
 
 /** Returns the slope of the least-squares line, which is the growth per sample. */
