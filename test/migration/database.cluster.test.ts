@@ -174,6 +174,21 @@ it('the next replica continues after a crash', async () => {
   expect(await log()).toEqual(['start 1-users', ...sequential(...versions.v1)]);
 });
 
+it('a shutdown abandons a migration that outlasts the drain, and its SQL continues', async () => {
+  await pause('1-users');
+  const stopped = start('v1', { 'shutdownOnSignals()': 'shutdownOnSignals({ drainTimeoutMs: 100 })' });
+  await untilBlocked(1);
+  start('v1');
+  await untilWaiting(1);
+
+  stopped.child.kill('SIGTERM');
+  expect(await stopped.ended).toMatchObject({ status: 0, stdout: '' });
+  await revokeSessions(conclave, stopped);
+  await untilBlocked(2);
+
+  expect(await log()).toEqual(['start 1-users', 'start 1-users']);
+});
+
 it('an etcd outage loses the lock while the SQL continues, but that replica starts no further migration', async () => {
   await pause('1-users');
   const reportLoss = { 'await umzug.up();': "signal.onabort = () => console.log('lost'); await umzug.up();" };
