@@ -64,6 +64,10 @@ const neverAborted = new AbortController().signal;
  */
 export class FaultyTransport implements Transport {
   readonly endpoints: readonly string[];
+  /** @internal */
+  readonly hasUser: boolean;
+  /** @internal */
+  readonly mayDuplicate: boolean;
   /** @hidden */
   readonly faults: CallFaults;
   /**
@@ -91,6 +95,8 @@ export class FaultyTransport implements Transport {
     this.#inner = inner;
     this.#options = options;
     this.endpoints = inner.endpoints;
+    this.hasUser = inner.hasUser ?? false;
+    this.mayDuplicate = inner.mayDuplicate ?? false;
     const { clock, catchUp, parent } = options;
     this.faults = parent?.faults ?? new CallFaults();
     this.sent = parent?.sent ?? [];

@@ -1,5 +1,6 @@
 import { boundMethod } from '../base/bound-method.js';
 import type { Probe } from '../base/probes.js';
+import type { Transport } from '../store/transport.js';
 import type { AccessControl } from './access-control.js';
 import type { WatchCatchUp } from './catch-up.js';
 import { FaultyTransport } from './faulty-transport.js';
@@ -18,6 +19,8 @@ export interface PeerOptions extends Omit<PeerRuntimeOptions, 'onProbe'> {
    * @default false
    */
   readonly hasThread?: boolean;
+  /** Wraps the cluster at the far end of the peer's network, as a proxy does. @internal */
+  readonly frontend?: ((cluster: Transport, peer: Peer) => Transport) | undefined;
   readonly revisions: RevisionHistory;
   readonly catchUp: WatchCatchUp;
   readonly onProbe: (peer: Peer, name: Probe) => void;
@@ -48,7 +51,7 @@ export class Peer {
   /** @hidden */
   constructor(
     access: AccessControl,
-    { name, namespace, revisions, catchUp, onProbe, onTraffic, hasThread, ...options }: PeerOptions,
+    { name, namespace, revisions, catchUp, onProbe, onTraffic, hasThread, frontend, ...options }: PeerOptions,
   ) {
     this.name = name;
     this.namespace = namespace;
@@ -61,7 +64,7 @@ export class Peer {
     const newRuntime = (): PeerRuntime =>
       new PeerRuntime({ ...options, onProbe: (probe) => onProbe(this, probe) });
     this.runtime = newRuntime();
-    this.transport = new FaultyTransport(access, {
+    this.transport = new FaultyTransport(frontend?.(access, this) ?? access, {
       clock: options.clock,
       revisions,
       catchUp,

@@ -22,7 +22,7 @@ import { findLeaks, type Leak, LeakError, longestLeaseMs } from './leaks.js';
 import { LockOrder } from './lock-order.js';
 import { RevisionHistory } from './revision-history.js';
 import { checkMs } from './path.js';
-import { Peer } from './peer.js';
+import { Peer, type PeerOptions } from './peer.js';
 import { PeerRuntime, wallStart } from './peer-runtime.js';
 import { Random } from './random.js';
 import { Trace } from './trace.js';
@@ -71,6 +71,8 @@ export interface WorldOptions {
    * @default false
    */
   readonly checkLockOrder?: boolean | undefined;
+  /** See `PeerOptions.frontend`. @internal */
+  readonly frontend?: PeerOptions['frontend'];
 }
 
 export interface PeerSettings {
@@ -151,6 +153,7 @@ export class World extends Faults implements AsyncDisposable {
   readonly #idBase: number;
   readonly #isFastForward: boolean;
   readonly #inner: Transport;
+  readonly #frontend: PeerOptions['frontend'];
   readonly #revisions: RevisionHistory;
   readonly #catchUp: WatchCatchUp;
   readonly #allowedPrefixes: string[] = [];
@@ -166,13 +169,15 @@ export class World extends Faults implements AsyncDisposable {
       fastForward = false,
       trace = !fastForward,
       checkLockOrder = false,
+      frontend,
     } = options;
     if (!Number.isSafeInteger(seed)) throw new RangeError(`seed must be an integer, got ${seed}`);
     if (!Number.isInteger(members) || members < 1)
       throw new RangeError(`members must be an integer of at least 1, got ${members}`);
     if (typeof fastForward !== 'boolean') throw new TypeError('fastForward must be true or false');
     if (typeof checkLockOrder !== 'boolean') throw new TypeError('checkLockOrder must be true or false');
-    const create = (): World => new World({ seed, members, trace, fastForward, drain, checkLockOrder });
+    const create = (): World =>
+      new World({ seed, members, trace, fastForward, drain, checkLockOrder, frontend });
     // Virtual time would race ahead while a schedule loads the parser. A schedule also reports a failure to load it.
     return loadCronParser().then(create, create);
   }
@@ -184,6 +189,7 @@ export class World extends Faults implements AsyncDisposable {
     trace,
     fastForward = false,
     checkLockOrder,
+    frontend,
   }: WorldOptions & { seed: number; members: number }) {
     const clock = new VirtualClock(drain);
     const random = new Random(seed);
@@ -204,6 +210,7 @@ export class World extends Faults implements AsyncDisposable {
     this.#random = random;
     this.#idBase = idBase;
     this.#isFastForward = fastForward;
+    this.#frontend = frontend;
     this.#revisions = revisions;
     this.#catchUp = catchUp;
     this.#lockOrder = checkLockOrder ? new LockOrder(engine) : undefined;
@@ -242,6 +249,7 @@ export class World extends Faults implements AsyncDisposable {
       namespace,
       index,
       clock: this.#clock,
+      frontend: this.#frontend,
       revisions: this.#revisions,
       catchUp: this.#catchUp,
       random: this.#random.split(index),

@@ -5,7 +5,7 @@ import { weakMemo } from '../../src/base/collections.js';
 import { sleep } from '../../src/base/runtime.js';
 import { type Conclave, prefix, type Queue } from '../../src/index.js';
 import { backgroundStore } from '../../src/store/traffic-classes.js';
-import { credits, guaranteedCredits } from '../../src/store/request/throttle.js';
+import { credits } from '../../src/store/request/throttle.js';
 import type { Store } from '../../src/store/store.js';
 import { World } from '../../src/testing/index.js';
 
@@ -151,7 +151,7 @@ describe('background requests', () => {
   it("do not wait for a response to the application's burst", async () => {
     const burst = reads(busy.store, 1_000);
 
-    expect(await timeOf(reads(backgroundStore(busy.store), guaranteedCredits))).toBe(100);
+    expect(await timeOf(reads(backgroundStore(busy.store), credits.guaranteed))).toBe(100);
     await world.run(burst);
   });
 
@@ -202,7 +202,7 @@ it('the maintenance of a thousand queues stays within the credits when all of th
     (now) => sentAt.filter((at) => at <= now && now < at + roundTripMs).length,
   );
   expect(Math.max(...inFlight)).toBeGreaterThanOrEqual(credits.initial);
-  expect(Math.max(...inFlight)).toBeLessThanOrEqual(credits.initial + guaranteedCredits);
+  expect(Math.max(...inFlight)).toBeLessThanOrEqual(credits.initial + credits.guaranteed);
   world.latency(busy, { requestMs: 0, replyMs: 0 });
   await world.advance(2_000);
   expect(

@@ -14,7 +14,9 @@ import type { WriteHealth } from './write-health.js';
  * of 100 ms allows only 2,560 requests per second. With a fixed 128, concurrent additions to 1,000 counters lose
  * about 15% of their throughput (etcd 3.6 on loopback, two cores).
  */
-export const credits: Readonly<Record<'min' | 'initial' | 'usual' | 'max', number>> = {
+export const credits: Readonly<Record<'guaranteed' | 'min' | 'initial' | 'usual' | 'max', number>> = {
+  /** Each kind of traffic may use this many even if the other has taken all of them. */
+  guaranteed: 16,
   min: 32,
   initial: 128,
   usual: 256,
@@ -22,8 +24,6 @@ export const credits: Readonly<Record<'min' | 'initial' | 'usual' | 'max', numbe
 };
 /** A read is retried after three times as long. */
 const slowResponseMs = 500;
-/** Each kind of traffic may use this many credits even if the other has taken all of them. */
-export const guaranteedCredits: number = credits.min / 2;
 
 /** Who needs a request: a call of the application, or work that other processes depend on. */
 export type Traffic = 'application' | 'background';
@@ -168,7 +168,7 @@ export class Throttle {
   }
 
   #hasCreditFor({ usedCredits }: Share): boolean {
-    return this.#usedCredits < this.#credits || usedCredits < guaranteedCredits;
+    return this.#usedCredits < this.#credits || usedCredits < credits.guaranteed;
   }
 
   /** Returns the waiting call that gets a credit now, if any. */

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { drawFor } from './plan.js';
+import { drawUnconfigured } from './plan.js';
 import { onVersions } from './released.js';
 import { run } from './run.js';
 import { workloadNamed } from './workloads.js';
@@ -16,7 +16,7 @@ it.each(bugs)('random plans find that in 5411ad2 %s', async (_, name, pattern) =
   const workload = workloadNamed(name);
   const released = onVersions(workload, ['5411ad2']);
   for (let seed = 1; seed <= 500; seed++) {
-    const plan = drawFor(workload, 'micro', seed);
+    const plan = drawUnconfigured(workload, 'micro', seed);
     const { violations } = await run(plan, released, { trace: false });
     if (!violations.some(({ rule, what }) => pattern.test(`${rule} ${what}`))) continue;
     expect((await run(plan, workload, { trace: false })).violations).toEqual([]);

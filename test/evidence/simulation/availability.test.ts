@@ -5,7 +5,7 @@ import { rate } from '../workload/rate.js';
 import { tryLock } from '../workload/try-lock.js';
 import type { Workload } from '../workload/workload.js';
 import type { Fault } from './faults.js';
-import { drawFor, type Plan } from './plan.js';
+import { drawUnconfigured, type Plan } from './plan.js';
 import { onVersions } from './released.js';
 import { run } from './run.js';
 
@@ -13,7 +13,9 @@ import { run } from './run.js';
 async function findsOnRelease(workload: Workload, edit = (plan: Plan): Plan => plan): Promise<boolean> {
   const released = onVersions(workload, ['eed2243']);
   for (let seed = 1; seed <= 300; seed++) {
-    const { violations } = await run(edit(drawFor(workload, 'micro', seed)), released, { trace: false });
+    const { violations } = await run(edit(drawUnconfigured(workload, 'micro', seed)), released, {
+      trace: false,
+    });
     if (violations.some(({ rule }) => rule === 'available')) return true;
   }
   return false;

@@ -45,6 +45,15 @@ export type Rejection = Timed &
     readonly isSilent: boolean;
   } & ({ readonly do: 'deny'; readonly prefix: string } | { readonly do: 'rotatePassword' });
 
+/** A fault of the proxy or of etcd's server, which can hit any request of any client. See `Frontend`. */
+export type FrontendFault = Timed &
+  WithDuration &
+  (
+    | { readonly do: 'resend'; readonly share: number; readonly upToMs: number }
+    | { readonly do: 'etcdErrors'; readonly share: number }
+    | { readonly do: 'reorder'; readonly upToMs: number }
+  );
+
 /** A fault, described as data. */
 export type Fault = Timed &
   (
@@ -91,10 +100,11 @@ export type Fault = Timed &
     | (WithDuration & { readonly do: 'noSpace' })
     | { readonly do: 'compact' | 'leaderChange' }
     | Rejection
+    | FrontendFault
   );
 
 /** The kinds of faults that apply to every workload. */
-export type Kind = Exclude<Fault, Rejection>['do'];
+export type Kind = Exclude<Fault, Rejection | FrontendFault>['do'];
 
 const kinds: readonly Kind[] = [
   'pause',

@@ -25,12 +25,14 @@ import { keepReplacing, runScript, runService } from '../workload/progress/progr
 import { HistoryWriter } from '../workload/history-writer.js';
 import { Dump } from './dump.js';
 import type { Fault } from './faults.js';
+import type { Frontend } from './frontend.js';
 import type { Plan } from './plan.js';
 import { ProcessRuntime, RuntimeWithoutResyncs } from './process-runtime.js';
 import { namespace, type Outcome, strictClock } from './run.js';
 import { type FaultContext, injectFault } from './inject-fault.js';
 
 export interface FleetOptions {
+  readonly frontend: Frontend;
   /** Whether services shut down gracefully and are replaced. */
   readonly hasDeploys: boolean;
   readonly hasLimits: boolean;
@@ -83,6 +85,7 @@ export class FleetRun {
     this.#roundTripMs = Math.ceil(this.#random.between(1, 8));
     this.#now = strictClock(world);
     this.#supervisor = world.peer({ name: 'etcd' });
+    options.frontend.onDisturbance = (peer) => this.#record(peer, { what: 'failed request', forMs: 0 });
   }
 
   async run(): Promise<Outcome> {
@@ -187,7 +190,7 @@ export class FleetRun {
       sessionTtlMs: this.#plan.ttlMs,
       holder: name,
       process: { host: name, pid: 1 },
-      mayBeRejected: this.#plan.faults.some((fault) => fault.do === 'deny'),
+      mayBeRejected: peer.transport.hasUser || this.#plan.faults.some((fault) => fault.do === 'deny'),
       ...(peer.thread && { keepAlive: 'thread', startThread: peer.thread.start.bind(peer.thread) }),
     });
     // No public signal marks the moment at which `shutdown` stops draining and starts to close.
@@ -228,6 +231,8 @@ export class FleetRun {
     if (fault.do === 'loseRequest' || fault.do === 'loseReply') return this.#lose(peer, fault);
     const context: FaultContext = {
       world: this.#world,
+      frontend: this.#options.frontend,
+      ttlMs: this.#plan.ttlMs,
       peerAt,
       replace: (slot, afterMs) => {
         this.#record(peerAt(slot), { what: 'crash', forMs: 0 });

@@ -3,10 +3,13 @@ import type { Method } from '../../../src/store/transport.js';
 import type { Peer, World } from '../../../src/testing/index.js';
 import type { Facts } from '../history/record.js';
 import type { Fault, Rejection, ProbeEffect } from './faults.js';
+import type { Frontend } from './frontend.js';
 
 /** The run into which faults are injected. */
 export interface FaultContext {
   readonly world: World;
+  readonly frontend: Frontend;
+  readonly ttlMs: number;
   /** Returns the client that currently occupies a slot. */
   readonly peerAt: (slot: number) => Peer;
   /** Replaces a crashed client with a new one after a delay. */
@@ -35,7 +38,7 @@ export function injectFault(fault: Fault, context: FaultContext): void {
       return stop(fault.do, peer, fault.forMs, context);
     case 'partition': {
       const { blocks, refuses, member } = fault;
-      const endpoint = member === undefined ? {} : { endpoint: world.endpoints[member] ?? '' };
+      const endpoint = member === undefined ? {} : { endpoint: endpointOf(world, member) };
       world.partition(peer, { blocks, refuses, ...endpoint });
       return later(fault.forMs, () => world.heal(peer, endpoint));
     }
@@ -77,16 +80,21 @@ export function injectFault(fault: Fault, context: FaultContext): void {
 
 function injectStoreFault(
   fault: Exclude<Fault, { readonly by: number }>,
-  { world, later }: FaultContext,
+  { world, frontend, later }: FaultContext,
 ): void {
   switch (fault.do) {
+    case 'resend':
+    case 'etcdErrors':
+    case 'reorder':
+      frontend.start(fault);
+      return later(fault.forMs, () => frontend.stop(fault));
     case 'silence': {
-      const endpoint = world.endpoints[fault.member] ?? '';
+      const endpoint = endpointOf(world, fault.member);
       world.silence(endpoint);
       return later(fault.forMs, () => world.wake(endpoint));
     }
     case 'lagMember': {
-      const endpoint = world.endpoints[fault.member] ?? '';
+      const endpoint = endpointOf(world, fault.member);
       world.lagMember(endpoint, fault.ms, { readsStale: fault.readsStale });
       return later(fault.forMs, () => world.lagMember(endpoint, 0));
     }
@@ -98,6 +106,10 @@ function injectStoreFault(
     case 'leaderChange':
       return world.leaderChange();
   }
+}
+
+function endpointOf({ endpoints }: World, member: number): string {
+  return endpoints[member % endpoints.length]!;
 }
 
 /** Writes a key first, because etcd rejects a second compaction at the same revision. */
@@ -114,7 +126,7 @@ function stop(how: 'pause' | 'suspend' | 'stall', peer: Peer, forMs: number, con
   // A process can be paused during a stall.
   const { activity } = how === 'stall' ? peer : (peer.thread?.runtime ?? peer);
   if (activity !== 'running') return;
-  const since = world.now() - longestTtlMs;
+  const since = world.now() - context.ttlMs;
   world[how](peer);
   if (how === 'stall') context.record('stall begins', { client: peer.name, forMs });
   later(forMs, () => {
@@ -123,7 +135,6 @@ function stop(how: 'pause' | 'suspend' | 'stall', peer: Peer, forMs: number, con
   });
 }
 
-const longestTtlMs = 3_000;
 /** The time at which each client's wall clock was last set back. */
 const resumesAt = new WeakMap<Peer, number>();
 

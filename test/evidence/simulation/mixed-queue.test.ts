@@ -4,7 +4,7 @@ import { limitedQueue } from '../workload/limited-queue.js';
 import { expectedRows, mixedQueue, recentEvents } from '../workload/mixed-queue.js';
 import { drawDefaults } from '../workload/mixed/limit.js';
 import { Batch } from './batch.js';
-import { drawFor } from './plan.js';
+import { drawUnconfigured } from './plan.js';
 import { mixedQueueOf } from './released.js';
 import { run } from './run.js';
 import { survey } from './survey.js';
@@ -28,7 +28,7 @@ describe('the mixed queue workload', () => {
   it("does not wait for the cleanup of the workers' own group rate", async () => {
     const seed = 1798821433;
     expect(drawDefaults(new Random(seed)).groupRate).toBeDefined();
-    const plan = drawFor({ ...limitedQueue, usesKeepRecent: false }, 'micro', seed);
+    const plan = drawUnconfigured({ ...limitedQueue, usesKeepRecent: false }, 'micro', seed);
     const { violations, ms } = await run({ ...plan, faults: [] }, limitedQueue);
     expect(violations).toEqual([]);
     expect(ms).toBeLessThan(150_000);

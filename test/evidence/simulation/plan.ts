@@ -1,4 +1,6 @@
 import { Random } from '../../../src/testing/random.js';
+import { currentLibrary } from '../workload/library.js';
+import { type Configuration, withConfiguration, withFleetConfiguration } from './configuration.js';
 import { drawFault, drawKinds, drawRejection, type Fault, type Kind } from './faults.js';
 import { probesOf } from './probes.js';
 import type { SimulatedWorkload } from './simulated-workload.js';
@@ -9,6 +11,8 @@ import type { SimulatedWorkload } from './simulated-workload.js';
 export interface Plan {
   readonly workload: string;
   readonly seed: number;
+  /** @default three members, and clients without any of its features */
+  readonly configuration?: Configuration;
   readonly ttlMs: number;
   /** The rate of each client's clocks. */
   readonly clockRates: readonly number[];
@@ -129,6 +133,15 @@ function drawQuiet(random: Random): number {
 
 /** Generates the plan for a workload and a seed. */
 export function drawFor(workload: SimulatedWorkload, size: Size['name'], seed: number): Plan {
+  const plan = drawUnconfigured(workload, size, seed);
+  const random = new Random(seed ^ hashOf(`${workload.name} ${size} configuration`));
+  if ('draw' in workload) return withFleetConfiguration(plan, random);
+  const hasRelease = workload.libraries?.some((library) => library !== currentLibrary);
+  return hasRelease ? plan : withConfiguration(plan, random);
+}
+
+/** Generates the same plan without a configuration, for releases that do not support all of them. */
+export function drawUnconfigured(workload: SimulatedWorkload, size: Size['name'], seed: number): Plan {
   if ('draw' in workload) return workload.draw(size, seed);
   const { name, clients = 2, maxStallMs, latencyMs, deniable, outlastsElections, hasOutages } = workload;
   // Each addition has its own random stream, so that it leaves the plans of other workloads unchanged.

@@ -98,7 +98,7 @@ function under(name: string, conditions: Conditions): FleetWorkload {
         faults: faults.sort((a, b) => a.at - b.at),
       };
     },
-    run: (world, plan) => {
+    run: (world, plan, frontend) => {
       const seed = plan.seed ^ hashOf(name);
       const random = new Random(seed);
       const hasDeploys = random.next() < deploys;
@@ -106,7 +106,7 @@ function under(name: string, conditions: Conditions): FleetWorkload {
       return new FleetRun(
         world,
         { ...plan, seed },
-        { hasDeploys, hasResyncs, hasPoisonJobs, hasLimits, hasThreads, hasContention, maxJobMs },
+        { frontend, hasDeploys, hasResyncs, hasPoisonJobs, hasLimits, hasThreads, hasContention, maxJobMs },
       ).run();
     },
   };

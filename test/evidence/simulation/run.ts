@@ -1,6 +1,7 @@
 import { setMaxListeners } from 'node:events';
 import { setInvariantCheck } from '../../../src/base/invariant.js';
 import type { Timer } from '../../../src/base/runtime.js';
+import { credits } from '../../../src/store/request/throttle.js';
 import { World, type WorldOptions } from '../../../src/testing/index.js';
 import { Random } from '../../../src/testing/random.js';
 import type { Change, Entry, Facts, Violation } from '../history/record.js';
@@ -9,6 +10,7 @@ import { currentLibrary } from '../workload/library.js';
 import { forbiddenPath, nemesis, type Workload } from '../workload/workload.js';
 import { SimulatedClient } from './client.js';
 import { Dump } from './dump.js';
+import { Frontend } from './frontend.js';
 import type { Plan } from './plan.js';
 import type { SimulatedWorkload } from './simulated-workload.js';
 import { abandonedTickets, sweptTickets } from './abandoned-tickets.js';
@@ -36,6 +38,7 @@ export interface RunOptions {
 }
 
 export const namespace = 'conclave';
+const usualCredits = { ...credits };
 /** The gap between two entries recorded at the same virtual time. A power of two keeps sums exact. */
 const shortestMs = 2 ** -20;
 /** The time step. Faults are cleared at most this late. */
@@ -59,7 +62,18 @@ export async function run(
   options: RunOptions = {},
 ): Promise<Outcome> {
   const { drain, onWorld, trace = true } = options;
-  const world = await World.open({ seed: plan.seed, trace, ...(drain && { drain }) });
+  const { seed, configuration = {} } = plan;
+  const frontend = new Frontend(configuration, new Random(seed).split(4), () => world.now());
+  const world: World = await World.open({
+    seed,
+    members: configuration.hasOneMember ? 1 : 3,
+    frontend: (cluster, peer) => frontend.wrap(cluster, peer),
+    trace,
+    drain,
+  });
+  if (configuration.maxTxnOps !== undefined) world.engine.maxTxnOps = configuration.maxTxnOps;
+  if (configuration.isBehindEnvoy) world.allowKeys(`${namespace}/did/`); // these receipts outlive `close`
+  if (configuration.credits !== undefined) limitCredits(configuration.credits);
   onWorld?.(world);
   const violated = new Map<string, Violation>();
   const previous = setInvariantCheck((holds, statement) => {
@@ -71,13 +85,19 @@ export async function run(
   });
   try {
     const outcome = await ('run' in workload
-      ? workload.run(world, plan)
-      : new Run(world, plan, workload).run());
+      ? workload.run(world, plan, frontend)
+      : new Run(world, plan, workload, frontend).run());
     // These come last, so that a failure is named after its effect on callers.
     return { ...outcome, violations: [...outcome.violations, ...violated.values()] };
   } finally {
     setInvariantCheck(previous);
+    Object.assign(credits, usualCredits);
   }
+}
+
+/** Overwrites the library's constants, so that it needs no option for this. Runs therefore must not overlap. */
+function limitCredits(count: number): void {
+  Object.assign(credits, { guaranteed: 1, min: count, initial: count, usual: count, max: count });
 }
 
 /** Returns a clock that reads the virtual time, but never the same time twice, so entries keep their order. */
@@ -112,7 +132,7 @@ class Run {
   /** The scheduled actions, unsorted. */
   #scheduled: { readonly at: number; readonly act: () => void }[] = [];
 
-  constructor(world: World, plan: Plan, workload: Workload) {
+  constructor(world: World, plan: Plan, workload: Workload, frontend: Frontend) {
     setMaxListeners(0, this.#stopping.signal);
     this.#world = world;
     this.#moment = strictClock(world);
@@ -128,6 +148,8 @@ class Run {
     );
     this.#context = {
       world,
+      frontend,
+      ttlMs: plan.ttlMs,
       peerAt: (slot) => this.#slot(slot).peer,
       replace: (slot, afterMs) => this.#later(afterMs, () => this.#startClient(slot)),
       onEarlyRevoke: (peer) => this.#all.find((client) => client.peer === peer)?.onEarlyRevoke(),

@@ -2,7 +2,8 @@ import type { Plan } from './plan.js';
 
 /**
  * Reduces a failing plan to a minimal list of faults, from which no fault can be removed (ddmin; Zeller and
- * Hildebrandt, "Simplifying and isolating failure-inducing input", 2002).
+ * Hildebrandt, "Simplifying and isolating failure-inducing input", 2002). It then drops the features of the
+ * configuration that the failure does not need.
  *
  * @param fails runs a plan, and returns whether it fails
  */
@@ -18,7 +19,19 @@ export async function shrink(plan: Plan, fails: (plan: Plan) => Promise<boolean>
     } else if (size === 1) break;
     else parts = Math.min(faults.length, 2 * parts);
   }
-  return { ...plan, faults };
+  return withFewestFeatures({ ...plan, faults }, fails);
+}
+
+async function withFewestFeatures(plan: Plan, fails: (plan: Plan) => Promise<boolean>): Promise<Plan> {
+  let small = plan;
+  for (const feature of Object.keys(plan.configuration ?? {})) {
+    // A resend breaks a client that does not expect it.
+    if (feature === 'isBehindEnvoy' && plan.faults.some((fault) => fault.do === 'resend')) continue;
+    const others = Object.entries(small.configuration ?? {}).filter(([name]) => name !== feature);
+    const smaller = { ...small, configuration: Object.fromEntries(others) };
+    if (await fails(smaller)) small = smaller;
+  }
+  return small;
 }
 
 /** Splits the list into chunks of `size` elements, and yields the list without each chunk in turn. */

@@ -26,8 +26,13 @@ export function checkLeftovers({
   leases = [],
   mayStay = isPersistentKey,
 }: Leftovers): Violation[] {
+  const sessions = new Set(
+    lifetimes.filter(({ key }) => key.startsWith(`${namespace}/session/`)).map(({ lease }) => lease),
+  );
   const left = lifetimes.filter(({ key, deleteRevision, lease }) => {
     if (deleteRevision < Infinity || !key.startsWith(`${namespace}/`)) return false;
+    // Behind Envoy, a receipt that belongs to no session stays until its own lease expires.
+    if (key.startsWith(`${namespace}/did/`)) return !isLease(lease) || sessions.has(lease);
     return isLease(lease) ? !retained.test(key) : !mayStay(key);
   });
   return [

@@ -1,0 +1,170 @@
+import { memberProbe } from '../../../src/store/model/operations.js';
+import {
+  type Method,
+  type Transport,
+  TransportError,
+  type WatchMessage,
+} from '../../../src/store/transport.js';
+import type { Peer } from '../../../src/testing/index.js';
+import type { Random } from '../../../src/testing/random.js';
+import type { Configuration } from './configuration.js';
+import type { FrontendFault } from './faults.js';
+
+/** The interval of etcd's loop that serves watches from a past revision. */
+const syncLoopMs = 100;
+/** These get no errors. A member serves the first two alone, and the World uses the third to renew as a stale leader. */
+const sparedMethods: ReadonlySet<Method> = new Set(['status', 'leaseList', 'leaseTimeToLive']);
+
+/**
+ * What lies between the network and the in-memory engine in a real deployment: a proxy, and the parts of etcd that
+ * queue, reorder and reject requests.
+ */
+export class Frontend {
+  /** Called when a client gets an injected error, or a write of that client is resent. */
+  onDisturbance: (peer: Peer) => void = () => {};
+  readonly #configuration: Configuration;
+  readonly #random: Random;
+  readonly #now: () => number;
+  readonly #active = new Map<FrontendFault['do'], FrontendFault>();
+
+  constructor(configuration: Configuration, random: Random, now: () => number) {
+    this.#configuration = configuration;
+    this.#random = random;
+    this.#now = now;
+  }
+
+  start(fault: FrontendFault): void {
+    this.#active.set(fault.do, fault);
+  }
+
+  stop(fault: FrontendFault): void {
+    this.#active.delete(fault.do);
+  }
+
+  /** Returns the cluster as this peer sees it. */
+  wrap(inner: Transport, peer: Peer): Transport {
+    const { hasLogin = false, isBehindEnvoy = false, hasLateWatches } = this.#configuration;
+    return {
+      endpoints: inner.endpoints,
+      hasUser: hasLogin,
+      mayDuplicate: isBehindEnvoy,
+      unary: (endpoint, method, request, options) => {
+        const execute = () => inner.unary(endpoint, method, request, options);
+        // An added promise would change the order of events in plans without these faults.
+        if (this.#active.size === 0) return execute();
+        const serve = () =>
+          this.#reorder(peer, async () => {
+            const response = await execute();
+            // The peer owns the lease even if it never gets this response.
+            if (method === 'leaseGrant' && 'id' in response) peer.transport.leases.add(response.id);
+            return response;
+          });
+        if (request === memberProbe || sparedMethods.has(method)) return serve();
+        return this.#resend(peer, () => this.#failOr(peer, serve));
+      },
+      watchStream: hasLateWatches ? this.#withLateWatches(inner, peer) : inner.watchStream.bind(inner),
+      keepAliveStream: (...args) => inner.keepAliveStream(...args),
+      reset: (endpoint) => inner.reset(endpoint),
+      close: () => inner.close(),
+    };
+  }
+
+  /** The proxy discards the first result, and other requests may be applied before the second. */
+  async #resend<T>(peer: Peer, send: () => Promise<T>): Promise<T> {
+    const fault = this.#strike('resend', peer);
+    if (fault) {
+      await send().catch(() => {});
+      await this.#delay(peer, fault.upToMs);
+    }
+    return send();
+  }
+
+  /** After the first two errors, a write has no effect. After the others, it may be applied, even later. */
+  async #failOr<T>(peer: Peer, serve: () => Promise<T>): Promise<T> {
+    if (!this.#strike('etcdErrors', peer)) return serve();
+    const roll = this.#random.next();
+    if (roll < 0.25) throw new TransportError('unavailable', 'etcdserver: no leader');
+    if (roll < 0.5) throw new TransportError('unknown', 'etcdserver: too many requests');
+    const effect = this.#random.next();
+    if (effect < 0.4) await serve().catch(() => {});
+    else if (effect < 0.6)
+      this.#delay(peer, 200)
+        .then(serve)
+        .catch(() => {});
+    const reason = roll < 0.75 ? 'leader changed' : 'request timed out';
+    throw new TransportError('unavailable', `etcdserver: ${reason}`);
+  }
+
+  /** etcd serves the concurrent requests of a connection in any order, and responses race with watch events. */
+  async #reorder<T>(peer: Peer, execute: () => Promise<T>): Promise<T> {
+    const fault = this.#active.get('reorder');
+    if (fault?.do !== 'reorder') return execute();
+    peer.isDisturbed = true;
+    if (this.#random.next() < 0.4) await this.#delay(peer, fault.upToMs);
+    return execute().finally(() => (this.#random.next() < 0.4 ? this.#delay(peer, fault.upToMs) : undefined));
+  }
+
+  /** Returns the fault of this kind if it is active and hits the current request. */
+  #strike<K extends 'resend' | 'etcdErrors'>(
+    kind: K,
+    peer: Peer,
+  ): Extract<FrontendFault, { do: K }> | undefined {
+    const fault = this.#active.get(kind);
+    if (!fault || !('share' in fault) || this.#random.next() >= fault.share) return undefined;
+    peer.isDisturbed = true;
+    this.onDisturbance(peer);
+    return fault as Extract<FrontendFault, { do: K }>;
+  }
+
+  #delay(peer: Peer, upToMs: number): Promise<void> {
+    return new Promise((resolve) => later(peer, this.#random.between(0, upToMs), resolve));
+  }
+
+  /** The other watches of the stream continue while one is behind, but the stream reports no progress. */
+  #withLateWatches(inner: Transport, peer: Peer): Transport['watchStream'] {
+    return (endpoint, listener) => {
+      const starts = new Map<bigint, bigint>();
+      const behind = new Map<bigint, WatchMessage[]>();
+      const catchUp = (watchId: bigint): void => {
+        const messages = behind.get(watchId) ?? [];
+        behind.delete(watchId);
+        for (const message of messages) listener.message(message);
+      };
+      const stream = inner.watchStream(endpoint, {
+        message: (message) => {
+          const { watchId, created, canceled, compactRevision, header } = message;
+          if (watchId === -1n && !created && behind.size > 0) return;
+          if (canceled && compactRevision === 0n) behind.delete(watchId);
+          const held = behind.get(watchId);
+          if (held) return void held.push(message);
+          const start = starts.get(watchId) ?? 0n;
+          starts.delete(watchId);
+          if (created && start > 0n && start <= header.revision) {
+            behind.set(watchId, []);
+            later(peer, syncLoopMs - (this.#now() % syncLoopMs), () => catchUp(watchId));
+          }
+          listener.message(message);
+        },
+        ended: (error) => {
+          behind.clear();
+          listener.ended(error);
+        },
+      });
+      return {
+        send: (command) => {
+          if (command.kind === 'create') starts.set(command.watchId, command.startRevision);
+          stream.send(command);
+        },
+        close: () => {
+          behind.clear();
+          stream.close();
+        },
+      };
+    };
+  }
+}
+
+/** Runs a callback on the server, even if the peer stops. The World counts it as a request in flight. */
+function later(peer: Peer, ms: number, callback: () => void): void {
+  peer.transport.routes[0]!.later(ms, callback);
+}
