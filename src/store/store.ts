@@ -295,7 +295,8 @@ export class Store {
 
   /**
    * Runs `then` if all comparisons succeed, and `else` otherwise. The transaction is atomic and uses a single
-   * revision. Each result is typed according to its operation.
+   * revision. Each result is typed according to its operation. If it has only comparisons, one member evaluates
+   * them on its local state, which can be stale. Add a `get` to make it linearizable.
    *
    * @example
    * const { succeeded } = await conclave.store.txn({

@@ -5,7 +5,7 @@ import type { Conclave } from '../../src/client/conclave.js';
 import { connect } from '../../src/client/connect.js';
 import type { Election } from '../../src/election/election.js';
 import type { Leadership } from '../../src/election/leadership.js';
-import { put } from '../../src/store/model/operations.js';
+import { get, put } from '../../src/store/model/operations.js';
 import { Recorder } from '../evidence/chaos/recorder.js';
 import { lifetimesOf } from '../evidence/history/lifetimes.js';
 import { outcome } from '../lock/fixture.js';
@@ -61,7 +61,8 @@ async function expectTakeover(
   next: Leadership,
   reason: 'its lease expired' | 'it was deleted',
 ): Promise<void> {
-  const { header, succeeded } = await conclave.store.txn({ if: next.guard() });
+  // Without a read, etcd evaluates the guard on a member's local state, which can lag.
+  const { header, succeeded } = await conclave.store.txn({ if: next.guard(), then: [get(key)] });
   expect(succeeded).toBe(true);
   expect(next.fencingToken).toBeGreaterThan(BigInt(fencingToken));
   await recorder.catchUp();
