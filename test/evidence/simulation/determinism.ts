@@ -2,7 +2,7 @@ import { MessageChannel } from 'node:worker_threads';
 import type { Drain } from '../../../src/testing/index.js';
 import type { Workload } from '../workload/workload.js';
 import { type Check, check } from './check.js';
-import { draw, micro } from './plan.js';
+import { drawFor } from './plan.js';
 import { run } from './run.js';
 
 /**
@@ -33,7 +33,7 @@ export async function checkDeterminism(workloads: readonly Workload[], seeds: nu
   for (let seed = 1; seed <= seeds; seed++) {
     const workload = workloads[seed % workloads.length];
     if (workload === undefined) continue;
-    const plan = draw({ workload: workload.name, clients: workload.clients ?? 2, seed, size: micro });
+    const plan = drawFor(workload, 'micro', seed);
     const first = await run(plan, workload);
     const second = await run(plan, workload);
     const third = await run(plan, workload, { drain: other.drain });
