@@ -1,4 +1,4 @@
-// node scripts/evidence.js simulation|chaos|mutants [arguments]: runs a program of `test/evidence`.
+// node scripts/evidence.js simulation|search|chaos|mutants [arguments]: runs a program of `test/evidence`.
 //
 // Node 20 cannot run TypeScript, so the test code is first transpiled to `.evidence`, where `src` links to `.modules`.
 import { buildSync } from 'esbuild';

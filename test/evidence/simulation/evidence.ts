@@ -1,5 +1,6 @@
 import { execFileSync } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { type Check, countsOf } from './check.js';
 
 const page = 'docs/internals/evidence.md';
@@ -15,7 +16,12 @@ export interface Run {
 }
 
 export function recordRun(root: string, run: Run): void {
-  writeFileSync(root + page, withRun(readFileSync(root + page, 'utf8'), run));
+  updatePage(root, (text) => withRun(text, run));
+}
+
+export function updatePage(root: string, update: (text: string) => string): void {
+  const path = join(root, page);
+  writeFileSync(path, update(readFileSync(path, 'utf8')));
 }
 
 /** Replaces the last three cells of the part's row: result, commit and command. */

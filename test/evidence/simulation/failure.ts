@@ -1,6 +1,7 @@
 import type { Fault } from './faults.js';
 import type { Plan, Size } from './plan.js';
 import type { Outcome } from './run.js';
+import { replayCommand } from './trial.js';
 
 /** A failing seed, with the information needed to reproduce it. */
 export interface Failure {
@@ -20,7 +21,7 @@ const linesShown = 60;
 export function describeFailure(plan: Plan, size: Size['name'], outcome: Outcome): string {
   const { workload, seed, faults, ...rest } = plan;
   return [
-    `${workload}, ${size}, seed ${seed}; to repeat: npm run simulate -- --workload ${workload} --size ${size} --seed ${seed}`,
+    `${workload}, ${size}, seed ${seed}; to repeat: ${replayCommand({ workload, size, seed })}`,
     ...outcome.violations.slice(0, 5).map(({ rule, what }) => `  ${rule}: ${what}`),
     `  plan ${JSON.stringify(rest)}, the fewest faults that show it:`,
     ...faults.map((fault) => `    ${describeFault(fault)}`),

@@ -5,7 +5,8 @@
  * - `--short` runs only the corpus and a fixed number of seeds of every workload. It needs no etcd.
  * - `--only PART` runs some parts; `--long --scenario 18` and `--connection idle` select within a part.
  * - `--write`, which `--long` implies, records each part that ran in full in docs/internals/evidence.md.
- * - `--workload`, `--size` and `--seed` replay one seed. `--workload`, `--seconds` and `--first-seed` explore more seeds.
+ * - `--workload`, `--size` and `--seed` replay one seed. `--workload`, `--seconds` and `--first-seed` run more seeds, and
+ *   check that they reach the workload's rare states. To look for bugs, use `npm run search`.
  * - `--version eed2243` runs `--workload` (by default `mixed-queue`) on a release, from `--first-seed` to `--last-seed`,
  *   and lists each kind of violation. With `--version current` as well, old and new clients run together.
  *
@@ -19,6 +20,7 @@ import { argumentsOf, numberOf, oneOf, orUsage } from '../../project/arguments.j
 import { Batch } from './batch.js';
 import { type Check, check, output, summaryOf, writeReport } from './check.js';
 import { cleanCommit, recordRun } from './evidence.js';
+import { forbidNondeterminism } from './guard.js';
 import { partsOf, type Part, shortPartsOf } from './parts.js';
 import { survey } from './survey.js';
 import { simulatedWorkloadNamed, simulatedWorkloads, workloadNamed } from './workloads.js';
@@ -90,6 +92,7 @@ function wanted(
 }
 
 async function runOne(seed: number): Promise<void> {
+  forbidNondeterminism(); // as in the process in which the seed failed
   for (const workload of chosen) {
     const batch = new Batch(workload);
     await batch.runSeed(seed, size);
