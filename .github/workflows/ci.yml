@@ -48,8 +48,8 @@ jobs:
       - uses: actions/setup-node@v5
         with:
           node-version: 20.19
-      - uses: mamba-org/setup-micromamba@v2 # installs the other Node versions
-        if: matrix.part == 'runtimes' || matrix.part == 'windows'
+      - uses: mamba-org/setup-micromamba@v2 # installs the other Node versions, and actionlint
+        if: matrix.part == 'runtimes' || matrix.part == 'windows' || matrix.part == 'deploy'
       # Runs as root, because parts install programs and partition networks.
       - run: sudo env "PATH=$PATH" CI=true sh -c 'npm ci && npm run verify -- ${{ matrix.part }}'
 
