@@ -60,7 +60,7 @@ export class Frontend {
             return response;
           });
         if (request === memberProbe || sparedMethods.has(method)) return serve();
-        return this.#resend(peer, () => this.#failOr(peer, serve));
+        return this.#proxy(peer, serve);
       },
       watchStream: hasLateWatches ? this.#withLateWatches(inner, peer) : inner.watchStream.bind(inner),
       keepAliveStream: (...args) => inner.keepAliveStream(...args),
@@ -69,28 +69,28 @@ export class Frontend {
     };
   }
 
-  /** The proxy discards the first result, and other requests may be applied before the second. */
-  async #resend<T>(peer: Peer, send: () => Promise<T>): Promise<T> {
+  /**
+   * A proxy that resends discards the first result, and other requests may be applied before the second. The first
+   * request never arrives last, because failures.md excludes that case from the guarantees.
+   */
+  async #proxy<T>(peer: Peer, serve: () => Promise<T>): Promise<T> {
     const fault = this.#strike('resend', peer);
     if (fault) {
-      await send().catch(() => {});
+      await serve().catch(() => {});
       await this.#delay(peer, fault.upToMs);
     }
-    return send();
+    return this.#strike('etcdErrors', peer) ? this.#fail(peer, serve) : serve();
   }
 
   /** After the first two errors, a write has no effect. After the others, it may be applied, even later. */
-  async #failOr<T>(peer: Peer, serve: () => Promise<T>): Promise<T> {
-    if (!this.#strike('etcdErrors', peer)) return serve();
+  async #fail(peer: Peer, serve: () => Promise<unknown>): Promise<never> {
     const roll = this.#random.next();
     if (roll < 0.25) throw new TransportError('unavailable', 'etcdserver: no leader');
     if (roll < 0.5) throw new TransportError('unknown', 'etcdserver: too many requests');
+    const apply = (): Promise<unknown> => serve().catch(() => {});
     const effect = this.#random.next();
-    if (effect < 0.4) await serve().catch(() => {});
-    else if (effect < 0.6)
-      this.#delay(peer, 200)
-        .then(serve)
-        .catch(() => {});
+    if (effect < 0.4) await apply();
+    else if (effect < 0.6) void this.#delay(peer, 200).then(apply);
     const reason = roll < 0.75 ? 'leader changed' : 'request timed out';
     throw new TransportError('unavailable', `etcdserver: ${reason}`);
   }
