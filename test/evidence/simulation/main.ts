@@ -123,7 +123,8 @@ async function runAll(only: readonly string[] | undefined): Promise<void> {
     isLong: long,
     seconds: seconds ?? (long ? 1_500 : 60),
     atLeast: seconds === undefined ? (long ? 1_000 : 400) : 1,
-    maxSeconds: seconds === undefined ? (long ? 6_000 : 1_200) : 3 * seconds + 10,
+    // In `.ci/run`, the short run gets only the CPU time that the tests leave.
+    maxSeconds: seconds === undefined ? (long || short ? 6_000 : 1_200) : 3 * seconds + 10,
     scenarios,
     connection: values.connection,
     firstSeed: seedsFrom,
