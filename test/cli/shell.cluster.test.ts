@@ -106,8 +106,8 @@ it.each([
 });
 
 it('conclave inspect shows how long a lock has been held and how long its waiters have waited', async () => {
-  // `heldSince` is recorded at the first renewal after 5 s, and a session is renewed every third of its TTL.
-  await using conclave = await connect({ endpoints: server.address, sessionTtlMs: 18_000 });
+  // `heldSince` is recorded when the session reads its tickets: once per TTL, but at most every 10 s.
+  await using conclave = await connect({ endpoints: server.address, sessionTtlMs: 10_000 });
   const report = conclave.mutex('report');
   await report.run(async () => {
     await using waiter = new ConclaveProgram(['lock', 'report'], { CONCLAVE_ENDPOINTS: server.address });

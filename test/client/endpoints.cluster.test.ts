@@ -1,4 +1,5 @@
 import { randomUUID } from 'node:crypto';
+import { setTimeout as delay } from 'node:timers/promises';
 import { afterAll, beforeAll, beforeEach, describe, expect, it, vi } from 'vitest';
 
 import { connect } from '../../src/client/connect.js';
@@ -159,7 +160,10 @@ describe('a store watch', () => {
       let isWriting = true;
       const writing = (async () => {
         let unknown = 0;
-        while (isWriting) await writer.store.put(key, 'more').catch(() => unknown++);
+        while (isWriting) {
+          await writer.store.put(key, 'more').catch(() => unknown++);
+          await delay(5); // long-watch.cluster.test.ts covers writers that saturate etcd
+        }
         return unknown;
       })();
 

@@ -105,7 +105,7 @@ it('a lock needs no extension, tryAcquire never waits, and the signal reports a 
 });
 
 it("the guide's daily cool-down runs every day, although etcd elects a leader every 20 hours", async () => {
-  await using world = await World.open({ trace: false });
+  await using world = await World.open({ fastForward: true });
   const runs: number[] = [];
   for (let hour = 0; hour < 14 * 24; hour += 4) {
     if (hour % 20 === 0) world.leaderChange();

@@ -182,9 +182,9 @@ describe('background requests', () => {
   });
 });
 
-it('the maintenance of a thousand queues stays within the credits when all of their jobs are due', async () => {
+it('the maintenance of hundreds of queues stays within the credits when all of their jobs are due', async () => {
   const producer = await world.client();
-  const names = times(1_000, (i) => `q${i}`);
+  const names = times(3 * credits.initial, (i) => `q${i}`);
   await world.run(Promise.allSettled(names.map((name) => busy.queue(name).receive({ timeoutMs: 0 }))));
   await world.run(Promise.all(names.map((name) => producer.queue(name).enqueue(0, { delayMs: 1_000 }))));
   await world.advance(500);

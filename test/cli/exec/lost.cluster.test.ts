@@ -66,8 +66,8 @@ it('kills the command immediately when its lease is revoked, because another pro
 
 // guarantees.md: force-release
 it('kills the command as soon as it detects that its ticket was deleted', async () => {
-  // The holder reads its ticket at each renewal, which happens every third of the TTL.
-  await using held = await holdUnder(ignoreSignal, '15s');
+  // The holder reads its ticket once per TTL, but at most every 10 s.
+  await using held = await holdUnder(ignoreSignal, '10s');
   const { program, key } = held;
   await cluster.etcdctl('del', key);
   const { status, stdout, stderr } = await program.ended;

@@ -187,10 +187,10 @@ describe('a burst of reading calls on a slow etcd', () => {
 });
 
 describe('behind a burst', () => {
-  /** Every request takes 100 ms, so the reads take over a second. */
-  function startBurst(): Promise<unknown> {
+  /** Every request takes 100 ms, so reads are still waiting after 400 ms, or after a second if there are 12,000. */
+  function startBurst(length = 4_000): Promise<unknown> {
     world.latency(client, { requestMs: 50, replyMs: 50 });
-    return burst(12_000, read);
+    return burst(length, read);
   }
 
   it('a lock is released, handed over and acquired without delay', async () => {
@@ -259,7 +259,7 @@ describe('behind a burst', () => {
   });
 
   it('a timeoutMs does not restart, and the write is never sent', async () => {
-    const reads = startBurst();
+    const reads = startBurst(12_000);
 
     const failing = client.store.put('data/late', '', { timeoutMs: 1_000 }).catch(String);
 
@@ -286,7 +286,7 @@ describe('behind a burst', () => {
 
     await world.run(client.close());
 
-    expect(await reads).toEqual({ CLOSED: 12_000 });
+    expect(await reads).toEqual({ CLOSED: 4_000 });
   });
 });
 

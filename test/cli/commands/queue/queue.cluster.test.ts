@@ -238,8 +238,8 @@ describe('conclave queue work', () => {
   it('kills the command of a lost job and keeps working', async () => {
     await queue.enqueue('x', { id: 'one', backoff: { minMs: 1 } });
     const script = '[ $CONCLAVE_JOB_ATTEMPT = 1 ] || exit 0; echo began; exec sleep 1000';
-    // The worker reads its claim at each renewal, which happens every third of the TTL.
-    await using worker = work('--ttl', '15s', '--', 'sh', '-c', script);
+    // The worker reads its claim once per TTL, but at most every 10 s.
+    await using worker = work('--ttl', '10s', '--', 'sh', '-c', script);
     await worker.printed('began');
     const [claim = ''] = await cli.keys(`conclave/queue/${cli.name}/active/one/`);
     await cli.cluster.etcdctl('del', claim);
