@@ -73,7 +73,7 @@ const scaled = [
   'test/size/*.test.ts',
   'test/shared-state/membership/scale.test.ts',
   'test/project/released/{election,flow-control,pinned-floors}.test.ts',
-  ...clusterTests('transport/memory/differential', 'project/released/{dev-data,entry-points,rolling-deploy}'),
+  ...clusterTests('transport/memory/differential', 'project/released/{entry-points,rolling-deploy}'),
 ];
 
 const smoke = 'test/**/*.smoke.cluster.test.ts';

@@ -7,14 +7,11 @@ import { createInterface } from 'node:readline';
 import { expect, it, onTestFinished } from 'vitest';
 import { type Conclave, prefix, toText } from '../../../src/index.js';
 import { eventually } from '../../support/eventually.js';
-import { isFullSize } from '../../support/full-size.js';
-import { current, type Package, releasesSince, sampleOfReleases } from './released.js';
+import { current, type Package, releasesSince } from './released.js';
 
 const bytes = Uint8Array.from({ length: 256 }, (_, index) => index);
 
-const tested = isFullSize ? releasesSince('eed2243') : sampleOfReleases('eed2243');
-
-it.each(tested)('conclave dev resumes from the --data file of %s', async (_, release) => {
+it.each(releasesSince('eed2243'))('conclave dev resumes from the --data file of %s', async (_, release) => {
   const folder = mkdtempSync(join(tmpdir(), 'conclave-released-'));
   onTestFinished(() => rmSync(folder, { recursive: true }));
   const file = join(folder, 'dev.etcd');

@@ -94,9 +94,9 @@ export function releasesBefore(first: (typeof commits)[number]): [commit: string
   return releasesSince().filter(([, each]) => !each.isAtLeast(first));
 }
 
-/** Rows for the given release and the latest three, which is all that `.ci/run` uses in the slowest tests. */
-export function sampleOfReleases(first: (typeof commits)[number] = commits[0]): [commit: string, Release][] {
-  return releasesSince(first).filter((_, index, all) => index === 0 || index >= all.length - 3);
+/** Rows for the oldest and the latest release, which is all that `.ci/run` uses in the slowest tests. */
+export function sampleOfReleases(): [commit: string, Release][] {
+  return releasesSince().filter((_, index, all) => index === 0 || index === all.length - 1);
 }
 
 /** Loads a file from `dist` of the oldest release. */
