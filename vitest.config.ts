@@ -2,6 +2,7 @@ import { existsSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
 import { dirname, join, relative, resolve } from 'node:path';
 import type { Plugin, TestProjectInlineConfiguration, ViteUserConfig } from 'vitest/config';
+import { BaseSequencer, type TestSpecification } from 'vitest/node';
 
 const seconds = 1_000;
 /** The default would leave one of two cores idle. */
@@ -101,6 +102,20 @@ const compiledLibrary: Plugin = {
   },
 };
 
+/** Files that are small but slow, because they run a contract or the manual's programs. */
+const smallButSlow = /\b(contract|primitives|snippets)(\.\w+)*\.test\.ts$/;
+
+/** In a clean clone, vitest starts the smallest files of a project last, and a slow one would leave the other workers idle. */
+class SlowFilesFirst extends BaseSequencer {
+  override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
+    const sorted = await super.sort(files);
+    const projects = [...new Set(sorted.map((file) => file.project))];
+    const rank = (file: TestSpecification): number =>
+      2 * projects.indexOf(file.project) + (smallButSlow.test(file.moduleId) ? 0 : 1);
+    return sorted.sort((a, b) => rank(a) - rank(b));
+  }
+}
+
 type Options = NonNullable<TestProjectInlineConfiguration['test']>;
 
 function project(name: string, groupOrder: number, options: Options): TestProjectInlineConfiguration {
@@ -146,6 +161,7 @@ function clusterProject(name: string, groupOrder: number, options: Options): Tes
 const config: ViteUserConfig = {
   test: {
     globalSetup: 'test/support/setup/build.ts',
+    sequence: { sequencer: SlowFilesFirst },
     projects: [
       unitProject('unit', { include: ['test/**/*.test.ts'], exclude: slow }),
       // In `.ci/run`, these run at low priority beside the serial tests.
@@ -164,7 +180,7 @@ const config: ViteUserConfig = {
         env: fastStartup,
         ...sharedProcess,
       }),
-      clusterProject('serial', 4, { include: serial, exclude: verifyOnly, maxWorkers: 1 }),
+      clusterProject('serial', 4, { include: serial, exclude: verifyOnly, maxWorkers: 1, env: fastStartup }),
       clusterProject('etcd-versions', 4, {
         include: [...verify['etcd-versions'], ...multiVersion],
         env: { TEST_ETCD_VERSIONS: 'newer' },
