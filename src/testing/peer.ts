@@ -51,7 +51,7 @@ export class Peer {
   /** @hidden */
   constructor(
     access: AccessControl,
-    { name, namespace, revisions, catchUp, onProbe, onTraffic, hasThread, frontend, ...options }: PeerOptions,
+    { name, namespace, revisions, catchUp, onProbe, onTraffic, hasThread, ...options }: PeerOptions,
   ) {
     this.name = name;
     this.namespace = namespace;
@@ -64,7 +64,7 @@ export class Peer {
     const newRuntime = (): PeerRuntime =>
       new PeerRuntime({ ...options, onProbe: (probe) => onProbe(this, probe) });
     this.runtime = newRuntime();
-    this.transport = new FaultyTransport(frontend?.(access, this) ?? access, {
+    this.transport = new FaultyTransport(options.frontend?.(access, this) ?? access, {
       clock: options.clock,
       revisions,
       catchUp,

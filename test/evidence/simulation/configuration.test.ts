@@ -87,10 +87,10 @@ describe('a run', () => {
     [{}, 1],
     [{ hasLogin: true } as const, 2],
   ])('with %o gives a worker %i leases', async (configuration, expected) => {
-    const leases = await observe(configuration, async ({ conclave, pause }, { engine }) => {
+    const leases = await observe(configuration, async (context, { engine }) => {
       const stop = new AbortController();
-      const working = conclave.queue('q').work(() => {}, { signal: stop.signal });
-      await pause(100);
+      const working = context.conclave.queue('q').work(() => {}, { signal: stop.signal });
+      await context.pause(100);
       const { length } = engine.execute('leaseList', {}).leases;
       stop.abort();
       await working;
@@ -126,9 +126,10 @@ describe('a run', () => {
 
   it("with etcd's errors applies some of the writes that fail with an unknown outcome", async () => {
     const errors: Fault = { at: 0, forMs: 100, do: 'etcdErrors', share: 1 };
-    const [unknown, stored] = await observe({ faults: [errors] }, async ({ conclave: { store }, pause }) => {
+    const [unknown, stored] = await observe({ faults: [errors] }, async (context) => {
+      const { store } = context.conclave;
       const results = await Promise.allSettled(keys.map((key) => store.put(key, '')));
-      await pause(300);
+      await context.pause(300);
       const { count } = await store.get(prefix('app/'));
       return [results.filter(({ status }) => status === 'rejected').length, count];
     });
