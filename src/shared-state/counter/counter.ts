@@ -125,8 +125,8 @@ export class Counter {
 
   /**
    * Yields the current value, then each new value in order. Changes that share a transaction produce one
-   * value. If etcd compacts changes before they are delivered, only the latest of them is yielded. The
-   * iterator keeps waiting while etcd is unreachable.
+   * value. If etcd compacts revisions that the iterator has not reached, it skips to the current value. It
+   * keeps waiting while etcd is unreachable.
    *
    * @throws the signal's reason if it aborts
    * @throws ConflictError if the stored value is not a number
