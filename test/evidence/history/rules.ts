@@ -73,6 +73,22 @@ export const rules: Readonly<Record<string, string>> = {
     'a tryReserve writes once if it returns a token, and otherwise only if its outcome is unknown',
   'reservation-end': 'only unreserve, a shorter extension or force ends a reservation before its ttlMs',
   'reservation-result': 'the result of a tryReserve or unreserve matches what etcd stored',
+  'counter-write':
+    'each value of a counter results from pending calls, each applied once and with the result it reported',
+  'counter-result':
+    'a change of a counter that reported a result took effect during its call, and in call order',
+  'counter-read': 'get returns a current value, and observe each later value unless it was compacted',
+  'proposal-order': 'the proposals of a counter or an id generator are applied oldest first',
+  'ids-unique': 'no id is issued twice, and the first unreserved id only rises',
+  'ids-order': 'the ids of one object are positive, and increase in call order',
+  'ids-result':
+    'a call gets the requested number of reserved ids, and a conflict only at the end of the range',
+  'txn-snapshot':
+    'each attempt of atomically reads one revision that was current during it, and its own writes',
+  'txn-commit':
+    'transactions are serial in revision order; one that resolved commits once, and one that failed never',
+  'txn-result':
+    'atomically returns the result of its last attempt, and obeys maxAttempts, timeoutMs and signal',
   plan: 'shards are divided evenly, and no more of them move than necessary',
   liveness: 'every client completes a round once the faults stop',
   available: 'once the faults stop, every lock and every token becomes available, without closing any client',

@@ -1,9 +1,11 @@
 import { applicationBarriers } from '../workload/application/barriers.js';
 import { applicationHolders } from '../workload/application/holders.js';
 import { maxHoldWorkloads } from '../workload/application/max-hold.js';
+import { transactions } from '../workload/atomically.js';
 import { barrier } from '../workload/barrier.js';
 import { leadCallbacks, runCallbacks, shutdownCallbacks } from '../workload/callbacks.js';
 import { config } from '../workload/config.js';
+import { counter } from '../workload/counter.js';
 import { deniedMutex, deniedRwLock } from '../workload/denied.js';
 import { doubleBarrier } from '../workload/double-barrier.js';
 import { election } from '../workload/election.js';
@@ -13,6 +15,7 @@ import { forceRelease } from '../workload/force-release.js';
 import { gate } from '../workload/gate.js';
 import { group } from '../workload/group.js';
 import { handOver } from '../workload/hand-over.js';
+import { ids } from '../workload/ids.js';
 import { latch } from '../workload/latch.js';
 import { currentLibrary } from '../workload/library.js';
 import { limitedQueue } from '../workload/limited-queue.js';
@@ -86,6 +89,9 @@ export const workloads: readonly Workload[] = [
   ...applicationBarriers,
   ...maxHoldWorkloads,
   sharedReservation,
+  counter,
+  ids,
+  transactions,
 ];
 
 export const simulatedWorkloads: readonly SimulatedWorkload[] = [
