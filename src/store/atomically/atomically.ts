@@ -50,8 +50,9 @@ const maxListedKeys = 3;
  * if all written keys are new. The call then rejects with `OutcomeUnknownError`, and the message states
  * whether a delayed request may still be applied. `conclave.atomically` resolves these cases too.
  *
- * Behind Envoy, which may resend a request, the commit also writes a receipt. If the user's role
- * does not allow that, or another proxy resends requests, `body` can be committed twice.
+ * Behind Envoy, which may resend a request, the commit also writes a receipt. If the user's role or etcd's
+ * limits do not allow that, as for deletes over quota, or if another proxy resends requests, `body` can be
+ * committed twice.
  *
  * @param body receives the transaction to read and write with. Its return value is the result of the call. If
  *   it throws, nothing is written and the error is rethrown.

@@ -1,8 +1,16 @@
 import { grouped } from '../workload/grouped.js';
 import { numberOf } from './facts.js';
-import { type Change, type Entry, notesOf, type Operation, operationsOf, type Violation } from './record.js';
-import { readPeriodIn } from './stale-reads.js';
-import { type State, statesOf } from './states.js';
+import {
+  type Change,
+  type Entry,
+  type Note,
+  notesOf,
+  type Operation,
+  operationsOf,
+  type Violation,
+} from './record.js';
+import { readPeriodIn, wasActive } from './fault-periods.js';
+import { statesOf } from './states.js';
 
 /** A read or write of one attempt. A read has the pairs that it returned. */
 export type Access =
@@ -46,10 +54,9 @@ export function checkTransactions(
     }),
   );
   const attempts = attemptsByCall.flat();
-  const states = statesOf(changes, prefix);
   const own = changes.filter(({ key }) => key.startsWith(prefix));
-  const revisions = grouped(own, ({ revision }) => revision);
-  const { committed, violations } = matchCommits(states, revisions, attempts);
+  const states = statesOf(own, prefix);
+  const { committed, violations } = matchCommits(attempts, own, notesOf(entries));
   const periodOf = readPeriodIn(entries);
   for (const attempt of attempts) {
     const { from, to } = periodOf(attempt);
@@ -81,13 +88,15 @@ interface Span {
 
 /** Finds the attempts that each revision committed. A client merges concurrent commits into one revision. */
 function matchCommits(
-  states: readonly State[],
-  revisions: ReadonlyMap<number, readonly Change[]>,
   attempts: readonly Attempt[],
+  changes: readonly Change[],
+  notes: readonly Note[],
 ): { readonly committed: ReadonlySet<Attempt>; readonly violations: Violation[] } {
   const committed = new Set<Attempt>();
   const violations: Violation[] = [];
-  for (const [i, { revision, at }] of states.slice(1).entries()) {
+  let before: Keys = new Map();
+  for (const [revision, transaction] of grouped(changes, (change) => change.revision)) {
+    const { at } = transaction[0]!;
     const sent = attempts.filter(({ returnedAt, output }) => returnedAt < at && output['hasReturned']);
     const committerOf = (span: Span): Attempt | undefined =>
       sent
@@ -95,9 +104,12 @@ function matchCommits(
         // Attempts that fit the same changes read the same values, so at most one of them can have resolved.
         .sort((a, b) => Number(b.parent.outcome === 'ok') - Number(a.parent.outcome === 'ok'))[0];
     const needsNoCommit = (span: Span): boolean =>
-      isExpiry(span) || sent.some((each) => isFence(each, span) || isDuplicateCreation(each, span));
-    let before: Keys = states[i]!.keys;
-    let rest = revisions.get(revision)!;
+      isExpiry(span) ||
+      sent.some(
+        (each) =>
+          isFence(each, span) || isDuplicateCreation(each, span) || isResentDeletion(each, span, notes),
+      );
+    let rest = transaction;
     while (rest.length > 0) {
       const spans = leadingSpansOf(rest, before);
       const span = spans.findLast((each) => committerOf(each) ?? needsNoCommit(each));
@@ -105,6 +117,7 @@ function matchCommits(
         const suspects = sent.filter((each) => spans.some((one) => fits(each, one))).map(describe);
         const what = `no attempt may write ${rest[0]?.key} at revision ${revision}`;
         violations.push({ rule: 'txn-commit', what: [what, ...suspects].join('; it fits ') });
+        before = spans.at(-1)!.after;
         break;
       }
       const attempt = committerOf(span);
@@ -181,6 +194,18 @@ function isDuplicateCreation(attempt: Attempt, span: Span): boolean {
   return (
     attempt.parent.input['isSessionless'] === true && attempt.accesses.every(isNew) && fits(attempt, span)
   );
+}
+
+/**
+ * Over quota, a sessionless attempt that only deletes has no receipt. If a proxy resends it, the second response
+ * reports a conflict. See "Retries by a proxy" in failures.md.
+ */
+function isResentDeletion(attempt: Attempt, span: Span, notes: readonly Note[]): boolean {
+  if (!attempt.parent.input['isSessionless'] || span.changes.some(({ type }) => type === 'put')) return false;
+  const sending = { from: attempt.returnedAt, to: span.changes[0]!.at };
+  const had = (fault: string): boolean =>
+    notes.some((note) => note.what === fault && wasActive(note, sending));
+  return sending.to < attempt.parent.returnedAt && fits(attempt, span) && had('noSpace') && had('resend');
 }
 
 /** Checks the result of a call against its function and its options. */

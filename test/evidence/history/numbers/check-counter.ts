@@ -1,7 +1,7 @@
 import { grouped } from '../../workload/grouped.js';
 import { numberOf, textOf } from '../facts.js';
 import { type Change, type Entry, notesOf, type Operation, operationsOf, type Violation } from '../record.js';
-import { type ReadPeriod, readPeriodIn } from '../stale-reads.js';
+import { type ReadPeriod, readPeriodIn } from '../fault-periods.js';
 import { allVersionsOf, storedVersionsOf, type Version } from './stored-number.js';
 
 const writes: ReadonlySet<string> = new Set(['add', 'set', 'compareAndSet']);
