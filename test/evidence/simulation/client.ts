@@ -114,6 +114,8 @@ export class SimulatedClient {
     const { world, mayCompute } = this.#parts;
     // A fault that has paused the process would resume it too early.
     if (!mayCompute() || (this.peer.activity !== 'running' && !this.#isComputing)) return;
+    // With a thread, the machine can be suspended during a stall, and the computation would never end.
+    if (this.peer.thread && !this.#parts.isAwake) return;
     this.#isComputing = true;
     this.#runtime.compute(ms);
     world.stall(this.peer);
