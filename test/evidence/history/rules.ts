@@ -90,6 +90,15 @@ export const rules: Readonly<Record<string, string>> = {
   'txn-result':
     'atomically returns the result of its last attempt, and obeys maxAttempts, timeoutMs and signal',
   plan: 'shards are divided evenly, and no more of them move than necessary',
+  'shard-drain':
+    'with drain, a handover or a stop does not abort the signal of a shard before drainTimeoutMs',
+  'shard-error': 'onError is called once for each error of the work on a shard',
+  'shard-member': 'a run works only on shards that a plan has assigned to its member',
+  'if-revision':
+    'a write with ifRevision replaces only that revision, and its result matches what etcd stored',
+  schema:
+    'a value that the schema rejects is neither stored nor delivered, and does not displace a valid one',
+  'session-ttl': 'the lease of withSession has the requested TTL',
   liveness: 'every client completes a round once the faults stop',
   available: 'once the faults stop, every lock and every token becomes available, without closing any client',
   rate: 'at most max tokens are issued in any window of perMs',

@@ -179,4 +179,12 @@ export const lockMutants: readonly Mutant[] = [
     replace: 'if: [],',
     simulation: { workload: 'reservation', size: 'micro', rule: 'reservation-result' },
   },
+  {
+    name: 'a reservation displaces a holder with a limit',
+    file: 'src/lock/reservation.ts',
+    find: 'if (holder && this.#ownerOf(holder) !== owner) return undefined;',
+    replace:
+      'if (holder && this.#ownerOf(holder) === undefined) holder = void (await this.#client.store.remove(holder.key));',
+    simulation: { workload: 'threaded-reservation', size: 'micro', rule: 'section' },
+  },
 ];

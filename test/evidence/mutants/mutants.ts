@@ -1,5 +1,6 @@
 import { barrierMutants } from './barrier.js';
 import { baseMutants } from './base.js';
+import { clientMutants } from './client.js';
 import { coreMutants } from './core.js';
 import { electionMutants } from './election.js';
 import { integrationMutants } from './integrations.js';
@@ -14,6 +15,7 @@ import { storeMutants } from './store.js';
 export const mutants: readonly Mutant[] = [
   ...barrierMutants,
   ...baseMutants,
+  ...clientMutants,
   ...coreMutants,
   ...electionMutants,
   ...integrationMutants,

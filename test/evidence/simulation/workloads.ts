@@ -1,13 +1,16 @@
-import { applicationBarriers } from '../workload/application/barriers.js';
+import { abortedRate } from '../workload/aborted-rate.js';
+import { applicationBarriers, partyIdDoubleBarrier } from '../workload/application/barriers.js';
 import { applicationHolders } from '../workload/application/holders.js';
 import { maxHoldWorkloads } from '../workload/application/max-hold.js';
 import { transactions } from '../workload/atomically.js';
+import { applicationPermits } from '../workload/application/permits.js';
 import { barrier } from '../workload/barrier.js';
 import { leadCallbacks, runCallbacks, shutdownCallbacks } from '../workload/callbacks.js';
 import { config } from '../workload/config.js';
 import { counter } from '../workload/counter.js';
 import { deniedMutex, deniedRwLock } from '../workload/denied.js';
 import { doubleBarrier } from '../workload/double-barrier.js';
+import { drainingShards } from '../workload/draining-shards.js';
 import { election } from '../workload/election.js';
 import { everyMethod } from '../workload/every-method.js';
 import { flowQueue } from '../workload/flow-queue.js';
@@ -38,7 +41,10 @@ import { spreadMultiLock, spreadQueue, spreadShards } from '../workload/spread.j
 import { stalledQueue } from '../workload/stalled-queue.js';
 import { succession } from '../workload/succession.js';
 import { threadedMutex } from '../workload/threaded-mutex.js';
+import { threadedReservation } from '../workload/threaded-reservation.js';
 import { tryLock } from '../workload/try-lock.js';
+import { validatedConfig } from '../workload/validated-config.js';
+import { validatedGroup } from '../workload/validated-group.js';
 import type { Workload } from '../workload/workload.js';
 import { progressWorkloads } from './progress.js';
 import { sharesOn } from './shares.js';
@@ -88,6 +94,13 @@ export const workloads: readonly Workload[] = [
   ...applicationHolders,
   ...applicationBarriers,
   ...maxHoldWorkloads,
+  threadedReservation,
+  applicationPermits,
+  partyIdDoubleBarrier,
+  drainingShards,
+  validatedConfig,
+  validatedGroup,
+  abortedRate,
   sharedReservation,
   counter,
   ids,

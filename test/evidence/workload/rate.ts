@@ -1,4 +1,4 @@
-import { type Conclave, isConclaveError } from '../../../src/index.js';
+import { type Conclave, isConclaveError, type Rate } from '../../../src/index.js';
 import { numberOf } from '../history/facts.js';
 import { type Entry, operationsOf, type Violation } from '../history/record.js';
 import { expectAvailable, checkAvailability, withNewClient } from './availability.js';
@@ -6,9 +6,9 @@ import { randomInt } from './locking.js';
 import { wasInjected } from './injected-faults.js';
 import type { WorkloadContext, Workload } from './workload.js';
 
-const name = 'r';
+export const name = 'r';
 /** The lease of a block is longer than the interval between elections, so it never expires while they last. */
-const limit = { max: 20, perMs: 3_000 };
+export const limit: Rate = { max: 20, perMs: 3_000 };
 /** Clocks run at most 10% too fast. */
 const fastest = 1.1;
 

@@ -6,6 +6,7 @@ import type { Workload, WorkloadContext } from './workload.js';
 
 /** One of the mutexes of `multi-lock`. */
 const name = 'a';
+export { name as reservedMutex };
 
 /** Owners that all clients share reserve a mutex, and compete with the holders of the `multi-lock` workload. */
 export const reservation: Workload = {
@@ -69,7 +70,7 @@ export const sharedReservation: Workload = {
 };
 
 /** Reserves and extends, and then unreserves, force-releases, or lets the reservation expire. */
-async function actAsOwner(context: WorkloadContext): Promise<void> {
+export async function actAsOwner(context: WorkloadContext): Promise<void> {
   const { conclave, random } = context;
   const owner = random.next() < 0.7 ? 'x' : 'y';
   const pause = (): Promise<void> => context.pause(random.between(0, random.next() < 0.5 ? 20 : 300));

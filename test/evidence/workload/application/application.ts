@@ -34,8 +34,11 @@ export class Application {
   }
 
   /** Uses a client with a single session, whose lease is its id, and that is closed at any moment. */
-  static async withSession(context: WorkloadContext): Promise<Application> {
-    const conclave = await context.conclave.withSession();
+  static async withSession(
+    context: WorkloadContext,
+    options?: { readonly ttlMs: number },
+  ): Promise<Application> {
+    const conclave = await context.conclave.withSession(options);
     return new Application(context, conclave, conclave.leaseId.toString(16));
   }
 

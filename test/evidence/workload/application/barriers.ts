@@ -1,4 +1,4 @@
-import type { BarrierEntry, WaitOptions } from '../../../../src/index.js';
+import type { ArrivalOptions, BarrierEntry, WaitOptions } from '../../../../src/index.js';
 import { contextOf } from '../client-context.js';
 import { checkCallers } from '../../history/invariants/callers.js';
 import { randomTimeoutMs } from '../random-timeout.js';
@@ -21,6 +21,14 @@ export const applicationBarriers: readonly Workload[] = [
     weight: 8,
   },
 ];
+
+// guarantees.md: barrier-party-id
+export const partyIdDoubleBarrier: Workload = {
+  ...workloadOf('app-party-id-double-barrier', (app, wait) =>
+    enterAndLeave(app, { ...wait, id: partyIdOf(app) }),
+  ),
+  weight: 8,
+};
 
 function workloadOf(
   workload: string,
@@ -54,14 +62,17 @@ function partyIdOf(app: Application): string {
   return id;
 }
 
-async function enterAndLeave(app: Application, wait: WaitOptions): Promise<void> {
+async function enterAndLeave(app: Application, arrival: ArrivalOptions): Promise<void> {
+  const { signal, timeoutMs } = arrival;
   const barrier = app.conclave.doubleBarrier(name, { parties });
   const callback = ({ key }: BarrierEntry): Promise<void> => {
     const session = contextOf(app.conclave).openSession;
     app.note('callback', { key, isOverdue: !session || !key.includes(session.leaseId.toString(16)) });
     return work(app, undefined, { depth: 0, isInCallback: true });
   };
-  if (app.withProbability(0.6)) return barrier.run(callback, wait);
-  const entry = await barrier.enter(wait);
-  await work(app, undefined, { depth: 0, isInCallback: false }).finally(() => entry.leave(wait));
+  if (app.withProbability(0.6)) return barrier.run(callback, arrival);
+  const entry = await barrier.enter(arrival);
+  await work(app, undefined, { depth: 0, isInCallback: false }).finally(() =>
+    entry.leave({ signal, timeoutMs }),
+  );
 }

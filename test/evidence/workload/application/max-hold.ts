@@ -1,5 +1,5 @@
 import { whenAborted } from '../../../../src/base/cancellation.js';
-import { type Hold, isConclaveError, put } from '../../../../src/index.js';
+import { type Hold, isConclaveError, type LockOptions, put } from '../../../../src/index.js';
 import { checkCallers } from '../../history/invariants/callers.js';
 import { checkMaxHold } from '../../history/invariants/max-hold.js';
 import { contextOf } from '../client-context.js';
@@ -13,15 +13,33 @@ import { section, type Use } from './section.js';
 const lockDelayMs = 300;
 const methods = ['acquire', 'tryAcquire', 'run', 'tryRun'] as const;
 
+interface Variant {
+  readonly sometimes?: readonly string[];
+  readonly lockOf?: typeof delayedOrPlain;
+}
+
 /** Applications whose holders have a `maxHoldMs`, and finish in time, stop within the safety margin, or hang. */
 export const maxHoldWorkloads: readonly Workload[] = [
-  workloadOf('mutex', 'mutex', ['reentered', 'delay.waiting', 'ticket.requeued']),
-  workloadOf('multi-lock', 'multiLock', ['reentered', 'delay.waiting']),
-  workloadOf('rw-lock', 'rwLock', ['reentered', 'tryUpgrade: ok', 'downgrade: ok']),
-  workloadOf('semaphore', 'semaphore', []),
+  workloadOf('mutex', 'mutex', { sometimes: ['reentered', 'delay.waiting', 'ticket.requeued'] }),
+  workloadOf('multi-lock', 'multiLock', { sometimes: ['reentered', 'delay.waiting'] }),
+  workloadOf('rw-lock', 'rwLock', { sometimes: ['reentered', 'tryUpgrade: ok', 'downgrade: ok'] }),
+  workloadOf('semaphore', 'semaphore'),
 ];
 
-function workloadOf(name: string, kind: Kind, sometimes: readonly string[]): Workload {
+/** Returns the workload of one mutex without a lock delay, which reservations do not support. */
+export function maxHoldOn(mutex: string): Workload {
+  return workloadOf('mutex', 'mutex', { lockOf: () => ({ name: mutex }) });
+}
+
+function delayedOrPlain(seed: number): LockOptions & { readonly name: string } {
+  return seed % 2 === 0 ? { name: 'delayed', lockDelayMs } : { name: 'plain' };
+}
+
+function workloadOf(
+  name: string,
+  kind: Kind,
+  { sometimes = [], lockOf = delayedOrPlain }: Variant = {},
+): Workload {
   return {
     ...applicationSettings,
     name: `max-hold-${name}`,
@@ -31,10 +49,7 @@ function workloadOf(name: string, kind: Kind, sometimes: readonly string[]): Wor
     runRound(context) {
       const { random, seed = 0 } = context;
       const app = random.next() < 0.8 ? Application.longLived(context) : Application.shortLived(context);
-      const options = {
-        reentrant: true,
-        ...(seed % 2 === 0 ? { name: 'delayed', lockDelayMs } : { name: 'plain' }),
-      };
+      const options = { reentrant: true, ...lockOf(seed) };
       const task = (): Promise<void> =>
         new Holder(app, targetOf(app, kind, options))
           .use({ mayReenter: kind !== 'semaphore' })
