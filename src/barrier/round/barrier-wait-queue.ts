@@ -79,7 +79,16 @@ export class BarrierWaitQueue<Result> {
     // If each party listed the barrier, 1,000 parties in one process would read half a million tickets.
     const reads = isFirst ? 'all' : 'nothing';
     const { views } = this.#client;
-    return { waitQueues: [this.#waitQueue], title, session, spec, views, reads, isUnordered };
+    return {
+      waitQueues: [this.#waitQueue],
+      title,
+      session,
+      spec,
+      views,
+      reads,
+      isUnordered,
+      isBinding: true,
+    };
   }
 
   /** Waits until the parties have agreed on the round's outcome. See `LocalParties.until`. */

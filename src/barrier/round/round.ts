@@ -161,7 +161,7 @@ function arrive(party: Party): { waitQueue: BarrierWaitQueue<ArrivalResult>; cre
       return [ticket, createWithdrawalKey, ...(id ? [id.mark(ticket)] : [])];
     },
     opsToLeave: (ticketKey, arrivals) => [
-      // A ticket is removed during its creation if etcd applied the request, but rejected it as over quota.
+      // A ticket is removed during its creation if the request may have been applied, but no read found it.
       ...(isCreationSettled ? [] : [withdrawRejected(keys, ticketKey)]),
       keys.removeAllIf(arrivals.onlyTicketConditions(ticketKey)),
     ],

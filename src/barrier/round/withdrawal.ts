@@ -64,8 +64,9 @@ export async function withdraw(
 }
 
 /**
- * Returns the operation that records a withdrawal for an arrival that etcd rejected as over quota. The arrival
- * that exceeds the quota is applied anyway, and the deletion of its ticket must not look like a crash.
+ * Returns the operation that records a withdrawal for an arrival that failed but may have been applied, such as
+ * one whose ticket etcd refuses to read. The deletion of that ticket must not look like a crash. Works while etcd
+ * is over quota.
  */
 export function withdrawRejected({ withdrawal }: BarrierKeys, ticketKey: string): Op {
   return txn({ if: [compare.createRevision(ticketKey, '>', 0n)], then: [remove(withdrawal)] });

@@ -89,6 +89,11 @@ export interface TicketRequest {
    * create revision. Such a ticket has no fencing token. @default false
    */
   readonly isUnordered?: boolean | undefined;
+  /**
+   * If true, other processes act on the ticket as soon as it exists. It is therefore kept if etcd creates it
+   * but reports that it is over quota. @default false
+   */
+  readonly isBinding?: boolean | undefined;
   /** The attributes of the `hold` activity. @default holds are not reported as activities */
   readonly lock?: LockFacts | undefined;
 }

@@ -82,19 +82,57 @@ describe.each(arrivals)('a %s barrier over quota', (kind, arriveAt) => {
     expect(await world.run(waiting)).toMatchObject({ code: 'BROKEN_BARRIER', party: 'client-2' });
   });
 
-  it('is not broken by the arrival that exceeds the quota', async () => {
+  // guarantees.md: barrier-outage
+  it('counts the arrival that exceeds the quota', async () => {
+    await using world = await World.open();
+    const [a, b] = await clients(world);
+    const first = arrive(a, 2);
+    await world.settle();
+    fullAfter(world, (request) => isEntry(request) && (world.engine.noSpace = true));
+    const second = watched(world, arrive(b, 2));
+    await world.advance(1_000);
+    expect(second.isResolved).toBe(false);
+
+    world.engine.noSpace = false;
+
+    expect(await world.run(Promise.all([first, second.promise]))).toMatchObject([{ index: 0 }, { index: 1 }]);
+  });
+
+  it('is not broken if the arrival that exceeds the quota gives up', async () => {
     await using world = await World.open();
     const [a, b] = await clients(world);
     const waiting = arrive(a, 3);
     await world.settle();
-    fullAfter(world, isEntry);
+    fullAfter(world, (request) => isEntry(request) && (world.engine.noSpace = true));
 
-    expect(await world.run(arrive(b, 3))).toMatchObject({ code: 'RESOURCE_EXHAUSTED' });
+    expect(await world.run(arrive(b, 3, { timeoutMs: 100 }))).toMatchObject({ code: 'WAIT_TIMEOUT' });
 
+    world.engine.noSpace = false;
     await world.advance(1_000);
     await world.run(Promise.all([arrive(b, 3), arrive(b, 3)]));
     expect(await waiting).toMatchObject({ index: 0 });
   });
+
+  it.each(['waits', 'has an id', 'aborts', 'closes'])(
+    'lets a party that %s pass if its round trips before it gets the quota error #barrier-quota-arrival',
+    async (how) => {
+      await using world = await World.open();
+      const [a, b] = await clients(world);
+      const stop = new AbortController();
+      const first = arrive(a, 2);
+      await world.settle();
+      fullAfter(world, isEntry);
+      world.delayReply(b, { method: 'txn', where: isEntry, ms: 1_000 });
+      const options = { signal: stop.signal, ...(how === 'has an id' && { id: 'b' }) };
+      const second = arrive(b, 2, options);
+      expect(await world.run(first, { limitMs: 500 })).toMatchObject({ index: 0 });
+
+      if (how === 'aborts') stop.abort('enough');
+      if (how === 'closes') void b.close();
+
+      expect(await world.run(second)).toMatchObject({ index: 1 });
+    },
+  );
 });
 
 // guarantees.md: barrier-outage

@@ -230,6 +230,13 @@ export const barrierMutants: readonly Mutant[] = [
     test: 'barrier-quota-proposal',
   },
   {
+    name: 'barrier: a party that gets the quota error abandons a round that has tripped',
+    file: 'src/barrier/round/barrier-wait-queue.ts',
+    find: 'isBinding: true',
+    replace: 'isBinding: false',
+    test: 'barrier-quota-arrival',
+  },
+  {
     name: 'barrier: a party withdraws from a round that has already tripped',
     file: 'src/barrier/round/withdrawal.ts',
     find: 'if: [...ticket.guards(), isUndecided(keys, ticket)]',
