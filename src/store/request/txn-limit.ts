@@ -41,6 +41,11 @@ export class TxnLimit {
     return Math.max(1, Math.floor((count * (this.#maxOps - fixedOps)) / (defaultMaxOps - fixedOps)));
   }
 
+  /** Checks whether a transaction is within the estimated limit, if necessary in nested form. */
+  fits(op: TxnOp): boolean {
+    return depthOf(op) <= this.#maxOps || depthOf(regroup(op).op) <= this.#maxOps;
+  }
+
   /** Calls `attempt`, and calls it again if etcd rejected a batch that was sized for a higher limit. */
   async adapt<T>(attempt: () => Promise<T>): Promise<T> {
     for (;;) {

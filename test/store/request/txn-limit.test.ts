@@ -3,6 +3,7 @@ import { toText } from '../../../src/base/bytes.js';
 import {
   compare,
   type Conclave,
+  type Delivery,
   get,
   InvalidRequestError,
   prefix,
@@ -112,6 +113,35 @@ it('does not check permissions separately on an etcd that checks nested operatio
   const execute = vi.spyOn(world.engine, 'execute');
   await store.commitAlone(parts);
   expect(execute).toHaveBeenCalledTimes(1);
+});
+
+describe('claims with --max-txn-ops=32', () => {
+  /** Starts 150 jobs at once, and returns the number of jobs in each claim. */
+  async function claimSizes(world: World, client: Conclave): Promise<number[]> {
+    await (await world.client()).queue('q').enqueueAll(times(150, (value) => ({ value })));
+    const sizes = new Map<bigint, number>();
+    const handle = async ({ fencingToken }: Delivery): Promise<void> => {
+      sizes.set(fencingToken, (sizes.get(fencingToken) ?? 0) + 1);
+      await world.sleep(client, 10_000);
+    };
+    void client.queue('q').work(handle, { concurrency: 150 });
+    await world.advance(5_000);
+    return [...sizes.values()];
+  }
+
+  it('name as many jobs as with the default limit', async () => {
+    await using world = await worldWith(32);
+    expect(await claimSizes(world, await world.client())).toContain(50);
+  });
+
+  it('shrink without a receipt, and do not lower the estimate', async () => {
+    await using world = await worldWith(32);
+    const client = await world.client();
+    world.deny(client, 'conclave/did/');
+    const sizes = await claimSizes(world, client);
+    expect(sizes.reduce((sum, size) => sum + size)).toBe(150);
+    expect(client.store.txnLimit.maxOps).toBe(32);
+  });
 });
 
 describe.each([64, 32])('with --max-txn-ops=%i', (limit) => {
