@@ -113,6 +113,26 @@ describe.each(arrivals)('a %s barrier over quota', (kind, arriveAt) => {
     expect(await waiting).toMatchObject({ index: 0 });
   });
 
+  it('is not broken by an arrival whose ticket etcd refuses to read', async () => {
+    await using world = await World.open();
+    const [a, b, c] = await clients(world);
+    const waiting = arrive(a, 3);
+    await world.settle();
+    world.dropReply(b, { method: 'txn', where: isEntry, isSilent: true });
+    const denied = arrive(b, 3);
+    await world.settle();
+    world.deny(b, `conclave/${kind}-barrier/`);
+    expect(await world.run(denied)).toMatchObject({ code: 'AUTH' });
+
+    world.engine.noSpace = true;
+    world.allow(b);
+    await world.advance(5_000);
+    world.engine.noSpace = false;
+
+    await world.run(Promise.all([arrive(c, 3), arrive(c, 3)]));
+    expect(await waiting).toMatchObject({ index: 0 });
+  });
+
   it.each(['waits', 'has an id', 'aborts', 'closes'])(
     'lets a party that %s pass if its round trips before it gets the quota error #barrier-quota-arrival',
     async (how) => {
