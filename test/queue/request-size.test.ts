@@ -73,6 +73,25 @@ describe('an ack with 40 next jobs, each in a new group of a new queue,', () => 
   });
 });
 
+it('the largest ack with next jobs that passes validation fits, if the job has the longest group name', async () => {
+  await using world = await World.open({ trace: false });
+  const client = await world.client();
+  const queue = client.queue('q');
+  await queue.enqueue(0, { id: 'a', group: text(510) });
+  const delivery = await queue.receive();
+  const next = Array.from({ length: 16 }, (_, n) => {
+    const name = text(510) + String(n);
+    return client.queue(name).nextJob(text(31_000), { id: name, group: name });
+  });
+  const ack = (bytes: number): Promise<unknown> =>
+    delivery.ack(text(bytes), { next }).catch((error: unknown) => error);
+  const tooLarge = await ack(899_000);
+  const [needed = 0, maximum = 0] = String(tooLarge).match(/\d{7}/g)?.map(Number) ?? [];
+
+  expect(tooLarge).toBeInstanceOf(RangeError);
+  expect(await ack(899_000 - (needed - maximum))).toBeUndefined();
+});
+
 it('a step that would leave no room for the dead letter is rejected', async () => {
   await using world = await World.open({ trace: false });
   const queue = (await world.client()).queue('q');
