@@ -130,13 +130,14 @@ export async function runJobs(worker: Worker): Promise<void> {
       // that is already lost or canceled is passed to `handle`, which does not call the handler.
       const isInDoubt = !delivery.isHeld() && !delivery.stopped.aborted;
       let mayStart = false;
-      if (!isInDoubt) {
+      // A job can expire while the previous one is being settled. Its next claim then dead-letters it.
+      if (!isInDoubt && !delivery.isExpired) {
         // No I/O may come between spending the token, or checking a prefetched job, and the handler.
         mayStart = token.spend();
         if (!mayStart) {
           // The token had expired, or none was reserved for an inherited job.
           const hasNewToken = await token.spendLate(signal, delivery.signal); // never rejects
-          mayStart = hasNewToken && delivery.isHeld();
+          mayStart = hasNewToken && delivery.isHeld() && !delivery.isExpired;
         }
       }
       if (!mayStart) await delivery[Symbol.asyncDispose]();

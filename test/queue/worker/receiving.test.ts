@@ -490,3 +490,22 @@ describe('jobs that are enqueued in a burst', () => {
     await world.advance(60_000);
   });
 });
+
+it('a worker starts no job that expires while the previous job is being settled', async () => {
+  await using world = await World.open({ trace: false });
+  const client = await world.client();
+  const queue = client.queue<string>('q', { attempts: 1, keepDeadMs: 60_000 });
+  await queue.enqueue('fails');
+  await queue.enqueue('expires', { id: 'b', expiresAt: world.wallNow() + 200 });
+  const started: string[] = [];
+  const handler = ({ value }: { readonly value: string }): void => {
+    started.push(value);
+    world.delayReply(client, { method: 'leaseGrant', ms: 500 }); // the lease of the dead letter
+    throw new Error('failed');
+  };
+
+  await world.run(queue.work(handler, { untilEmpty: true, onError: () => {} }));
+
+  expect(started).toEqual(['fails']);
+  expect(await queue.deadLetters.get('b')).toMatchObject({ reason: 'expired', attempts: 0 });
+});
