@@ -39,6 +39,16 @@ export const rules: Readonly<Record<string, string>> = {
   'record-page': 'a page of recent shows the records at one revision',
   cleared:
     'clearFinished deletes no outcome that is newer than its start, or that a held or dead job then needed',
+  'max-size': 'an enqueue never takes a queue beyond its maxSize, and is rejected as full only without room',
+  'until-empty': 'a worker with untilEmpty stops only if the queue was empty during its call',
+  bulk: 'clear, retryAll and dropAll change the jobs of their group and age, no others, and count them',
+  'dead-kept': 'a dead letter that no call removes stays for keepDeadMs, and then expires',
+  timeout: 'a handler is aborted at the timeoutMs of its job or queue, and no sooner',
+  'job-type': 'a job reaches the handler of its type, and a worker without that type defers it',
+  'job-events': 'the stream of one job reports its state, and then its changes without a gap or duplicate',
+  occurrence: 'an occurrence fires at most once, never early, and as its schedule is stored',
+  omitted: 'a schedule omits exactly the occurrences that catchUp and overlap exclude',
+  'schedule-result': 'a call that defines or removes schedules resolves only if etcd stored that state',
   concurrency: 'no claim exceeds the concurrency of its queue or group at its revision',
   cleanup: 'a timed-out handler counts against those limits until it ends, for up to drainTimeoutMs',
   pause:

@@ -15,8 +15,8 @@ export function abandonedTickets({ engine }: World, namespace: string): string[]
 }
 
 /**
- * Returns the keys that a client tried to remove as revived tickets, which is the only removal that compares a
- * lease. The simulation restores no snapshot, so the client had forgotten each of them.
+ * Returns the keys that a client tried to remove as revived tickets. The only other removal that compares a
+ * lease is that of a dead letter. The simulation restores no snapshot, so the client had forgotten each of them.
  */
 export function sweptTickets(world: World, peer: Peer): string[] {
   return world
@@ -25,5 +25,6 @@ export function sweptTickets(world: World, peer: Peer): string[] {
       call.method === 'txn' && call.request.then[0]?.kind === 'remove' ? call.request.if : [],
     )
     .filter(({ target }) => target === 'lease')
-    .map(({ range }) => toText(range.key));
+    .map(({ range }) => toText(range.key))
+    .filter((key) => !/\/queue\/[^/]+\/dead\//.test(key));
 }

@@ -1,7 +1,8 @@
 import { type Probe, probes as all } from '../../../src/base/probes.js';
 
-/** The probes in features that no workload uses. */
-const otherProbes: readonly Probe[] = ['queue.fire', 'queue.fired', 'recipe.watching'];
+const scheduleProbes: readonly Probe[] = ['queue.fire', 'queue.fired'];
+/** The probes that the plans of most workloads do not draw from. */
+const otherProbes: readonly Probe[] = [...scheduleProbes, 'recipe.watching'];
 
 /**
  * The probes that some workload reaches, and that faults target. Seeds draw from this list, so its order
@@ -11,7 +12,7 @@ export const probes: readonly Probe[] = all.filter((probe) => !otherProbes.inclu
 
 /** Returns the probes that a workload can reach. */
 export function probesOf(workload: string): readonly Probe[] {
-  return probes.filter((probe) =>
+  return [...probes, ...(workload === 'scheduled-queue' ? scheduleProbes : [])].filter((probe) =>
     ['barrier', 'queue', 'shards', 'hand-over'].every(
       (part) => !probe.startsWith(`${part}.`) || workload.endsWith(part),
     ),

@@ -5,6 +5,7 @@ import { maxHoldWorkloads } from '../workload/application/max-hold.js';
 import { transactions } from '../workload/atomically.js';
 import { applicationPermits } from '../workload/application/permits.js';
 import { barrier } from '../workload/barrier.js';
+import { boundedQueue } from '../workload/bounded-queue.js';
 import { leadCallbacks, runCallbacks, shutdownCallbacks } from '../workload/callbacks.js';
 import { config } from '../workload/config.js';
 import { counter } from '../workload/counter.js';
@@ -35,6 +36,7 @@ import { reservation, sharedReservation } from '../workload/reservation.js';
 import { resizedSemaphore } from '../workload/resized-semaphore.js';
 import { retryQueue } from '../workload/retry-queue.js';
 import { rwLock } from '../workload/rw-lock.js';
+import { scheduledQueue } from '../workload/scheduled-queue.js';
 import { semaphore } from '../workload/semaphore.js';
 import { shards } from '../workload/shards.js';
 import { spreadMultiLock, spreadQueue, spreadShards } from '../workload/spread.js';
@@ -45,6 +47,7 @@ import { threadedReservation } from '../workload/threaded-reservation.js';
 import { tryLock } from '../workload/try-lock.js';
 import { validatedConfig } from '../workload/validated-config.js';
 import { validatedGroup } from '../workload/validated-group.js';
+import { typedQueue } from '../workload/typed-queue.js';
 import type { Workload } from '../workload/workload.js';
 import { progressWorkloads } from './progress.js';
 import { sharesOn } from './shares.js';
@@ -78,6 +81,9 @@ export const workloads: readonly Workload[] = [
   mixedQueue,
   limitedQueue,
   stalledQueue,
+  boundedQueue,
+  typedQueue,
+  scheduledQueue,
   deniedMutex,
   deniedRwLock,
   tryLock,

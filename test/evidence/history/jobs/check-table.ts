@@ -28,9 +28,9 @@ export function rowsReached(history: JobHistory): TransitionCause[] {
   });
 }
 
-/** Returns whether the lease of a retained outcome ended. */
+/** Returns whether the lease of a retained outcome or of a dead letter ended. */
 export function isExpiry({ before, after }: Transition): boolean {
-  const isRetained = before.state === 'completed' || before.state === 'cancelled';
+  const isRetained = ['completed', 'cancelled'].includes(before.state) || before.letter?.expires === true;
   return isRetained && after.state === 'absent' && before.nextRun?.fingerprint === after.nextRun?.fingerprint;
 }
 
@@ -103,7 +103,7 @@ function isPossible(cause: TransitionCause, history: JobHistory, transition: Tra
     case 'deferSuspect':
       return before.record.crashes !== 0;
     case 'deferUnknownType':
-      return false; // no workload declares job types
+      return before.token !== undefined && before.content?.payload.type !== undefined;
     case 'claimSuspect':
       return before.record.crashes !== 0 && after.token !== undefined;
     case 'step':

@@ -91,7 +91,8 @@ function nextRunHolds({ nextRun }: TransitionRule, { before, after }: Transition
 }
 
 function hasRequestedOptions({ options, payload }: Content): boolean {
-  return isEqual(without(options, 'backoff', 'enqueuedAt'), payload.options);
+  const defaulted = payload.options.backoff ? [] : ['backoff'];
+  return isEqual(without(options, 'enqueuedAt', ...defaulted), payload.options);
 }
 
 function without(options: object = {}, ...names: readonly string[]): object {

@@ -5,6 +5,7 @@ export interface PayloadOptions {
   readonly group?: string;
   readonly expiresAt?: number;
   readonly timeoutMs?: number;
+  readonly backoff?: { readonly minMs: number; readonly maxMs: number };
 }
 
 /**
@@ -17,6 +18,8 @@ export interface Payload {
   readonly via: 'enqueue' | 'reuseId' | 'replace' | 'change';
   readonly options: PayloadOptions;
   readonly padding?: string;
+  /** The job type, in a queue that declares `types`. */
+  readonly type?: string;
 }
 
 /** Returns a short string that differs for different values, even if they are large. */

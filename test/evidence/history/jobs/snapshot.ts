@@ -17,7 +17,6 @@ export interface StoredKey {
 
 interface StoredBody extends PayloadOptions {
   readonly value: Payload;
-  readonly backoff: object;
   readonly enqueuedAt: number;
   readonly place: string;
   readonly steps: Readonly<Record<string, unknown>>;
@@ -43,6 +42,8 @@ export interface StoredJson extends Partial<StoredBody>, Partial<StoredRecord> {
   readonly body?: StoredJson;
   readonly record?: StoredJson;
   readonly state?: State;
+  readonly at?: number;
+  readonly keepDeadMs?: number;
 }
 
 /** The value, options and steps of one run of a job. */
@@ -68,6 +69,8 @@ export interface Snapshot {
   readonly isCancelRequested: boolean;
   /** The fencing token of the worker's claim. */
   readonly token: number | undefined;
+  /** Undefined unless the job is dead. `diedAt` is a wall-clock time. */
+  readonly letter: { readonly diedAt: number; readonly expires: boolean } | undefined;
 }
 
 const states: Readonly<Record<string, State>> = {
@@ -103,7 +106,12 @@ export function snapshotOf(keys: readonly StoredKey[]): Snapshot {
     nextRun: contentOf(find('held')?.json.next),
     isCancelRequested: find('cancel') !== undefined,
     token: find('claim')?.createRevision,
+    letter: stateKey?.kind === 'dead' ? letterOf(stateKey.json) : undefined,
   };
+}
+
+function letterOf({ at = NaN, keepDeadMs }: StoredJson): Snapshot['letter'] {
+  return { diedAt: at, expires: keepDeadMs !== undefined };
 }
 
 function contentOf(body: StoredJson | undefined): Content | undefined {

@@ -82,7 +82,7 @@ function prefetchOf(actor: Actor): { readonly prefetch: number } | undefined {
 }
 
 /** Records the start of a handler. @returns the tag of its value */
-function start(actor: Actor, delivery: Delivery, worker: Facts): string {
+export function start(actor: Actor, delivery: Delivery, worker: Facts): string {
   const payload = delivery.value as Payload;
   const { tag } = payload;
   actor.note('started', {

@@ -29,7 +29,12 @@ export async function change(actor: Actor): Promise<void> {
 }
 
 export async function clear(actor: Actor): Promise<void> {
-  await actor.call('clear', {}, () => actor.queue.clear());
+  await actor.call(
+    'clear',
+    {},
+    () => actor.queue.clear(),
+    (count) => ({ count }),
+  );
 }
 
 export async function forceRelease(actor: Actor): Promise<void> {

@@ -1,0 +1,32 @@
+import type { Violation } from '../record.js';
+import { expiredLettersOf } from './check-bulk.js';
+import { describe, type JobHistory } from './job-history.js';
+
+/** The tolerance for events at the same virtual time. */
+const toleranceMs = 1;
+
+/**
+ * Checks that every dead letter is written with the expiry of `keepDeadMs`, and does not expire early.
+ *
+ * @param revocations the times at which a fault ended leases
+ */
+export function checkDeadKept(
+  history: JobHistory,
+  keepDeadMs: number,
+  revocations: readonly number[],
+): Violation[] {
+  const misconfigured = history.timeline.transitions
+    .filter(({ after }) => after.letter && after.letter.expires !== keepDeadMs < Infinity)
+    .map((death) => `${describe(death)} ignores a keepDeadMs of ${keepDeadMs}`);
+  const early = expiredLettersOf(history).flatMap((expiry) => {
+    const death = history
+      .transitionsOf(expiry.id)
+      .findLast(({ revision, before }) => revision < expiry.revision && before.state !== 'dead');
+    const ageMs = expiry.at - (death?.at ?? 0);
+    const isRevoked = revocations.some((at) => Math.abs(expiry.at - at) <= toleranceMs);
+    return ageMs >= keepDeadMs || isRevoked
+      ? []
+      : `${describe(expiry)} expired after ${ageMs} of ${keepDeadMs} ms`;
+  });
+  return [...misconfigured, ...early].map((what) => ({ rule: 'dead-kept', what }));
+}

@@ -1,0 +1,74 @@
+import { isDeepStrictEqual } from 'node:util';
+import { numberOf, parseFacts, textOf } from '../facts.js';
+import type { Facts, Violation } from '../record.js';
+import type { JobHistory } from './job-history.js';
+import { absent, isUnfinished, type Snapshot } from './snapshot.js';
+import type { Transition } from './timeline.js';
+
+/** The `revision` and `kind` of an event, and the `detail` that the workload records for that kind. */
+type Event = Facts;
+
+const requeues: Readonly<Record<string, string>> = { failed: 'retrying', crashed: 'crashed' };
+
+/** Checks each stream of `events({ id })` against the changes of its job. */
+export function checkJobEvents(history: JobHistory): Violation[] {
+  return history.calls('events').flatMap(({ id: call, input, output }) => {
+    const id = textOf(input, 'id');
+    const events = history
+      .notes('event')
+      .filter(({ facts }) => facts['stream'] === input['stream'])
+      .map(({ facts: { revision, kind, detail } }): Event => ({ revision, kind, detail }));
+    const changes = changesOf(history, id);
+    const problems = events.flatMap((event, i) => {
+      const previous = events[i - 1];
+      const revision = numberOf(event, 'revision');
+      const expected =
+        event['kind'] === 'state' || !previous
+          ? { revision, kind: 'state', detail: stateOf(jobAt(history, id, revision)) }
+          : changes.find((change) => numberOf(change, 'revision') > numberOf(previous, 'revision'));
+      if (previous && revision < numberOf(previous, 'revision')) return `went back to revision ${revision}`;
+      return isDeepStrictEqual(event, expected)
+        ? []
+        : `reported ${JSON.stringify(event)}, not ${JSON.stringify(expected)}`;
+    });
+    const last = jobAt(history, id, numberOf(events.at(-1) ?? {}, 'revision'));
+    const isOver = events.length > 0 && !isUnfinished(last) && !last.nextRun;
+    if (output['hasEnded'] === true && !isOver) problems.push(`ended while the job was ${stateOf(last)}`);
+    return problems.map((what) => ({ rule: 'job-events', what: `${call} (job ${id}) ${what}` }));
+  });
+}
+
+function jobAt(history: JobHistory, id: string, revision: number): Snapshot {
+  return history.transitionsOf(id).findLast((each) => each.revision <= revision)?.after ?? absent;
+}
+
+/** Returns the state that `get` reports. */
+function stateOf(job: Snapshot): string {
+  return job.nextRun && !isUnfinished(job) ? 'held' : job.state;
+}
+
+/** Returns the events of a job, in order. */
+function changesOf(history: JobHistory, id: string): Event[] {
+  const claims = `${history.prefix}active/${encodeURIComponent(id)}/`;
+  const progress = history.changes
+    .filter(({ key, version }) => key.startsWith(claims) && version > 1)
+    .map(({ revision, value }) => ({ revision, kind: 'progress', detail: parseFacts(value)['progress'] }));
+  const moves = history.transitionsOf(id).flatMap((transition) => {
+    const kind = kindOf(transition);
+    const detail = kind === 'started' ? transition.after.token : undefined;
+    return kind === undefined ? [] : { revision: transition.revision, kind, detail };
+  });
+  return [...progress, ...moves].sort((a, b) => a.revision - b.revision);
+}
+
+function kindOf({ before, after }: Transition): string | undefined {
+  if (!isUnfinished(before)) {
+    if (isUnfinished(after)) return 'enqueued';
+    return before.nextRun && !after.nextRun ? 'cancelled' : undefined;
+  }
+  if (after.state === 'absent')
+    return before.state === 'running' && !before.isCancelRequested ? 'completed' : 'cancelled';
+  if (!isUnfinished(after)) return after.state;
+  if (before.state !== 'running') return after.state === 'running' ? 'started' : undefined;
+  return after.state === 'running' ? undefined : (requeues[after.record.because ?? ''] ?? 'returned');
+}
