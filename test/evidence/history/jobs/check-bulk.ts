@@ -1,7 +1,7 @@
 import { numberOf } from '../facts.js';
 import type { Note, Operation, Violation } from '../record.js';
 import { describe, isInProgress, type JobHistory } from './job-history.js';
-import { isWithin, readPeriodOf, statesDuring } from './periods.js';
+import { isWithin, readPeriodOf, statesDuring, stepMs } from './periods.js';
 import { absent, isUnfinished, type Snapshot } from './snapshot.js';
 import type { Transition } from './timeline.js';
 
@@ -13,6 +13,14 @@ interface BulkChange {
   /** Returns the time from which `olderThanMs` counts. */
   readonly timeOf: (job: Snapshot) => number | undefined;
 }
+
+interface BulkCall {
+  readonly change: BulkChange;
+  readonly call: Operation;
+}
+
+/** The faults after which a write can have an unknown outcome. */
+const losses = /^(sudden )?(lose|delay|repeat|resend|partition|silence|pause|suspend|etcdErrors)/;
 
 const clear: BulkChange = {
   name: 'clear',
@@ -40,7 +48,7 @@ export function checkBulkChanges(history: JobHistory, faults: readonly Note[]): 
       .calls(change.name)
       .filter(({ outcome }) => outcome === 'ok')
       .flatMap((call) => [
-        ...checkCount(history, change, call),
+        ...checkCount(history, { change, call }, faults),
         ...checkNoneLeft(history, { change, call }, faults),
       ]),
   ]);
@@ -60,7 +68,7 @@ function checkScope(history: JobHistory, change: BulkChange): Violation[] {
     }));
 }
 
-function checkCount(history: JobHistory, change: BulkChange, call: Operation): Violation[] {
+function checkCount(history: JobHistory, { change, call }: BulkCall, faults: readonly Note[]): Violation[] {
   const possible = effectsOf(history, change).filter((each) =>
     causesOf(history, change, each).includes(call),
   );
@@ -68,7 +76,16 @@ function checkCount(history: JobHistory, change: BulkChange, call: Operation): V
     (each) => !mayBeExpiry(each) && causesOf(history, change, each).length === 1,
   );
   const count = numberOf(call.output, 'count');
-  if (certain.length <= count && count <= possible.length) return [];
+  // `clear` works over quota, so it writes no receipt. Without a response, it counts the jobs that no longer wait.
+  const isInDoubt = change === clear && faults.some((fault) => mayLoseResponse(fault, call));
+  const departures = history.timeline.transitions.filter(
+    ({ at, before, after }) =>
+      isInProgress(call, at) &&
+      isInScope(change, call, before) &&
+      !change.appliesTo(after) &&
+      !change.isResult(after),
+  );
+  if (certain.length <= count && count <= possible.length + (isInDoubt ? departures.length : 0)) return [];
   const what = `${call.id} (${change.name}) returned ${count}, but changed ${certain.length} to ${possible.length} jobs`;
   return [{ rule: 'bulk', what }];
 }
@@ -76,7 +93,7 @@ function checkCount(history: JobHistory, change: BulkChange, call: Operation): V
 /** Checks that no job was in the scope of the call from its start to its end. */
 function checkNoneLeft(
   history: JobHistory,
-  { change, call }: { readonly change: BulkChange; readonly call: Operation },
+  { change, call }: BulkCall,
   faults: readonly Note[],
 ): Violation[] {
   const period = readPeriodOf(call, faults);
@@ -122,6 +139,13 @@ function isInScope({ appliesTo, timeOf }: BulkChange, { input }: Operation, job:
   const isInGroup = input['group'] === undefined || input['group'] === job.content?.options.group;
   const isOldEnough = input['latest'] === undefined || (timeOf(job) ?? NaN) <= numberOf(input, 'latest');
   return appliesTo(job) && isInGroup && isOldEnough;
+}
+
+function mayLoseResponse({ at, what, facts }: Note, { client, invokedAt, returnedAt }: Operation): boolean {
+  const isOfClient = !('by' in facts) || client.startsWith(`c${numberOf(facts, 'by')}.`);
+  // A fault without a duration waits for a request.
+  const isOver = at + numberOf(facts, 'forMs') + stepMs < invokedAt;
+  return losses.test(what) && isOfClient && at <= returnedAt && !isOver;
 }
 
 function mayBeExpiry({ before, after }: Transition): boolean {

@@ -8,7 +8,7 @@ export interface Period {
 }
 
 /** The simulation clears a fault up to one time step late. */
-const stepMs = 50;
+export const stepMs = 50;
 
 /** Returns the period whose states a call may have read. It starts before the call while a member serves stale reads. */
 export function readPeriodOf({ invokedAt, returnedAt }: Operation, faults: readonly Note[]): Period {
