@@ -1,9 +1,9 @@
 /** The bounds of "Progress" in docs/reference/guarantees.md, and of "Queue recovery times" in failures.md. */
 import type { Rate } from '../limits/stored-limits.js';
 
-/** A time in which a process does no work, but keeps its session and its jobs. */
-export type Absence = 'stall with thread' | 'denial';
-export type Disturbance = 'failed request' | 'unanswered request' | 'crash' | 'stall' | 'outage' | Absence;
+/** A time in which a process does no work. It keeps its jobs for as long as its session lasts. */
+export type Absence = 'stall' | 'stall with thread' | 'denial';
+export type Disturbance = 'failed request' | 'unanswered request' | 'crash' | 'outage' | Absence;
 
 export interface Timing {
   readonly roundTripMs: number;
@@ -53,10 +53,14 @@ export const suspectMs = 600_000;
 /** How long a running suspect may keep its process from starting other jobs of the queue. */
 export const isolationMs = 60_000;
 
-/** How late the tokens of a rate limit may return: those of a running process, and those of one that exited. */
-export function lateTokensMs(rate: Rate | undefined, owner: 'running' | 'exited'): number {
+/** The state of a rate ticket's process: `closed` with a live session, or `exited` in any other way, or absent. */
+export type TokenOwner = 'running' | 'closed' | 'exited';
+
+/** How late the tokens of a rate limit may return. */
+export function lateTokensMs(rate: Rate | undefined, owner: TokenOwner): number {
   if (!rate) return 0;
-  return owner === 'running' ? rate.perMs / 5 : 1.5 * rate.perMs + 500;
+  const { perMs } = rate;
+  return { running: perMs / 5, closed: perMs + 500, exited: 1.5 * perMs + 500 }[owner];
 }
 
 /** Counts a rate as reached while less than a fifth of it is free, because a worker may wait for a whole block. */

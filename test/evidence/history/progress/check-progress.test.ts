@@ -144,7 +144,7 @@ describe('checkProgress', () => {
           putOf('ready/0/1-0/j', {}),
           putOf('keepers/1-1', { holder: { name: 'closing' } }, 2),
           putOf('keepers/2-1', { holder: { name: 'running' } }, 3),
-          putOf('rate/1-2', { holder: { name } }, 4),
+          putOf('rate/1-2', { holder: { name }, keepMs: 300 }, 4),
         ],
         [{ at: 1, client: 'closing', what: 'close' }, working, startAt(freeUntil)],
         { rate: { max: 1, perMs: 300 } },
@@ -153,6 +153,85 @@ describe('checkProgress', () => {
     expect(rulesWithTicketOf('closing', 1_000)).toEqual([]);
     expect(rulesWithTicketOf('closing', 1_100)).toEqual(['progress']);
     expect(rulesWithTicketOf('running', 200)).toEqual(['progress']);
+  });
+
+  describe('under a rate', () => {
+    const job = putOf('ready/0/1-0/j', {});
+    const limits = { rate: { max: 4, perMs: 1_000 } };
+    const ticketOf = (name: string, weight: number): Change =>
+      putOf('rate/1-1', { holder: { name }, weight, keepMs: 1_000 }, 2);
+    const crash: ProgressEvent = { at: 1, client: 'gone', what: 'crash', forMs: 0 };
+    /** Checks a start that comes `ms` late, long after the recovery from `event`. */
+    const rulesIfLate = (ms: number, event: ProgressEvent, ...tickets: readonly Change[]): string[] =>
+      checkMinute([job, ...tickets], [event, { ...working, at: 30_000 }, startAt(30_000 + ms)], limits);
+
+    it.each(['failed request', 'stall', 'crash', 'outage'] as const)(
+      'has the usual bound after a %s',
+      (what) => {
+        expect(rulesIfLate(80, { ...crash, what })).toEqual([]);
+        expect(rulesIfLate(150, { ...crash, what })).toEqual(['progress']);
+      },
+    );
+
+    it.each([
+      ['gone', 4, 2_000],
+      ['gone', 3, 0],
+      ['running', 4, 200],
+      ['running', 3, 0],
+    ])('lets the ticket of a %s process with %i tokens delay a start by %i ms', (name, weight, ms) => {
+      expect(rulesIfLate(ms + 80, crash, ticketOf(name, weight))).toEqual([]);
+      expect(rulesIfLate(ms + 150, crash, ticketOf(name, weight))).toEqual(['progress']);
+    });
+
+    it('waits only one window and a half second for a ticket that was written by close', () => {
+      const close: ProgressEvent = { at: 1, client: 'gone', what: 'close' };
+      const tickets = [ticketOf('gone', 4), { ...ticketOf('gone', 4), at: 2, revision: 3 }];
+      expect(rulesIfLate(1_580, close, ...tickets)).toEqual([]);
+      expect(rulesIfLate(1_650, close, ...tickets)).toEqual(['progress']);
+    });
+
+    it('has the usual bound again once the ticket is deleted', () => {
+      const ticket = ticketOf('gone', 4);
+      const deletion: Change = { ...ticket, type: 'delete', at: 30_500, revision: 3 };
+      expect(rulesIfLate(580, crash, ticket, deletion)).toEqual([]);
+      expect(rulesIfLate(650, crash, ticket, deletion)).toEqual(['progress']);
+    });
+  });
+
+  it('has the usual bound during a long stall of another process, once its session has expired', () => {
+    const stall: ProgressEvent = { at: 1, client: 'other', what: 'stall', forMs: 40_000 };
+    const rulesIfLate = (client: string): string[] =>
+      rulesBroken('ready/0/1-0/j', { ...stall, client }, { ...working, at: 20_000 }, startAt(21_000));
+    expect(rulesIfLate('other')).toEqual(['progress']);
+    expect(rulesIfLate('c')).toEqual([]);
+  });
+
+  it.each([
+    ['a member of the queue', 'absent', 40_000, []],
+    ['a process that does not use the queue', 'member', 40_000, ['progress']],
+    ['a member that has returned', 'absent', 1_000, ['progress']],
+  ])('checks a start that may have waited for %s', (_, name, forMs, rules) => {
+    const changes = [putOf('ready/0/1-0/j', {}), putOf('keepers/1-1', { holder: { name } }, 2)];
+    const stall: ProgressEvent = { at: 1, client: 'absent', what: 'stall with thread', forMs };
+    expect(checkMinute(changes, [stall, { ...working, at: 20_000 }, startAt(20_500)])).toEqual(rules);
+  });
+
+  it.each([
+    [[1, 2], []],
+    [[1], ['progress']],
+  ])('checks a job with two crashes whose workers crashed under the claims %j', (claims, rules) => {
+    const puts = claims.map((since) => ({
+      ...putOf('active/j', { holder: { name: 'gone' }, since }, since),
+      at: since,
+    }));
+    const changes: Change[] = [
+      ...puts,
+      { ...putOf('active/j', {}, 3), type: 'delete', at: 3 },
+      { ...putOf('ready/0/1-0/j', { crashes: 2 }, 3), at: 3 },
+    ];
+    expect(checkMinute(changes, [{ at: 0, client: 'gone', what: 'crash', forMs: 0 }, working])).toEqual(
+      rules,
+    );
   });
 
   it('excuses an empty poll only while its process observes the rate ticket of an exited process', () => {

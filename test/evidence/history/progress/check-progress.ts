@@ -13,8 +13,9 @@ import {
   type Timing,
 } from './bounds.js';
 import { CurrentLimits } from './current-limits.js';
-import { LeftTickets } from './left-tickets.js';
+import { Excuses } from './excuses.js';
 import { mayStart, type QueueView, type ScopeView } from './may-start.js';
+import { RateTickets } from './rate-tickets.js';
 import { type StoredJob, StoredQueue } from './stored-queue.js';
 import { isOrphan, Suspects } from './suspects.js';
 
@@ -62,8 +63,7 @@ interface Worker {
 /** A period in which a job may start. */
 interface Wait {
   readonly since: number;
-  /** The longest exception that has applied to the job in this period. */
-  readonly excusedMs: number;
+  readonly excuses: Excuses;
 }
 
 /** The interval of checks between events, because jobs also become due without one. */
@@ -125,9 +125,8 @@ class ProgressChecker {
   /** The jobs that were claimed since the latest check. */
   readonly #claimed: string[] = [];
   #lastStartAt = 0;
-  #tokenOwner: 'running' | 'exited' = 'running';
-  readonly #leftTickets = new LeftTickets();
-  readonly #absences = new Map<string, { readonly what: Absence; readonly until: number }>();
+  readonly #rateTickets = new RateTickets((client) => this.#isAbsent(client));
+  #absences: { readonly client: string; readonly what: Absence; readonly until: number }[] = [];
   /** The process that holds each permit of `maxRunning` that a claim has moved to its session, by key. */
   readonly #permits = new Map<string, string>();
   #waits = new Map<string, Wait>();
@@ -148,7 +147,7 @@ class ProgressChecker {
   applyChange(change: Change): void {
     this.#stored.apply(change);
     this.#limits.advanceTo(change.revision);
-    this.#leftTickets.apply(change);
+    this.#rateTickets.apply(change);
     if (change.key === 'workers/limits' && change.type === 'put') this.#restartBufferedWaits();
     const claimed = change.version === 1 && /^active\/([^/]+)$/.exec(change.key)?.[1];
     if (claimed) this.#claimed.push(decodeURIComponent(claimed));
@@ -171,21 +170,26 @@ class ProgressChecker {
   applyEvent(event: ProgressEvent): void {
     if ('worker' in event) return this.#applyToWorker(event);
     const { at, client, what } = event;
-    if (what === 'close') return this.#leftTickets.markLeft(client);
+    if (what === 'close') return this.#rateTickets.markLeft(client);
     if (what === 'exit' || what === 'crash') {
-      this.#leftTickets.markLeft(client);
+      this.#rateTickets.markLeft(client);
       for (const [name, worker] of this.#workers) if (worker.client === client) this.#workers.delete(name);
+      this.#absences = this.#absences.filter((absence) => absence.client !== client);
     }
-    if (what !== 'exit' || this.#members.has(client)) this.#tokenOwner = 'exited';
     if (what === 'exit') return this.#suspects.markDown(client, this.#reconnectedAt);
-    const isAbsence = what === 'stall with thread' || what === 'denial';
-    if (isAbsence) this.#absences.set(client, { what, until: at + event.forMs });
+    const isAbsence = what === 'stall' || what === 'stall with thread' || what === 'denial';
+    if (isAbsence) this.#absences.push({ client, what, until: at + event.forMs });
     const recoveredAt = this.#recover({ at, client, what }, isAbsence ? at : at + event.forMs);
     if (what === 'outage') this.#reconnectedAt = at + event.forMs + reconnectMs;
-    if (what === 'crash' || what === 'stall') this.#suspects.markDown(client, recoveredAt);
+    if (what === 'crash' || what === 'stall') this.#suspects.markDown(client, recoveredAt + event.forMs);
   }
 
-  /** Suspends the usual bound. @returns when it applies again */
+  /**
+   * Suspends the usual bound for all workers, as the manual does after a failure in any process: even a producer
+   * may have to fill a group's slot, and etcd's history does not name the writer of a job.
+   *
+   * @returns when the bound applies again
+   */
   #recover({ at, client, what }: { at: number; client: string; what: Disturbance }, from: number): number {
     const recoveredAt = from + recoveryMs(what, this.#history);
     this.#limits.recordDisturbance(at, recoveredAt);
@@ -199,22 +203,19 @@ class ProgressChecker {
       const group = this.#stored.unfinished.get(id)?.group;
       if (group !== undefined) this.#limits.recordStart(group, now);
     }
-    for (const [client, { until }] of this.#absences) {
-      if (now <= until) continue;
-      this.#absences.delete(client);
-      // Without a successor, the process has yet to catch up on its roles.
-      this.#recover({ at: now, client, what: 'stall' }, now);
-    }
-    for (const worker of this.#workers.values())
-      if (this.#absences.has(worker.client)) worker.freeSince = now;
+    // Without a successor, a process that returns has yet to catch up on its roles.
+    for (const { client, until } of this.#absences)
+      if (until < now) this.#recover({ at: now, client, what: 'stall' }, now);
+    this.#absences = this.#absences.filter(({ until }) => now <= until);
+    for (const worker of this.#workers.values()) if (this.#isAbsent(worker.client)) worker.freeSince = now;
     this.#trackSuspects(now);
     this.#trackWaits(now);
     const [free] = this.#freeWorkers();
     if (!free) return;
     const [name, { freeSince }] = free;
-    for (const [id, { since, excusedMs }] of this.#waits) {
+    for (const [id, { since, excuses }] of this.#waits) {
       const from = Math.max(since, freeSince, this.#lastStartAt);
-      if (now > this.#deadline(from) + excusedMs)
+      if (now > this.#deadline(from, excuses))
         this.#report('progress', id, `${name} was free from ${Math.round(from)} to ${Math.round(now)} ms`);
     }
   }
@@ -222,9 +223,9 @@ class ProgressChecker {
   /** A poll may miss a job that is on its way to the ready lanes, or to another worker. */
   #checkEmptyPoll(name: string, calledAt: number): void {
     if (this.#freeWorkers().length > 1 || this.#lastStartAt > calledAt) return;
-    for (const [id, { since, excusedMs }] of this.#waits) {
+    for (const [id, { since, excuses }] of this.#waits) {
       const isClaimed = this.#stored.unfinished.get(id)?.token !== undefined;
-      if (!isClaimed && calledAt > this.#deadline(since) + excusedMs)
+      if (!isClaimed && calledAt > this.#deadline(since, excuses))
         this.#report('poll', id, `${name} found nothing at ${Math.round(calledAt)} ms`);
     }
   }
@@ -235,8 +236,9 @@ class ProgressChecker {
       if (this.#workersOf(job).some(({ keepsJobsMs }) => keepsJobsMs > 0)) this.#waits.delete(id);
   }
 
-  #deadline(from: number): number {
-    return Math.max(from, this.#recovery.at) + boundMs(this.#history);
+  #deadline(from: number, excuses: Excuses): number {
+    const start = Math.max(from, this.#recovery.at);
+    return start + boundMs(this.#history) + excuses.msSince(start);
   }
 
   /** A job that is stored as running also waits: for its handler, its settlement or its recovery. */
@@ -256,38 +258,44 @@ class ProgressChecker {
       if (this.#handling.has(claimOf(id, job.token))) continue;
       if (this.#isKeptByAbsent(job)) continue;
       if (!mayStart(job, view, this.#history.wallStart + now)) continue;
-      const { since = now, excusedMs = 0 } = this.#waits.get(id) ?? {};
-      waits.set(id, { since, excusedMs: Math.max(excusedMs, this.#excusedMs(id, job)) });
+      const wait = this.#waits.get(id) ?? { since: now, excuses: new Excuses() };
+      for (const [cause, maxMs] of this.#exceptionsFor(id, job))
+        wait.excuses.add(cause, maxMs, { from: now, to: now + tickMs });
+      waits.set(id, wait);
     }
     this.#waits = waits;
   }
 
   /** An absent process also keeps a permit whose job has just finished, or went to another worker. */
   #withoutAbsentPermits(limits: ScopeView): ScopeView {
-    if (this.#absences.size === 0) return limits;
-    const permits = [...this.#permits.values()].filter((holder) => this.#absences.has(holder));
+    if (this.#absences.length === 0) return limits;
+    const permits = [...this.#permits.values()].filter((holder) => this.#isAbsent(holder));
     const jobs = [...this.#stored.unfinished.values()].filter((job) => this.#isKeptByAbsent(job));
     return { ...limits, concurrency: limits.concurrency - Math.max(0, permits.length - jobs.length) };
   }
 
   #isKeptByAbsent({ token, holder = '' }: StoredJob): boolean {
-    return token !== undefined && this.#absences.has(holder);
+    return token !== undefined && this.#isAbsent(holder);
   }
 
-  /**
-   * Applies the exceptions: an absent idle worker, a denial that its process notices only when it has to move
-   * this job, a suspect, a job that was claimed in advance, and late tokens.
-   */
-  #excusedMs(id: string, job: StoredJob): number {
-    const denials = [...this.#absences.values()].filter(({ what }) => what === 'denial');
-    const tokenOwner = this.#leftTickets.hasAnyOf(this.#members) ? 'exited' : this.#tokenOwner;
-    return (
-      this.#absences.size * idleStallMs +
-      denials.length * recoveryMs('denial', this.#history) +
-      (this.#suspects.has(id, job) ? suspectMs : 0) +
-      Math.max(0, ...this.#workersOf(job).map(({ keepsJobsMs }) => keepsJobsMs)) +
-      lateTokensMs(this.#limits.of(undefined).rate, tokenOwner)
-    );
+  #isAbsent(client: string): boolean {
+    return this.#absences.some((absence) => absence.client === client);
+  }
+
+  /** Yields each cause that may delay a job at the moment, and the longest delay that it explains. */
+  *#exceptionsFor(id: string, job: StoredJob): Generator<[cause: string, maxMs: number]> {
+    for (const { client, what } of this.#absences) {
+      // Without the thread, a stalled process loses its session within the recovery time.
+      if (what === 'stall' || !this.#members.has(client)) continue;
+      yield [`idle ${client}`, idleStallMs];
+      // A process notices its denial only when it has to move this job.
+      if (what === 'denial') yield [`denied ${client}`, recoveryMs(what, this.#history)];
+    }
+    if (this.#suspects.has(id, job)) yield ['suspect', suspectMs];
+    for (const { keepsJobsMs } of this.#workersOf(job)) yield ['claimed in advance', keepsJobsMs];
+    const limits = this.#limits.of(undefined);
+    const owner = this.#rateTickets.blockingOwner(limits);
+    if (owner) yield [`tokens of ${owner} processes`, lateTokensMs(limits.rate, owner)];
   }
 
   /** The workers of a process that runs a suspect are not free. */
@@ -309,7 +317,7 @@ class ProgressChecker {
         this.#workers.set(name, {
           client,
           keepsJobsMs: event.keepsJobsMs,
-          mayLackTokens: this.#leftTickets.observe(
+          mayLackTokens: this.#rateTickets.observe(
             client,
             this.#limits.of(undefined),
             this.#history.wallStart + at,

@@ -8,12 +8,14 @@ export class Suspects {
   readonly #maxCrashes: number;
   /** The time until which the jobs of each process may be blamed for its loss. */
   readonly #downUntil = new Map<string, number>();
-  readonly #blamed: Set<string>;
+  /** The times of the claims that each job may have lost with their workers. */
+  readonly #blamed = new Map<string, Set<number | undefined>>();
+  readonly #forcedIds: ReadonlySet<string>;
 
   /** @param forcedIds the ids that were passed to `forceRelease`, which counts as a crash */
-  constructor(maxCrashes: number, forcedIds: Iterable<string>) {
+  constructor(maxCrashes: number, forcedIds: ReadonlySet<string>) {
     this.#maxCrashes = maxCrashes;
-    this.#blamed = new Set(forcedIds);
+    this.#forcedIds = forcedIds;
   }
 
   /** Records that a process has crashed, or is indistinguishable from one that has. */
@@ -22,12 +24,14 @@ export class Suspects {
   }
 
   /** Must see every running job. */
-  observe(id: string, { holder = '' }: StoredJob, now: number): void {
-    if (now < (this.#downUntil.get(holder) ?? 0)) this.#blamed.add(id);
+  observe(id: string, { holder = '', since }: StoredJob, now: number): void {
+    if (now >= (this.#downUntil.get(holder) ?? 0)) return;
+    this.#blamed.set(id, new Set(this.#blamed.get(id)).add(since));
   }
 
   has(id: string, job: StoredJob): boolean {
-    return this.#blamed.has(id) && job.crashes + Number(isOrphan(job)) >= this.#maxCrashes - 1;
+    const explained = this.#forcedIds.has(id) ? Infinity : (this.#blamed.get(id)?.size ?? 0);
+    return explained > 0 && Math.min(explained, job.crashes + Number(isOrphan(job))) >= this.#maxCrashes - 1;
   }
 }
 

@@ -1,0 +1,83 @@
+import type { Change } from '../record.js';
+import { lateTokensMs, type TokenOwner } from './bounds.js';
+import type { ScopeView } from './may-start.js';
+
+interface RateTicket {
+  readonly owner: string;
+  readonly weight: number;
+  /** False while the ticket waits for its tokens. */
+  readonly isGranted: boolean;
+  /** Whether its owner wrote it while closing, which takes a live session. */
+  readonly isLeftByClose: boolean;
+  /** When each process first wanted a job while the ticket existed. */
+  readonly observedAt: Map<string, number>;
+}
+
+/** The tickets of a queue's rate. If its owner cannot remove a ticket, another process must first observe it. */
+export class RateTickets {
+  readonly #tickets = new Map<string, RateTicket>();
+  readonly #leavers = new Set<string>();
+  readonly #isAbsent: (client: string) => boolean;
+
+  constructor(isAbsent: (client: string) => boolean) {
+    this.#isAbsent = isAbsent;
+  }
+
+  /** @param change has a key without the queue's prefix */
+  apply({ type, key, value }: Change): void {
+    if (!key.startsWith('rate/')) return;
+    if (type === 'delete') return void this.#tickets.delete(key);
+    const stored = JSON.parse(value) as { holder: { name: string }; weight?: number; keepMs?: number };
+    const { holder, weight = 1, keepMs } = stored;
+    const previous = this.#tickets.get(key);
+    this.#tickets.set(key, {
+      owner: holder.name,
+      weight,
+      isGranted: keepMs !== undefined,
+      isLeftByClose: previous?.isGranted === true && this.#leavers.has(holder.name),
+      observedAt: previous?.observedAt ?? new Map<string, number>(),
+    });
+  }
+
+  /** Records that a process no longer removes the tickets of its used tokens. */
+  markLeft(client: string): void {
+    this.#leavers.add(client);
+  }
+
+  /** Returns the first kind of owner whose tickets, with those of the faster kinds, exhaust the rate. */
+  blockingOwner({ rate }: ScopeView): TokenOwner | undefined {
+    if (!rate) return undefined;
+    let withheld = 0;
+    for (const owner of ['running', 'closed', 'exited'] as const) {
+      for (const ticket of this.#tickets.values())
+        if (this.#ownerOf(ticket) === owner && (ticket.isGranted || owner !== 'running'))
+          withheld += ticket.weight;
+      if (withheld >= rate.max) return owner;
+    }
+    return undefined;
+  }
+
+  /**
+   * Records that a process wants a job.
+   *
+   * @returns whether the tickets that it has not observed for long enough exhaust the rate
+   */
+  observe(client: string, { rate, starts }: ScopeView, wallNow: number): boolean {
+    let withheld = 0;
+    for (const ticket of this.#tickets.values()) {
+      const owner = this.#ownerOf(ticket);
+      if (owner === 'running') continue;
+      const since = ticket.observedAt.get(client) ?? wallNow;
+      ticket.observedAt.set(client, since);
+      if (wallNow < since + lateTokensMs(rate, owner)) withheld += ticket.weight;
+    }
+    if (!rate || withheld === 0) return false;
+    const windowStart = wallNow - rate.perMs - lateTokensMs(rate, 'running');
+    return withheld + starts.filter((at) => at > windowStart).length >= rate.max;
+  }
+
+  #ownerOf({ owner, isLeftByClose }: RateTicket): TokenOwner {
+    if (isLeftByClose) return 'closed';
+    return this.#leavers.has(owner) || this.#isAbsent(owner) ? 'exited' : 'running';
+  }
+}
