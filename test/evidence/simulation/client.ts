@@ -3,6 +3,7 @@ import type { Peer, World } from '../../../src/testing/index.js';
 import type { Random } from '../../../src/testing/random.js';
 import type { Change, Entry } from '../history/record.js';
 import { checkLeaseDeadline } from './check-lease.js';
+import type { LeaseExcuses } from './lease-excuses.js';
 import type { Plan } from './plan.js';
 import { ProcessRuntime } from './process-runtime.js';
 import { checkStallLimit } from './check-stalls.js';
@@ -23,8 +24,7 @@ export interface ClientParts {
   readonly scheduling: Plan['scheduling'];
   /** Returns whether the client may block its event loop, which counts as a fault. */
   readonly mayCompute: () => boolean;
-  /** Whether the machine never sleeps, so that timers fire on time unless the process is paused. */
-  readonly isAwake: boolean;
+  readonly leaseExcuses: LeaseExcuses;
   /**
    * Whether the client checks its holds during a stall. Otherwise messages from its keep-alive thread wait
    * until the stall ends.
@@ -168,7 +168,8 @@ export class SimulatedClient {
   }
 
   get #isOnTime(): boolean {
-    return this.#parts.isAwake && this.peer.activity === 'running';
+    const { world, leaseExcuses } = this.#parts;
+    return !leaseExcuses.mayHaveLateTimers(world.now()) && this.peer.activity === 'running';
   }
 
   /**
@@ -198,7 +199,8 @@ export class SimulatedClient {
 
   /** Checks S3, which must hold regardless of which responses the client received and when. */
   checkLease(): void {
-    const { world, clockRate, report } = this.#parts;
+    const { world, clockRate, leaseExcuses, report } = this.#parts;
+    if (leaseExcuses.mayBeMisled(world.now())) return;
     if (this.peer.thread && !this.#canCheck) return; // the check would process the thread's messages on the client's behalf
     const problem = checkLeaseDeadline(world, this.peer, this.#conclave, clockRate);
     if (problem !== undefined) report('S3', problem);

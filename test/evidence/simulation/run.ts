@@ -11,6 +11,7 @@ import { forbiddenPath, nemesis, type Workload } from '../workload/workload.js';
 import { SimulatedClient } from './client.js';
 import { Dump } from './dump.js';
 import { Frontend } from './frontend.js';
+import { LeaseExcuses } from './lease-excuses.js';
 import type { Plan } from './plan.js';
 import type { SimulatedWorkload } from './simulated-workload.js';
 import { abandonedTickets, sweptTickets } from './abandoned-tickets.js';
@@ -118,12 +119,6 @@ class Run {
   readonly #all: SimulatedClient[] = [];
   readonly #dump: Dump;
   readonly #context: FaultContext;
-  /**
-   * Whether S3 is checked. A stale etcd leader misleads a client that learns of no newer one, and so does a
-   * suspend during which the wall clock is set back.
-   */
-  readonly #checksLeaseDeadlines: boolean;
-  readonly #isAwake: boolean;
   readonly #moment: () => number;
   #mayCompute = true;
   #wallStart = 0;
@@ -156,9 +151,6 @@ class Run {
       record: (what, facts) => this.#note(what, facts),
       later: (afterMs, undo) => this.#later(afterMs, undo),
     };
-    const kinds = new Set(plan.faults.map((fault) => fault.do));
-    this.#isAwake = !kinds.has('suspend');
-    this.#checksLeaseDeadlines = !kinds.has('staleTerms') && !(!this.#isAwake && kinds.has('jumpWall'));
     world.allowKeys('app/');
     world.allowKeys(`${namespace}/delay/`); // a lost holder's marker stays until the next holder
     world.allowKeys(`${namespace}/shards/`); // shard plans outlive their authors
@@ -341,7 +333,7 @@ class Run {
       clockRate: clockRates[slot] ?? 1,
       scheduling: this.#plan.scheduling,
       mayCompute: () => this.#mayCompute,
-      isAwake: this.#isAwake,
+      leaseExcuses: new LeaseExcuses(this.#plan, slot),
       checksDuringStalls: slot % 2 === 0,
       stopping: this.#stopping.signal,
       now: () => this.#moment(),
@@ -365,7 +357,7 @@ class Run {
 
   async #pass(ms: number): Promise<void> {
     await this.#world.advance(ms);
-    if (this.#checksLeaseDeadlines) for (const client of this.#slots) client.checkLease();
+    for (const client of this.#slots) client.checkLease();
     for (const client of this.#slots) client.checkStall();
     for (const client of this.#slots) client.resumeIfComputed();
   }
