@@ -7,8 +7,12 @@ import { simulatedWorkloadNamed } from './workloads.js';
 
 /** A plan that once failed, with a description of the bug. */
 export interface Regression {
-  /** Where the bug was found and fixed. */
-  readonly bugOf: 'library' | 'checker';
+  /**
+   * What was changed to make the plan pass. `guarantee` means that the library's behavior was accepted, and that the
+   * manual now promises less.
+   */
+  readonly bugOf: 'library' | 'checker' | 'guarantee';
+  /** Describes the bug. For a guarantee, it states what is no longer promised. */
   readonly what: string;
   readonly plan: Plan;
 }
