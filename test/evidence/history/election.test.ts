@@ -132,7 +132,7 @@ it('detects an observer that saw the same leader twice, or missed a change', () 
       return { kind: 'note' as const, at: 0, client: 'o', what: 'leader', on: 'it', facts: each };
     });
     const states = leaderStatesIn(lifetimesOf(builder.changes), 'conclave/election/it/');
-    return checkObservers(notes, states, { isComplete: true }).length;
+    return checkObservers(notes, states, () => false).length;
   };
   const [a, b] = [
     { token: 2, value: 'a' },

@@ -23,20 +23,18 @@ export function statesOf(changes: readonly Change[], prefix: string): State[] {
   return states;
 }
 
-/** The uncertainty of a history: whether reads may be stale, and how late changes may have been observed. */
-export interface Uncertainty {
-  readonly readsStale: boolean;
-  readonly lagMs: number;
-}
-
-/** Returns the states that a call may have seen between its start and its end. */
+/**
+ * Returns the states that a call may have seen between its start and its end.
+ *
+ * @param lagMs how late changes may have been observed
+ */
 export function statesDuring<S extends State>(
   states: readonly S[],
   { invokedAt, returnedAt }: Operation,
-  { readsStale, lagMs }: Uncertainty,
+  lagMs: number,
 ): S[] {
   return states.filter(({ at }, i) => {
     const endedAt = states[i + 1]?.at ?? Infinity;
-    return at <= returnedAt + lagMs && (readsStale || endedAt >= invokedAt);
+    return at <= returnedAt + lagMs && endedAt >= invokedAt;
   });
 }

@@ -138,7 +138,7 @@ export class FleetRun {
     const entries = this.#entries.filter((entry) => entry.kind === 'return' || entry.on === queue.name);
     const history = new JobHistory(entries, changes, `${namespace}/queue/${queue.name}/`);
     const limits = new StoredLimits(changes, history.prefix, queue);
-    const clocks = new Clocks(history, [], { wallStart, maxRate: 1 });
+    const clocks = new Clocks(history, { wallStart, maxRate: 1 });
     return [
       ...checkClaims(history, limits, clocks),
       ...checkPauses(history, limits, clocks),

@@ -219,7 +219,7 @@ function injectAtProbe(fault: Extract<Fault, { readonly do: 'atProbe' }>, contex
   const trap = context.world.onProbe(probe, (peer) => {
     if (peer !== context.peerAt(by) || peer.activity !== 'running') return;
     trap.cancel();
-    context.record(`sudden ${effect}`, { by, probe });
+    context.record(`sudden ${effect}`, { by, probe, forMs: fault.forMs });
     applyEffect(effect, fault, peer, context);
   });
   context.later(Infinity, () => trap.cancel());

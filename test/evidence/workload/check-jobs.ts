@@ -1,5 +1,5 @@
 import { QueueLayout } from '../../../src/queue/model/keys.js';
-import { numberOf, textOf } from '../history/facts.js';
+import { numberOf, parseFacts, textOf } from '../history/facts.js';
 import { checkDelivery } from '../history/invariants/delivery.js';
 import { checkUnexpectedErrors } from '../history/invariants/reasons.js';
 import { existsAt, type Lifetime, lifetimesOf } from '../history/lifetimes.js';
@@ -7,7 +7,7 @@ import { notesOf, operationsOf, type Operation, type Violation } from '../histor
 import { grouped } from './grouped.js';
 import { checkOrder } from './jobs-order.js';
 import { byTag, type StoredJob, storedJobs } from './stored-jobs.js';
-import { wasInjected } from './injected-faults.js';
+import { InjectedFaults } from './injected-faults.js';
 import type { Evidence } from './workload.js';
 
 /** The name of a queue and the options that it was created with. */
@@ -25,6 +25,7 @@ export interface JobsEvidence extends Evidence, Required<JobsOptions> {
   readonly jobs: readonly StoredJob[];
   /** The periods during which the queue was paused. */
   readonly pauses: readonly Lifetime[];
+  readonly faults: InjectedFaults;
 }
 
 /** Checks I5, I8 and I9 for a queue that was drained as far as possible at the end of the run. */
@@ -43,7 +44,8 @@ export function checkJobs(
   const { paused } = new QueueLayout(namespace, queue);
   const pauses = lifetimes.filter(({ key }) => key === paused);
   const limits = { attempts, maxCrashes, maxRunning };
-  const all: JobsEvidence = { ...evidence, ...options, ...limits, operations, jobs, pauses };
+  const faults = new InjectedFaults(entries);
+  const all: JobsEvidence = { ...evidence, ...options, ...limits, operations, jobs, pauses, faults };
   const problems = [
     phases,
     enqueues,
@@ -100,7 +102,7 @@ function* phases({ jobs }: JobsEvidence): Generator<string> {
 }
 
 /** Checks that every stored job was requested, and that every confirmed job is stored once. */
-function* enqueues({ jobs, operations, entries, keepMs, lagMs = 0 }: JobsEvidence): Generator<string> {
+function* enqueues({ jobs, operations, faults, keepMs, lagMs = 0 }: JobsEvidence): Generator<string> {
   const stored = byTag(jobs);
   const calls = grouped(
     operations.filter(({ call }) => call === 'enqueue'),
@@ -123,16 +125,35 @@ function* enqueues({ jobs, operations, entries, keepMs, lagMs = 0 }: JobsEvidenc
     if (lifetimes.slice(1).every(({ isRetriedDeadLetter }) => isRetriedDeadLetter)) continue;
     if (own.some(({ input }) => input['idempotent'] === false))
       yield `${tag} was stored ${lifetimes.length} times`;
-    // If leases expire early or etcd is over quota, a finished job's id may be forgotten sooner.
-    if (wasInjected(entries, 'expire', 'sudden expire', 'noSpace')) continue;
     for (const [i, { body, isRetriedDeadLetter }] of lifetimes.entries()) {
       const last = lifetimes[i - 1];
-      if (isRetriedDeadLetter || last?.hasFreeId) continue;
-      const before = last?.body.deletedAt ?? -Infinity;
+      if (!last || isRetriedDeadLetter || last.hasFreeId || isForgotten(last, faults, body.createdAt))
+        continue;
+      const before = last.body.deletedAt;
       if (body.createdAt < before + keepMs - lagMs)
         yield `${tag} was stored again ${body.createdAt - before} ms after it finished`;
     }
   }
+}
+
+/** Checks whether a job finished over quota without an outcome, or a fault has revoked that outcome by `now`. */
+function isForgotten(
+  { body, phases: all, remembered }: StoredJob,
+  faults: InjectedFaults,
+  now: number,
+): boolean {
+  if (body.deletedAt > now) return false;
+  if (!remembered)
+    return faults.mayBeOverQuota({ from: all.at(-1)?.lifetime.createdAt ?? 0, to: body.deletedAt });
+  const { deletedAt } = remembered;
+  return deletedAt <= now && faults.mayHaveRevoked({ from: deletedAt, to: deletedAt });
+}
+
+/** Returns the ids of the jobs that a job waited for. */
+function dependenciesOf({ phases: all }: StoredJob): string[] {
+  const held = all.find(({ kind }) => kind === 'held')?.lifetime.versions[0]?.value ?? '';
+  const { after = [] } = parseFacts(held) as { readonly after?: readonly { readonly id: string }[] };
+  return after.map(({ id }) => id);
 }
 
 /**
@@ -166,14 +187,7 @@ function* deliveries({ jobs, operations, lagMs = 0 }: JobsEvidence): Generator<s
 }
 
 /** Checks that a job is either finished by its worker, or dead-lettered after too many failures. */
-function* ends({
-  jobs,
-  operations,
-  entries,
-  changes,
-  attempts,
-  maxCrashes,
-}: JobsEvidence): Generator<string> {
+function* ends({ jobs, operations, faults, changes, attempts, maxCrashes }: JobsEvidence): Generator<string> {
   const interrupted = changes.flatMap(({ key }) => key.split('/interrupted/')[1]?.replace(/^0+/, '') ?? []);
   const nacks = grouped(
     operations.filter(({ call }) => call === 'nack'),
@@ -184,7 +198,8 @@ function* ends({
       .filter(({ call }) => call === 'receive')
       .map(({ output }) => `${textOf(output, 'id')} ${numberOf(output, 'token')}`),
   );
-  for (const { id, tag, claims, body, remembered, cancelledAt } of jobs) {
+  for (const job of jobs) {
+    const { id, tag, claims, body, remembered, cancelledAt } = job;
     const how = ({ token }: { readonly token: number }): string =>
       textOf(nacks.get(`${id} ${token}`)?.[0]?.input ?? {}, 'how');
     const failures = claims.filter(
@@ -200,8 +215,9 @@ function* ends({
       ).length;
     const isPermanent = failures.some((claim) => how(claim) === 'fail');
     const isDead = remembered?.key.includes('/dead/') ?? false;
-    // The job had dependencies whose results were forgotten too soon.
-    if (isDead && claims.length === 0 && wasInjected(entries, 'expire', 'sudden expire', 'noSpace')) continue;
+    const isUnproven = (other: StoredJob): boolean =>
+      dependenciesOf(job).includes(other.id) && isForgotten(other, faults, body.deletedAt);
+    if (isDead && claims.length === 0 && jobs.some(isUnproven)) continue;
     if (isDead && !isPermanent && failures.length < attempts && crashes < maxCrashes)
       yield `${tag} is a dead letter after ${failures.length} failures and ${crashes} crashes`;
     const isCancelled = cancelledAt !== undefined;
@@ -301,12 +317,12 @@ function* reportedOutcomes({ jobs, operations, entries, queue }: JobsEvidence): 
   }
 }
 
-/** I8: checks that no job remains at the end, except delayed jobs that a clock jump has postponed. */
-function* leftOver({ jobs, entries }: JobsEvidence): Generator<string> {
+/** I8: checks that no job remains at the end, except delayed jobs that a clock jump has postponed. I9 bounds that. */
+function* leftOver({ jobs, faults }: JobsEvidence): Generator<string> {
   for (const { tag, body, phases: all } of jobs) {
     const last = all.at(-1);
     if (body.deleteRevision < Infinity || last === undefined) continue;
-    if (last.kind !== 'delayed' || !wasInjected(entries, 'jumpWall'))
+    if (last.kind !== 'delayed' || faults.wallJumpsUntil(Infinity).length === 0)
       yield `${tag} is left over: ${last.kind}`;
   }
 }

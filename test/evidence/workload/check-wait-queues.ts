@@ -12,7 +12,7 @@ import type { LockKind } from '../history/lock-kinds.js';
 import { type Entry, notesOf, type Operation, operationsOf, type Violation } from '../history/record.js';
 import { withUniqueKeys } from '../history/unique-keys.js';
 import { Witness } from '../history/witness.js';
-import { healedAt, wasInjected, stallsOf } from './injected-faults.js';
+import { healedAt, InjectedFaults, stallsOf } from './injected-faults.js';
 import type { Evidence } from './workload.js';
 
 /** One lock or election of a workload. */
@@ -58,7 +58,9 @@ export function checkWaitQueues(
   waitQueues: readonly CheckedWaitQueue[],
 ): Violation[] {
   const { entries, changes, lifetimes, operations, namespace, ttlMs, closedAt = Infinity } = indexed;
-  const mayBeRejected = wasInjected(entries, 'deny', 'rotatePassword');
+  const faults = new InjectedFaults(entries);
+  const isRejected = ({ error, client, invokedAt, returnedAt }: Operation): boolean =>
+    error === 'AUTH' && faults.mayHaveRejected({ from: invokedAt, to: returnedAt }, client);
   return [
     ...waitQueues.flatMap((waitQueue) => checkWaitQueue(indexed, waitQueue)),
     ...checkWitness(operations),
@@ -69,7 +71,7 @@ export function checkWaitQueues(
       mayStay: (key) => isPersistentKey(key) || key.startsWith(`${namespace}/delay/`),
     }),
     ...checkLosses(entries, lifetimes, lossBounds(indexed)),
-    ...checkUnexpectedErrors(operations.filter(({ error }) => error !== 'AUTH' || !mayBeRejected)),
+    ...checkUnexpectedErrors(operations.filter((operation) => !isRejected(operation))),
     ...checkReasons(operations, lifetimes, {
       sessions: `${namespace}/session/`,
       ttlMs,

@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest';
+import type { Facts } from '../history/record.js';
 import { HistoryBuilder } from '../history/synthetic/history-builder.js';
 import { barrier } from './barrier.js';
 import { election } from './election.js';
@@ -75,10 +76,17 @@ describe('the election checker', () => {
     expect(broken(election, staleRead())).toEqual(['linearizable election', 'I7']);
   });
 
-  it('accepts a former leader if a member may have served stale reads', () => {
-    const builder = staleRead();
-    builder.note(nemesis, 'lagMember', 'run', { readsStale: true });
-    expect(broken(election, builder)).toEqual([]);
+  it('accepts a former leader only if a stale read may reach back to it', () => {
+    const brokenAfter = (at: number, facts: Facts): string[] => {
+      const builder = staleRead();
+      builder.now = at;
+      builder.note(nemesis, 'lagMember', 'run', { readsStale: true, ...facts });
+      return broken(election, builder);
+    };
+    expect(brokenAfter(0, {})).toEqual([]);
+    expect(brokenAfter(0, { ms: 100, forMs: 100 })).toEqual([]);
+    expect(brokenAfter(0, { ms: 1, forMs: 100 })).toEqual(['I7']);
+    expect(brokenAfter(1_000, {})).toEqual(['linearizable election', 'I7']);
   });
 });
 

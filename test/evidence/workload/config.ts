@@ -1,9 +1,9 @@
 import { type Conclave, isConclaveError, type LiveValue } from '../../../src/index.js';
 import { textOf } from '../history/facts.js';
 import { checkUnexpectedErrors } from '../history/invariants/reasons.js';
-import { notesOf, operationsOf, type Operation } from '../history/record.js';
+import { afterCompactions, type MaySkip } from '../history/invariants/skipped-changes.js';
+import { type Change, type Note, notesOf, operationsOf, type Operation } from '../history/record.js';
 import { grouped } from './grouped.js';
-import { mayHaveLostHistory } from './injected-faults.js';
 import type { WorkloadContext, Workload } from './workload.js';
 
 const name = 'c';
@@ -40,18 +40,18 @@ export const config: Workload = {
 
   check({ entries, changes, namespace }) {
     const operations = operationsOf(entries);
+    const putsOf = (each: string): Change[] =>
+      changes.filter(({ key, type }) => key === `${namespace}/config/${each}` && type === 'put');
     const storedAt = (each: string): unknown[] =>
-      changes
-        .filter(({ key, type }) => key === `${namespace}/config/${each}` && type === 'put')
-        .map(({ value }) => JSON.parse(value) as unknown);
+      putsOf(each).map(({ value }) => JSON.parse(value) as unknown);
     const written = storedAt(name).map(String);
+    const maySkip = afterCompactions({ entries, changes });
     const received = grouped(
       notesOf(entries).filter(({ what }) => what === 'value'),
       ({ client }) => client,
     );
     const unread = [...received].flatMap(([client, notes]) => {
-      const values = notes.map(({ facts }) => textOf(facts, 'value'));
-      const problem = missedBy(values, written, { isComplete: !mayHaveLostHistory(entries) });
+      const problem = missedBy(notes, putsOf(name), maySkip);
       return problem === undefined ? [] : [{ rule: 'I7', what: `${client} ${problem}` }];
     });
     const writeProblems = [
@@ -87,17 +87,16 @@ async function untilObserved(
 }
 
 /** Checks that a reader received the stored values in order. Returns a description of the first violation. */
-function missedBy(
-  received: readonly string[],
-  written: readonly string[],
-  { isComplete }: { readonly isComplete: boolean },
-): string | undefined {
+function missedBy(received: readonly Note[], puts: readonly Change[], maySkip: MaySkip): string | undefined {
+  const written = puts.map(({ value }) => String(JSON.parse(value)));
   let last = -1;
-  for (const value of received) {
-    const at = written.indexOf(value);
-    if (at <= last) return `observed ${value} after ${written[last]}`;
-    if (isComplete && last >= 0 && at > last + 1) return `missed ${written[last + 1]}`;
-    last = at;
+  for (const { facts, at } of received) {
+    const value = textOf(facts, 'value');
+    const index = written.indexOf(value);
+    if (index <= last) return `observed ${value} after ${written[last]}`;
+    const previous = puts[last];
+    if (previous && index > last + 1 && !maySkip(previous.revision, at)) return `missed ${written[last + 1]}`;
+    last = index;
   }
   return undefined;
 }

@@ -3,6 +3,7 @@ import { electionCalls } from '../history/election-calls.js';
 import { numberOf, textOf } from '../history/facts.js';
 import { checkHandovers } from '../history/invariants/handovers.js';
 import { checkObservers, type LeaderState, leaderStatesIn } from '../history/invariants/observers.js';
+import { afterCompactions } from '../history/invariants/skipped-changes.js';
 import { revisionAt } from '../history/lifetimes.js';
 import { election as kind } from '../history/lock-kinds.js';
 import { electionModel } from '../history/models/election.js';
@@ -12,7 +13,7 @@ import { revisionBy } from '../history/witness.js';
 import { type IndexedEvidence, indexEvidence, checkWaitQueues } from './check-wait-queues.js';
 import { count, release, randomWait, holdFacts, randomInt } from './locking.js';
 import { LeaderObserver } from './leader-observer.js';
-import { mayHaveLostHistory, mayHaveReadStale } from './injected-faults.js';
+import { InjectedFaults } from './injected-faults.js';
 import type { WorkloadContext, Workload } from './workload.js';
 
 const name = 'e';
@@ -73,7 +74,7 @@ export const election: Workload = {
       ...checkWaitQueues(indexed, [
         { kind, keyPrefix: `election/${name}/`, operations: indexed.operations.map(asLockOperation) },
       ]),
-      ...checkObservers(notes, states, { isComplete: !mayHaveLostHistory(indexed.entries) }),
+      ...checkObservers(notes, states, afterCompactions(indexed)),
       ...checkHandovers(indexed.operations, indexed.lifetimes, `${indexed.namespace}/election/${name}/`),
       ...checkLinearizable(electionModel, electionCalls(withoutStaleReads(indexed), indexed.changes)),
       ...checkLeaderReads(indexed, states),
@@ -126,14 +127,16 @@ async function readLeader(context: WorkloadContext, election: Election): Promise
  * priority.
  */
 function withoutStaleReads({ entries, operations }: IndexedEvidence): Operation[] {
-  const isFresh = !mayHaveReadStale(entries);
+  const faults = new InjectedFaults(entries);
   const granted = new Set(
     operations.filter(({ call }) => call === 'campaign').map(({ output }) => output['token']),
   );
-  return operations.filter(
-    ({ call, output: { token } }) =>
-      call !== 'leader' || (isFresh && (token === undefined || granted.has(token))),
-  );
+  return operations.filter((operation) => {
+    if (operation.call !== 'leader') return true;
+    const { token } = operation.output;
+    const isFresh = faults.backdate(operation).invokedAt === operation.invokedAt;
+    return isFresh && (token === undefined || granted.has(token));
+  });
 }
 
 /** Maps an election call to a lock call. An election is a lock that publishes its holder. */
@@ -143,18 +146,18 @@ function asLockOperation(operation: Operation): Operation {
 }
 
 /**
- * I7: checks that the leader returned by a call led at some time during that call. If reads may be stale, an
- * earlier leader is accepted, because a member can lag without knowing it.
+ * I7: checks that the leader returned by a call led at some time during that call. A stale read may return
+ * an earlier leader, because a member can lag without knowing it.
  */
 function checkLeaderReads(indexed: IndexedEvidence, states: readonly LeaderState[]): Violation[] {
   const { operations, changes, entries } = indexed;
-  const isFresh = !mayHaveReadStale(entries);
+  const faults = new InjectedFaults(entries);
   return operations.flatMap(({ call, outcome, client, output, invokedAt, returnedAt }) => {
     if (call !== 'leader' || outcome !== 'ok') return [];
     const token = numberOf(output, 'token');
     const value = textOf(output, 'value');
     const now = revisionBy(indexed, returnedAt);
-    const since = isFresh ? revisionAt(changes, invokedAt) : 0;
+    const since = revisionAt(changes, faults.backdate({ invokedAt, returnedAt }).invokedAt);
     const matches = (state: LeaderState): boolean =>
       Number.isNaN(token) ? state.token === undefined : state.token === token && state.value === value;
     const isInRange = ({ revision }: LeaderState, i: number): boolean =>

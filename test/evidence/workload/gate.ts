@@ -2,7 +2,7 @@ import { operationsOf } from '../history/record.js';
 import { statesDuring, statesOf } from '../history/states.js';
 import { checkUnexpectedErrors } from '../history/invariants/reasons.js';
 import { randomTimeoutMs } from './random-timeout.js';
-import { mayHaveReadStale } from './injected-faults.js';
+import { InjectedFaults } from './injected-faults.js';
 import type { Workload } from './workload.js';
 
 const name = 'g';
@@ -32,13 +32,13 @@ export const gate: Workload = {
   /** I6: checks that the gate was in the state that a call reported at some time during that call. */
   check({ entries, changes, namespace, lagMs = 0 }) {
     const states = statesOf(changes, `${namespace}/gate/${name}`);
-    const uncertainty = { readsStale: mayHaveReadStale(entries), lagMs };
+    const faults = new InjectedFaults(entries);
     const operations = operationsOf(entries).filter(({ on }) => on === name);
     const problems = operations.flatMap((operation) => {
       const { call, client, outcome, error, invokedAt, returnedAt } = operation;
       const impliesClosed = call === 'close' && (outcome === 'ok' || error === 'ALREADY_EXISTS');
       if (!impliesClosed && (call === 'close' || outcome !== 'ok')) return [];
-      const matches = statesDuring(states, operation, uncertainty).some(
+      const matches = statesDuring(states, faults.backdate(operation), lagMs).some(
         ({ keys }) => keys.size > 0 === impliesClosed,
       );
       const what = `${client}: ${call} from ${invokedAt} to ${returnedAt}, and the gate was never ${impliesClosed ? 'closed' : 'open'}`;

@@ -2,10 +2,10 @@ import { type Conclave, type GroupChange, isConclaveError, type Membership } fro
 import { type Facts, type Json, notesOf, operationsOf } from '../history/record.js';
 import { checkMembers, checkWatch, membersOf } from '../history/invariants/members.js';
 import { checkUnexpectedErrors } from '../history/invariants/reasons.js';
+import { afterCompactions } from '../history/invariants/skipped-changes.js';
 import { grouped } from './grouped.js';
 import { randomInt } from './locking.js';
 import { randomTimeoutMs } from './random-timeout.js';
-import { mayHaveLostHistory } from './injected-faults.js';
 import type { WorkloadContext, Workload } from './workload.js';
 
 const name = 'g';
@@ -49,6 +49,7 @@ export const group: Workload = {
     const own = changes.filter(({ key }) => key.startsWith(keyPrefix));
     const states = membersOf(own, keyPrefix);
     const operations = operationsOf(entries).filter(({ on }) => on === name);
+    const maySkip = afterCompactions({ entries, changes });
     const reported = grouped(
       notesOf(entries).filter(({ what, on }) => what === 'change' && on === name),
       ({ client }) => client,
@@ -56,11 +57,7 @@ export const group: Workload = {
     return [
       ...checkMembers(operations, own, states, lagMs),
       ...[...reported].flatMap(([client, notes]) =>
-        checkWatch(
-          notes.map(({ facts }) => facts),
-          states,
-          { isComplete: !mayHaveLostHistory(entries) },
-        ).map((what) => ({ rule: 'I7', what: `${client}: ${what}` })),
+        checkWatch(notes, states, maySkip).map((what) => ({ rule: 'I7', what: `${client}: ${what}` })),
       ),
       ...checkUnexpectedErrors(operations),
       ...operations

@@ -1,20 +1,118 @@
 import { textOf } from '../history/facts.js';
 import type { Stall } from '../history/invariants/reasons.js';
-import { type Entry, notesOf } from '../history/record.js';
+import { type Entry, type Note, notesOf, type Operation } from '../history/record.js';
 import { nemesis } from './workload.js';
 
-/** Returns whether any of these faults was injected. */
-export function wasInjected(entries: readonly Entry[], ...faults: readonly string[]): boolean {
-  return entries.some(
-    (entry) => entry.kind === 'note' && entry.client === nemesis && faults.includes(entry.what),
-  );
+export interface Period {
+  readonly from: number;
+  readonly to: number;
 }
 
-/** Returns the times at which a simulation ended a client's leases early. */
-export function earlyRevocationsOf(entries: readonly Entry[]): number[] {
-  return notesOf(entries)
-    .filter(({ client, what }) => client === nemesis && ['expire', 'sudden expire'].includes(what))
-    .map(({ at }) => at);
+/** A fault, and the period in which it may be in effect. */
+type Fault = Note & Period;
+
+/** How much later than planned a simulation clears a fault. */
+const clearingMs = 50;
+/** The tolerance for events at the same virtual time. */
+const momentMs = 1;
+/** How long a fault may have aftereffects, such as lost sessions and requests that await a response. */
+export const aftereffectsMs = 10_000;
+
+/** These notes delay no message and stop no process that keeps running. `atProbe` only announces a `sudden` fault. */
+const harmless = [
+  'healed',
+  'crash',
+  'sudden crash',
+  'compact',
+  'atProbe',
+  'password',
+  'rejected after a loss',
+];
+const instantaneous = /^(sudden )?(crash|expire|compact.*|break.*|leaderChange|jumpWall|killThread)$/;
+/** A history does not show when these faults hit the request that they wait for. */
+const armed = /^(sudden )?(lose.*|delay.*|repeat)$/;
+
+/**
+ * Answers which faults may explain an observation, by client and time.
+ *
+ * A real cluster records only the start of a fault. Its victims are unknown, and etcd may misbehave after the fault
+ * was undone, so such a fault counts for all clients until the end of the run.
+ */
+export class InjectedFaults {
+  readonly #faults: readonly Fault[];
+
+  constructor(entries: readonly Entry[]) {
+    this.#faults = notesOf(entries)
+      .filter(({ client }) => client === nemesis)
+      .map((note) => ({ ...note, from: note.at, to: endOf(note) }));
+  }
+
+  /**
+   * Moves the start of a call back to the oldest state that a stale read during the call may have returned. This
+   * applies to every client, because a history does not show which member served a read.
+   */
+  backdate<T extends Pick<Operation, 'invokedAt' | 'returnedAt'>>(call: T): T {
+    const { invokedAt, returnedAt } = call;
+    const times = this.#during({ from: invokedAt, to: returnedAt })
+      .filter(({ facts }) => facts['readsStale'] === true)
+      .map(({ from, facts }) => Math.max(invokedAt, from) - Number(facts['ms'] ?? Infinity));
+    return { ...call, invokedAt: Math.min(invokedAt, ...times) };
+  }
+
+  /** A compaction affects every client, even if it is aimed at the watches of one. */
+  mayHaveCompacted(period: Period): boolean {
+    return this.#during(period).some(({ what }) => what.includes('compact'));
+  }
+
+  mayBeOverQuota(period: Period): boolean {
+    return this.#during(period).some(({ what }) => what === 'noSpace');
+  }
+
+  /** Checks whether leases may have ended early. @param client the client that granted them, if that is known */
+  mayHaveRevoked(period: Period, client?: string): boolean {
+    return this.#during(period, client).some(({ what }) => what === 'expire' || what === 'sudden expire');
+  }
+
+  mayHaveCrashed(period: Period, client?: string): boolean {
+    return this.#during(period, client).some(({ what }) => what === 'crash' || what === 'sudden crash');
+  }
+
+  /** Checks whether etcd may have rejected a client's permission or password. */
+  mayHaveRejected(period: Period, client: string): boolean {
+    return this.#during(period, client).some(({ what }) => what === 'deny' || what === 'rotatePassword');
+  }
+
+  /** Returns the faults that may delay a client during a period, if only by their aftereffects. */
+  delaying({ from, to }: Period, client: string): Note[] {
+    return this.#during({ from: from - aftereffectsMs, to }, client).filter(
+      ({ what }) => !harmless.includes(what),
+    );
+  }
+
+  /** Returns the jumps of wall clocks until a time, in milliseconds. A jump is never undone. */
+  wallJumpsUntil(to: number): number[] {
+    return this.#during({ from: -Infinity, to })
+      .filter(({ what }) => what === 'jumpWall')
+      .map(({ facts }) => Number(facts['ms'] ?? Infinity));
+  }
+
+  #during({ from, to }: Period, client?: string): Fault[] {
+    return this.#faults.filter(
+      (fault) => fault.from <= to && from < fault.to && (client === undefined || hits(fault, client)),
+    );
+  }
+}
+
+function endOf({ at, what, facts }: Note): number {
+  const isSimulated = 'do' in facts || 'by' in facts;
+  if (isSimulated && instantaneous.test(what)) return at + momentMs;
+  if (armed.test(what) || 'afterLossAt' in facts) return Infinity;
+  return at + Number(facts['forMs'] ?? Infinity) + clearingMs;
+}
+
+function hits({ facts }: Note, client: string): boolean {
+  if ('by' in facts) return client.startsWith(`c${textOf(facts, 'by')}.`);
+  return (facts['client'] ?? client) === client;
 }
 
 /** Returns the stalls in the order in which they started. */
@@ -31,18 +129,4 @@ export function healedAt(entries: readonly Entry[]): number {
   const isHealing = (entry: Entry): boolean =>
     entry.kind === 'note' && entry.client === nemesis && entry.what === 'healed';
   return entries.findLast(isHealing)?.at ?? 0;
-}
-
-/** Returns whether reads may have been stale, in spite of etcd's guarantee. */
-export function mayHaveReadStale(entries: readonly Entry[]): boolean {
-  return entries.some(
-    (entry) => entry.kind === 'note' && entry.client === nemesis && entry.facts['readsStale'] === true,
-  );
-}
-
-/** Returns whether history may have been compacted before a watch delivered it. */
-export function mayHaveLostHistory(entries: readonly Entry[]): boolean {
-  return entries.some(
-    (entry) => entry.kind === 'note' && entry.client === nemesis && /compact/.test(entry.what),
-  );
 }

@@ -2,6 +2,7 @@ import { expect, it } from 'vitest';
 import type { Lifetime } from '../history/lifetimes.js';
 import type { Entry, Operation } from '../history/record.js';
 import type { JobsEvidence } from './check-jobs.js';
+import { InjectedFaults } from './injected-faults.js';
 import { checkOrder } from './jobs-order.js';
 
 /** The start time on a machine that has been up for about half a day. */
@@ -34,6 +35,7 @@ function delayedFor(ms: number, clockDrift?: number): JobsEvidence {
       maxCrashes: 3,
       maxRunning: Infinity,
       pauses: [],
+      faults: new InjectedFaults([]),
       ...(clockDrift !== undefined && { clockDrift }),
     },
     jobs: [

@@ -7,14 +7,10 @@ import type { Timed } from '../history/wgl.js';
 import type { JobsEvidence } from './check-jobs.js';
 import { byTag, type Phase, type StoredJob } from './stored-jobs.js';
 import { grouped } from './grouped.js';
-import { healedAt, wasInjected, mayHaveReadStale } from './injected-faults.js';
+import { aftereffectsMs, healedAt, type InjectedFaults } from './injected-faults.js';
 
 /** Once the faults have stopped, a ready job must reach a waiting worker within this time. */
 const wakeUpMs = 2_000;
-/**
- * The time for which faults may have aftereffects, such as lost sessions and requests that await a response.
- */
-const recoveryMs = 10_000;
 
 /** In a simulation, one clock runs at most 25% faster than another, counted from the start of the run. */
 const usualDrift = 0.25;
@@ -23,11 +19,8 @@ const roundingMs = 2;
 
 /** I5 and I9: checks the order and timing of claims. */
 export function checkOrder(evidence: JobsEvidence): Violation[] {
-  const isFresh = !mayHaveReadStale(evidence.entries);
   return [
-    ...(isFresh ? [overtaken, shuffled, lessUrgent, notEmpty].flatMap((check) => check(evidence)) : []).map(
-      rule('I5 order'),
-    ),
+    ...[overtaken, shuffled, lessUrgent, notEmpty].flatMap((check) => check(evidence)).map(rule('I5 order')),
     ...tooEarly(evidence).map(rule('I5 delay')),
     ...groupsAtOnce(evidence).map(rule('I5 group')),
     ...[...notWoken(evidence), ...tooLate(evidence)].map(rule('I9')),
@@ -82,11 +75,13 @@ function shuffled({ jobs, operations }: JobsEvidence): string[] {
 }
 
 /** Checks that a non-waiting `receive` that found no job did not miss a ready job. */
-function notEmpty({ jobs, operations, pauses, lagMs = 0 }: JobsEvidence): string[] {
-  return operations.flatMap(({ client, output, invokedAt, returnedAt }) => {
+function notEmpty({ jobs, operations, pauses, faults, lagMs = 0 }: JobsEvidence): string[] {
+  return operations.flatMap((operation) => {
+    if (operation.output['isEmpty'] !== true) return [];
+    const { client, invokedAt, returnedAt } = faults.backdate(operation);
     const overlaps = ({ createdAt, deletedAt }: Lifetime): boolean =>
       createdAt < returnedAt && deletedAt > invokedAt;
-    if (output['isEmpty'] !== true || pauses.some(overlaps)) return [];
+    if (pauses.some(overlaps)) return [];
     const isReady = ({ kind, lifetime }: Phase): boolean =>
       kind === 'ready' && lifetime.createdAt < invokedAt && lifetime.deletedAt > returnedAt + lagMs;
     const missed = jobs.find(({ phases }) => phases.some(isReady));
@@ -98,7 +93,7 @@ function notEmpty({ jobs, operations, pauses, lagMs = 0 }: JobsEvidence): string
  * Checks that a worker does not receive a job while a higher-priority job that was ready before its call is
  * still waiting.
  */
-function lessUrgent({ jobs, operations }: JobsEvidence): string[] {
+function lessUrgent({ jobs, operations, faults }: JobsEvidence): string[] {
   const claimants = new Map<number, { readonly job: StoredJob; readonly at: number }>();
   const found: string[] = [];
   for (const job of jobs)
@@ -114,12 +109,13 @@ function lessUrgent({ jobs, operations }: JobsEvidence): string[] {
     const claimed = claimants.get(token);
     if (!claimed) continue;
     const priority = numberOf(claimed.job.content, 'priority');
+    const { invokedAt } = faults.backdate(operation);
     const waited = jobs.find(
       ({ content, phases }) =>
         numberOf(content, 'priority') > priority &&
         phases.some(
           ({ kind, lifetime }) =>
-            kind === 'ready' && lifetime.createdAt < operation.invokedAt && lifetime.deleteRevision > token,
+            kind === 'ready' && lifetime.createdAt < invokedAt && lifetime.deleteRevision > token,
         ),
     );
     if (waited)
@@ -129,11 +125,10 @@ function lessUrgent({ jobs, operations }: JobsEvidence): string[] {
 }
 
 /**
- * Checks that no delayed job is ready too early by the producers' and workers' clocks, provided that those
- * differ only in rate.
+ * Checks that no delayed job is ready too early by the producers' and workers' clocks, which differ by
+ * their rates and jumps.
  */
-function tooEarly({ jobs, operations, entries, clockDrift = usualDrift }: JobsEvidence): string[] {
-  if (wasInjected(entries, 'jumpWall')) return [];
+function tooEarly({ jobs, operations, entries, faults, clockDrift = usualDrift }: JobsEvidence): string[] {
   const startedAt = entries[0]?.at ?? 0;
   const delayedCalls = operations.filter(({ input }) => numberOf(input, 'delayMs') > 0);
   const enqueues = grouped(
@@ -158,7 +153,8 @@ function tooEarly({ jobs, operations, entries, clockDrift = usualDrift }: JobsEv
       const due = cause.invokedAt + delayMs;
       // The delay may already have elapsed when the job is stored.
       const passedAt = kind === 'delayed' ? lifetime.deletedAt : lifetime.createdAt;
-      if (passedAt >= due - roundingMs - (due - startedAt) * clockDrift) return [];
+      const errorMs = roundingMs + (due - startedAt) * clockDrift + skewMs(faults, passedAt);
+      if (passedAt >= due - errorMs) return [];
       return [`${tag} had a delay of ${delayMs} ms from ${cause.invokedAt}, but was ready at ${passedAt}`];
     }),
   );
@@ -189,7 +185,7 @@ function groupsAtOnce({ jobs }: JobsEvidence): string[] {
  * lost its session does not count as waiting.
  */
 function notWoken({ jobs, operations, entries, pauses, maxRunning }: JobsEvidence): string[] {
-  const recoveredAt = healedAt(entries) + recoveryMs;
+  const recoveredAt = healedAt(entries) + aftereffectsMs;
   const claims =
     maxRunning < Infinity ? jobs.flatMap((job) => job.claims.map(({ lifetime }) => lifetime)) : [];
   const blockers = [...pauses, ...claims];
@@ -215,22 +211,36 @@ function notWoken({ jobs, operations, entries, pauses, maxRunning }: JobsEvidenc
 }
 
 /** Checks that a delayed job is ready soon after its due time, once the faults have stopped. */
-function tooLate({ jobs, entries, clockDrift = usualDrift, lagMs = 0 }: JobsEvidence): string[] {
-  if (wasInjected(entries, 'jumpWall')) return [];
+function tooLate({
+  jobs,
+  operations,
+  entries,
+  faults,
+  clockDrift = usualDrift,
+  lagMs = 0,
+}: JobsEvidence): string[] {
   const startedAt = entries[0]?.at ?? 0;
-  const recoveredAt = healedAt(entries) + recoveryMs;
+  const recoveredAt = healedAt(entries) + aftereffectsMs;
+  // Without a worker, no process promotes a job.
+  const stoppedAt = operations.findLast(({ call }) => call === 'receive')?.invokedAt ?? Infinity;
   return jobs.flatMap(({ tag, content, phases, body }) => {
     // `enqueuedAt` is no later than the write, so the job is really due at the computed time or sooner.
     const wallAhead = numberOf(content, 'enqueuedAt') - body.createdAt;
     return phases.flatMap(({ kind, lifetime }) => {
       if (kind !== 'delayed') return [];
       const due = dueIn(lifetime.key) - wallAhead;
-      const latest = Math.max(recoveredAt, due + (due - startedAt) * clockDrift) + wakeUpMs + lagMs;
-      return lifetime.deletedAt <= latest
+      const end = lifetime.deletedAt < Infinity ? lifetime.deletedAt : stoppedAt;
+      const skewed = due + skewMs(faults, end);
+      return end <= Math.max(recoveredAt, skewed + (skewed - startedAt) * clockDrift) + wakeUpMs + lagMs
         ? []
         : [`${tag} was due at ${due}, and was ready at ${lifetime.deletedAt}`];
     });
   });
+}
+
+/** Returns how far jumps may have moved two wall clocks apart. Any process may run maintenance, so all jumps count. */
+function skewMs(faults: InjectedFaults, at: number): number {
+  return faults.wallJumpsUntil(at).reduce((sum, ms) => sum + Math.abs(ms), 0);
 }
 
 /** Returns the due time in a delayed job's key, by the wall clock of the client that wrote it. */

@@ -5,7 +5,7 @@ import { lifetimesOf } from '../history/lifetimes.js';
 import { operationsOf } from '../history/record.js';
 import { statesDuring, statesOf } from '../history/states.js';
 import { randomTimeoutMs } from './random-timeout.js';
-import { mayHaveReadStale } from './injected-faults.js';
+import { InjectedFaults } from './injected-faults.js';
 import type { Workload } from './workload.js';
 
 const name = 'l';
@@ -60,13 +60,13 @@ export const latch: Workload = {
   check({ entries, changes, namespace, lagMs = 0 }) {
     const keyPrefix = `${namespace}/latch/${name}/`;
     const states = statesOf(changes, keyPrefix);
-    const uncertainty = { readsStale: mayHaveReadStale(entries), lagMs };
+    const faults = new InjectedFaults(entries);
     const operations = operationsOf(entries).filter(({ on }) => on === name);
     const problems: string[] = [];
     for (const operation of operations) {
       const { call, client, outcome, input, output } = operation;
       if (outcome !== 'ok' || call === 'reset') continue;
-      const matches = statesDuring(states, operation, uncertainty).some(({ keys }) => {
+      const matches = statesDuring(states, faults.backdate(operation), lagMs).some(({ keys }) => {
         const arrived = [...keys.keys()].filter((key) => key.startsWith(`${keyPrefix}arrived/`));
         if (call === 'arrive') return arrived.includes(`${keyPrefix}arrived/${textOf(input, 'id')}`);
         const remaining = Math.max(0, count - arrived.length);

@@ -16,7 +16,7 @@ import { completeAll, rate, receiveOne } from './mixed/consume.js';
 import { drawDefaults, pauseScope, removeLimits, resumeScope, setLimits } from './mixed/limit.js';
 import { enqueueAll } from './mixed/produce.js';
 import { act, drain, runRound } from './mixed/rounds.js';
-import { type Evidence, nemesis, type Workload, type WorkloadContext } from './workload.js';
+import type { Evidence, Workload, WorkloadContext } from './workload.js';
 
 /** The mixed workload under limits that keep changing. */
 export const limitedQueue: Workload = {
@@ -94,7 +94,7 @@ function check(evidence: Evidence): Violation[] {
   const history = historyOf(evidence);
   const defaults = drawDefaults(new Random(seed));
   const limits = new StoredLimits(history.changes, history.prefix, defaults);
-  const clocks = new Clocks(history, history.notesBy(nemesis), settings);
+  const clocks = new Clocks(history, settings);
   return [
     ...checkJobs(history),
     ...checkClaims(history, limits, clocks),

@@ -20,9 +20,8 @@ import { Actor, queueName } from './mixed/actor.js';
 import { rate } from './mixed/consume.js';
 import { rowPrefix } from './mixed/outbox.js';
 import { drain, runRound } from './mixed/rounds.js';
-import { mayHaveLostHistory } from './injected-faults.js';
 import { currentLibrary, type Library } from './library.js';
-import { type WorkloadContext, type Evidence, nemesis, type Workload } from './workload.js';
+import type { WorkloadContext, Evidence, Workload } from './workload.js';
 
 /**
  * The rows of the transition table that the workload must reach. No client damages keys, as `discard` needs, and
@@ -95,20 +94,12 @@ export function historyOf({ entries, changes, namespace }: Evidence): JobHistory
   return new JobHistory(entries, changes, `${namespace}/queue/${queueName}/`);
 }
 
-/** These faults delay no message and stop no process that keeps running. */
-const instantaneous = ['healed', 'crash', 'compact'];
-
-function firstDisturbance(history: JobHistory): number {
-  return history.notesBy(nemesis).find(({ what }) => !instantaneous.includes(what))?.at ?? Infinity;
-}
-
 function check(history: JobHistory): Violation[] {
-  return [...checkJobs(history), ...checkRate(history, rate, firstDisturbance(history))];
+  return [...checkJobs(history), ...checkRate(history, rate)];
 }
 
 /** Checks everything that does not depend on limits. */
 export function checkJobs(history: JobHistory): Violation[] {
-  const undisturbedUntil = firstDisturbance(history);
   return [
     ...history.timeline.violations,
     ...checkTable(history),
@@ -118,13 +109,13 @@ export function checkJobs(history: JobHistory): Violation[] {
     ...checkDeliveries(history),
     ...checkSteps(history),
     ...checkAcks(history),
-    ...checkStarts(history, undisturbedUntil),
-    ...checkDependencies(history, mayHaveLostHistory(history.notesBy(nemesis))),
+    ...checkStarts(history),
+    ...checkDependencies(history),
     ...checkEffects(history),
     ...checkListings(history),
-    ...checkWaits(history, undisturbedUntil),
-    ...checkRecent(history, history.notesBy(nemesis)),
-    ...checkClearFinished(history, history.notesBy(nemesis)),
+    ...checkWaits(history),
+    ...checkRecent(history),
+    ...checkClearFinished(history),
     ...checkErrors(history),
     ...checkDrained(history),
   ];

@@ -1,9 +1,9 @@
 import { Conclave, type Hold } from '../../../src/index.js';
 import { numberOf, parseFacts } from '../history/facts.js';
 import { checkUnexpectedErrors } from '../history/invariants/reasons.js';
-import { type Entry, notesOf, type Operation, operationsOf, type Violation } from '../history/record.js';
+import { notesOf, operationsOf, type Violation } from '../history/record.js';
 import { type State, statesDuring, statesOf } from '../history/states.js';
-import { mayHaveReadStale } from './injected-faults.js';
+import { InjectedFaults } from './injected-faults.js';
 import { randomTimeoutMs } from './random-timeout.js';
 import type { Evidence, Workload, WorkloadContext } from './workload.js';
 
@@ -68,7 +68,7 @@ function problemsOf({ entries, changes, namespace, lagMs = 0 }: Evidence, name: 
   const holderIn = ({ keys }: State): number =>
     Math.min(...[...keys.values()].map(({ createRevision }) => createRevision));
   const operations = operationsOf(entries).filter(({ on, call }) => on === name && call !== 'end');
-  const uncertainty = { readsStale: mayHaveReadStale(entries), lagMs };
+  const faults = new InjectedFaults(entries);
   const problems: Violation[] = [];
   const report = (rule: string, what: string): number => problems.push({ rule, what: `${name}: ${what}` });
 
@@ -100,7 +100,7 @@ function problemsOf({ entries, changes, namespace, lagMs = 0 }: Evidence, name: 
     const { call, client, output, invokedAt } = operation;
     const matches = (state: State): boolean =>
       call === 'reset' ? state.keys.size === 0 : tokenIn(state) === output['token'];
-    if (!statesDuring(results, operation, uncertainty).some(matches))
+    if (!statesDuring(results, faults.backdate(operation), lagMs).some(matches))
       report('once-result', `${client}: no state during the ${call} at ${invokedAt} matches its result`);
   }
   return problems;
@@ -109,6 +109,7 @@ function problemsOf({ entries, changes, namespace, lagMs = 0 }: Evidence, name: 
 /** Finds the calls that were made after their result's function had returned, and after its expiry by their clock. */
 function expiredResults({ entries, changes, namespace }: Evidence): Violation[] {
   const operations = operationsOf(entries).filter(({ on }) => on === 'cached');
+  const faults = new InjectedFaults(entries);
   const results = changes
     .filter(({ key, type }) => type === 'put' && key === `${namespace}/once/cached`)
     .map(({ value }) => parseFacts(value));
@@ -119,21 +120,10 @@ function expiredResults({ entries, changes, namespace }: Evidence): Violation[] 
     if (!stored || !end || !('wallAt' in input) || invokedAt <= end.invokedAt) return [];
     // A call whose first read predates the stored revision counts as a waiter, even if that read was stale.
     const reached = changes.find(({ revision }) => revision === stored['revision']);
-    if (reached && mayHaveMissed(entries, operation, reached.at)) return [];
+    if (reached && faults.backdate(operation).invokedAt < Math.min(reached.at, invokedAt)) return [];
     const lateMs = numberOf(input, 'wallAt') - numberOf(stored, 'at') - numberOf(stored, 'keepMs');
     const what = `${client}: the call at ${invokedAt} got a result that had expired ${lateMs} ms earlier`;
     return lateMs > 0 ? [{ rule: 'once-expiry', what }] : [];
-  });
-}
-
-/** Returns whether a stale read during the call may have missed a change that was made at `changedAt`. */
-function mayHaveMissed(entries: readonly Entry[], call: Operation, changedAt: number): boolean {
-  return notesOf(entries).some(({ at, facts }) => {
-    if (facts['readsStale'] !== true) return false;
-    // On a real cluster, neither the lag nor its duration is known.
-    const { ms = Infinity, forMs = Infinity } = facts;
-    const readAt = Math.max(call.invokedAt, at);
-    return readAt <= Math.min(call.returnedAt, at + Number(forMs)) && readAt - Number(ms) < changedAt;
   });
 }
 

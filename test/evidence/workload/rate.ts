@@ -1,9 +1,10 @@
 import { type Conclave, isConclaveError, type Rate } from '../../../src/index.js';
 import { numberOf } from '../history/facts.js';
 import { type Entry, operationsOf, type Violation } from '../history/record.js';
+import { mayBeRevoked, type TokenUse } from '../history/revoked-tokens.js';
 import { expectAvailable, checkAvailability, withNewClient } from './availability.js';
 import { randomInt } from './locking.js';
-import { wasInjected } from './injected-faults.js';
+import { InjectedFaults } from './injected-faults.js';
 import type { WorkloadContext, Workload } from './workload.js';
 
 export const name = 'r';
@@ -65,14 +66,20 @@ async function take(
   }
 }
 
-/** Checks that no window has more than `max` tokens, unless a fault has ended the leases of blocks early. */
+/** Checks that no window has more than `max` tokens, apart from those whose blocks a fault has revoked. */
 function checkWindows(entries: readonly Entry[]): Violation[] {
-  if (wasInjected(entries, 'expire', 'sudden expire')) return [];
-  const times = operationsOf(entries)
+  const faults = new InjectedFaults(entries);
+  const { max, perMs } = limit;
+  const uses = operationsOf(entries)
     .filter(({ outcome }) => outcome === 'ok')
-    .flatMap(({ output, returnedAt }) => Array<number>(numberOf(output, 'tokens')).fill(returnedAt))
-    .sort((a, b) => a - b);
-  const at = times.find((time, i) => time - (times[i - limit.max] ?? -Infinity) < limit.perMs / fastest - 1);
+    .flatMap(({ client, output, returnedAt: at }) =>
+      Array<TokenUse>(numberOf(output, 'tokens')).fill({ client, at, perMs }),
+    );
+  const countAt = (now: number): number =>
+    uses.filter(
+      (use) => use.at <= now && now - use.at < perMs / fastest - 1 && !mayBeRevoked(faults, use, now),
+    ).length;
+  const at = uses.find((use) => countAt(use.at) > max)?.at;
   if (at === undefined) return [];
   return [
     { rule: 'rate', what: `more than ${limit.max} tokens were issued in the ${limit.perMs} ms before ${at}` },

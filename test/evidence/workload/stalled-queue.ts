@@ -6,7 +6,7 @@ import { historyOf } from './mixed-queue.js';
 import { Actor, queueName } from './mixed/actor.js';
 import { completeAll } from './mixed/consume.js';
 import { drain } from './mixed/rounds.js';
-import { nemesis, type Workload, type WorkloadContext } from './workload.js';
+import type { Workload, WorkloadContext } from './workload.js';
 
 const limits: Defaults = {
   groupConcurrency: 1,
@@ -41,7 +41,7 @@ export const stalledQueue: Workload = {
   check(evidence) {
     if (!evidence.clocks) throw new Error('the workload stalled-queue runs only in the simulation');
     const history = historyOf(evidence);
-    const clocks = new Clocks(history, history.notesBy(nemesis), evidence.clocks);
+    const clocks = new Clocks(history, evidence.clocks);
     return checkClaims(history, new StoredLimits(history.changes, history.prefix, limits), clocks);
   },
 };

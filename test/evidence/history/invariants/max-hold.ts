@@ -1,6 +1,6 @@
 /** Checks `maxHoldMs`. The rule `section` covers the holders that stop within the safety margin. */
 import { ticketNameIn } from '../../../../src/base/keys.js';
-import { earlyRevocationsOf } from '../../workload/injected-faults.js';
+import { aftereffectsMs, InjectedFaults } from '../../workload/injected-faults.js';
 import { type Evidence, nemesis } from '../../workload/workload.js';
 import { numberOf, textOf } from '../facts.js';
 import { type Lifetime, lifetimesOf } from '../lifetimes.js';
@@ -24,7 +24,7 @@ export function checkMaxHold({ entries, changes, ttlMs }: Evidence, delayed: Del
   const lifetimes = lifetimesOf(changes);
   const operations = operationsOf(entries);
   const closes = operations.filter(({ call }) => call === 'close' || call === 'shutdown');
-  const revocations = earlyRevocationsOf(entries);
+  const faults = new InjectedFaults(entries);
   const sections = operations.filter(({ call }) => call === 'section');
   const marginMs = Math.max(ttlMs / 5, 500);
   const violations: Violation[] = [];
@@ -40,7 +40,12 @@ export function checkMaxHold({ entries, changes, ttlMs }: Evidence, delayed: Del
     const dueAt = at + marginMs / slowest + releaseMs;
     // A callback that outlasts the drain timeout keeps its ticket until the lease expires.
     const isClosed = closes.some((close) => close.on === on && close.returnedAt < dueAt);
-    const mayBeLate = isClosed || notes.some((note) => note.at < dueAt && mayDelay(note, client));
+    // The rule `available` covers a client that may be late, because some hung holders never release.
+    const mayBeLate =
+      isClosed ||
+      faults.mayHaveCrashed({ from: at - roundingMs, to: dueAt }, client) ||
+      faults.delaying({ from: at, to: dueAt }, client).some((fault) => !isOrdinaryLatency(fault)) ||
+      notes.some((note) => note.at < dueAt && blocks(note, client, at));
     const tickets = lifetimes.filter(
       (each) => each.createRevision === token && ticketNameIn(each.key) === ticketNameIn(key),
     );
@@ -50,9 +55,10 @@ export function checkMaxHold({ entries, changes, ttlMs }: Evidence, delayed: Del
       if (!ticket.key.startsWith(delayed.prefix)) continue;
       const gapMs = nextSectionAt(ticket, sections) - ticket.deletedAt;
       // The marker of the delay is on a contender's lease.
-      const isRevoked = revocations.some(
-        (time) => time > ticket.deletedAt && time < ticket.deletedAt + gapMs,
-      );
+      const isRevoked = faults.mayHaveRevoked({
+        from: ticket.deletedAt + roundingMs,
+        to: ticket.deletedAt + gapMs,
+      });
       if (gapMs < delayed.delayMs / fastest - roundingMs && !isRevoked)
         report('delay', `the next holder starts ${gapMs} ms after the ticket was deleted`);
     }
@@ -60,16 +66,15 @@ export function checkMaxHold({ entries, changes, ttlMs }: Evidence, delayed: Del
   return violations;
 }
 
-/**
- * Returns whether an event may delay a client's release. The rule `available` covers such clients, because some hung
- * holders never release.
- */
-function mayDelay({ client: source, what, facts }: Note, client: string): boolean {
-  if (source !== nemesis) return source === client && what === 'computes';
-  const isIn = (slot: number | string): boolean => client.startsWith(`c${slot}.`);
-  if (what === 'healed') return ((facts['exceptSlots'] ?? []) as readonly number[]).some(isIn);
-  if (what === 'slow' && numberOf(facts, 'upToMs') <= latencyMs) return false;
-  return facts['by'] === undefined || isIn(textOf(facts, 'by'));
+function isOrdinaryLatency({ what, facts }: Note): boolean {
+  return what === 'slow' && numberOf(facts, 'upToMs') <= latencyMs;
+}
+
+/** Returns whether a client's own computation, or a permanent fault, may delay a release that starts at `from`. */
+function blocks({ client: source, what, at, facts }: Note, client: string, from: number): boolean {
+  if (source !== nemesis) return source === client && what === 'computes' && from < at + aftereffectsMs;
+  const slots = (facts['exceptSlots'] ?? []) as readonly number[];
+  return slots.some((slot) => client.startsWith(`c${slot}.`));
 }
 
 /** Returns when work first started under a later ticket of the same wait queue, or Infinity. */

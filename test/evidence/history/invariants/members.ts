@@ -1,6 +1,7 @@
 import { numberOf, parseFacts, textOf } from '../facts.js';
-import type { Change, Facts, Operation, Violation } from '../record.js';
+import type { Change, Note, Operation, Violation } from '../record.js';
 import { type State, statesDuring, statesOf } from '../states.js';
+import type { MaySkip } from './skipped-changes.js';
 
 /** The members of a group between two consecutive changes. */
 export interface Members extends State {
@@ -62,7 +63,7 @@ export function checkMembers(
       continue;
     }
     const value = call === 'join' ? `${author}.0` : textOf(input, 'value');
-    const during = statesDuring(states, operation, { readsStale: false, lagMs });
+    const during = statesDuring(states, operation, lagMs);
     if (!during.some(({ members }) => [...members.values()].includes(value)))
       problems.push(`${value} was confirmed, but is not stored`);
   }
@@ -72,19 +73,23 @@ export function checkMembers(
 /**
  * Checks the changes that one watcher received against the group's history.
  *
- * @param received the changes, each with `members`, `joined`, `updated` and `left` as key-value pairs
+ * @param received the changes, whose facts have `members`, `joined`, `updated` and `left` as key-value pairs
  */
 export function checkWatch(
-  received: readonly Facts[],
+  received: readonly Note[],
   states: readonly Members[],
-  { isComplete }: { readonly isComplete: boolean },
+  maySkip: MaySkip,
 ): string[] {
   const problems: string[] = [];
   const sum = new Map<string, string>();
   let last = -1;
-  for (const facts of received) {
+  for (const { facts, at } of received) {
     const revision = numberOf(facts, 'revision');
     if (!(revision > last)) problems.push(`revision ${revision} after ${last}`);
+    const skipped = states.find((state) => last < state.revision && state.revision < revision);
+    const isChange = states.some((state) => state.revision === revision);
+    if (last >= 0 && (skipped || !isChange) && !maySkip(last, at))
+      problems.push(`the watch reported ${revision} after ${last}, which is not the group's next change`);
     last = revision;
     const pairs = (name: string): readonly [string, string][] => (facts[name] ?? []) as [string, string][];
     for (const [key] of pairs('left'))
@@ -107,11 +112,6 @@ export function checkWatch(
     if (expected !== adds)
       problems.push(`at ${revision} the events add up to ${adds}, but the members were ${expected}`);
   }
-  if (!isComplete) return problems;
-  const [first = Infinity, ...others] = received.map((facts) => numberOf(facts, 'revision'));
-  const due = states.map(({ revision }) => revision).filter((each) => each > first && each <= last);
-  if (due.join() !== others.join())
-    problems.push(`the group changed at ${due.join()}, but the watch reported ${others.join()}`);
   return problems;
 }
 

@@ -3,6 +3,7 @@ import { admissions, ticketsOf } from '../wait-queue.js';
 import type { Lifetime } from '../lifetimes.js';
 import { election } from '../lock-kinds.js';
 import type { Note, Violation } from '../record.js';
+import type { MaySkip } from './skipped-changes.js';
 
 /**
  * The leader and its value from a given revision onward. An undefined token means that there is no leader.
@@ -50,13 +51,12 @@ export function leaderStatesIn(
  * stream, unless `stream` in the facts distinguishes several.
  *
  * @param notes the `leader` notes of one election
- * @param isComplete whether no state may be skipped after the first notification. Pass false if history
- *   may have been compacted during the watch
+ * @param maySkip by default, an observer may skip any state
  */
 export function checkObservers(
   notes: readonly Note[],
   states: readonly LeaderState[],
-  { isComplete = false }: { readonly isComplete?: boolean } = {},
+  maySkip: MaySkip = () => true,
 ): Violation[] {
   const streams = new Map<string, Note[]>();
   for (const note of notes) {
@@ -66,17 +66,17 @@ export function checkObservers(
     if (received) received.push(note);
     else streams.set(stream, [note]);
   }
-  return [...streams].flatMap(([stream, received]) => checkStream(stream, received, states, isComplete));
+  return [...streams].flatMap(([stream, received]) => checkStream(stream, received, states, maySkip));
 }
 
 function checkStream(
   stream: string,
   received: readonly Note[],
   states: readonly LeaderState[],
-  isComplete: boolean,
+  maySkip: MaySkip,
 ): Violation[] {
   let last = -1;
-  for (const { facts } of received) {
+  for (const { facts, at } of received) {
     const revision = numberOf(facts, 'revision');
     const found = firstFrom(last + 1, states, (state, following) =>
       matches(state, following, facts, revision),
@@ -85,7 +85,9 @@ function checkStream(
       { rule: 'I7', what: `${stream} observed ${JSON.stringify(facts)}: ${what}` },
     ];
     if (found === undefined) return report(`no such state after ${describe(states[last])}`);
-    if (isComplete && last >= 0 && found > last + 1) return report(`skipped ${describe(states[last + 1])}`);
+    const previous = states[last];
+    if (previous && found > last + 1 && !maySkip(previous.revision, at))
+      return report(`skipped ${describe(states[last + 1])}`);
     last = found;
   }
   return [];

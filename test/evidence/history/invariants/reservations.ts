@@ -1,5 +1,5 @@
 /** Matches the calls of `tryReserve` and `unreserve` with etcd's history. I4 checks the holds behind a reservation. */
-import { earlyRevocationsOf, mayHaveReadStale, wasInjected } from '../../workload/injected-faults.js';
+import { InjectedFaults } from '../../workload/injected-faults.js';
 import type { Evidence } from '../../workload/workload.js';
 import { numberOf, parseFacts, textOf } from '../facts.js';
 import { existsAt, type Lifetime, lifetimesDirectlyUnder, lifetimesOf } from '../lifetimes.js';
@@ -13,6 +13,7 @@ interface Write extends Change {
 }
 
 interface History extends Evidence {
+  readonly faults: InjectedFaults;
   /** All tickets of the mutex, including those of holds. */
   readonly tickets: readonly Lifetime[];
   readonly writes: readonly Write[];
@@ -38,7 +39,15 @@ export function checkReservations(evidence: Evidence, prefix: string): Violation
     evidence.changes,
     tickets.filter((ticket) => ownerOf(ticket) !== ''),
   );
-  const history = { ...evidence, tickets, operations, writes, confirmed: confirm(writes, operations) };
+  const faults = new InjectedFaults(evidence.entries);
+  const history = {
+    ...evidence,
+    faults,
+    tickets,
+    operations,
+    writes,
+    confirmed: confirm(writes, operations),
+  };
   return Object.entries(checks).flatMap(([rule, check]) =>
     [...check(history)].map((what) => ({ rule, what })),
   );
@@ -67,8 +76,7 @@ function* unexplainedWrites({ writes, operations, confirmed }: History): Generat
   }
 }
 
-function* earlyEnds({ writes, operations, confirmed, entries }: History): Generator<string> {
-  const revocations = earlyRevocationsOf(entries);
+function* earlyEnds({ writes, operations, confirmed, faults }: History): Generator<string> {
   const causesOf = (write: Write): Operation[] => {
     const call = confirmed.get(write);
     return call ? [call] : operations.filter((each) => each.outcome === 'unknown' && mayCause(each, write));
@@ -77,9 +85,11 @@ function* earlyEnds({ writes, operations, confirmed, entries }: History): Genera
     const isForced = operations.some(
       (each) => each.call === 'forceRelease' && each.input['ticket'] === end.key && each.invokedAt < end.at,
     );
-    const isRevoked = revocations.some((at) => Math.abs(at - end.at) < roundingMs);
-    const mayBeUnreserved = end.client !== undefined || wasInjected(entries, 'noSpace');
-    if (isForced || isRevoked || (mayBeUnreserved && causesOf(end).length > 0)) continue;
+    const isRevoked = faults.mayHaveRevoked({ from: end.at, to: end.at });
+    const isUnreserved = causesOf(end).some(
+      ({ invokedAt }) => end.client !== undefined || faults.mayBeOverQuota({ from: invokedAt, to: end.at }),
+    );
+    if (isForced || isRevoked || isUnreserved) continue;
     const last = writes.findLast(({ type, ticket }) => type === 'put' && ticket === end.ticket);
     if (!last) continue;
     const causes = causesOf(last);
@@ -128,10 +138,9 @@ function* falseSuccesses({ operations, confirmed, writes }: History): Generator<
 }
 
 /** An owner can extend or end a reservation that outlasts the call, and can reserve a mutex that stays free. */
-function* falseFailures({ operations, tickets, entries }: History): Generator<string> {
-  if (mayHaveReadStale(entries)) return;
+function* falseFailures({ operations, tickets, faults }: History): Generator<string> {
   for (const operation of operations) {
-    const { call, outcome, input, invokedAt, returnedAt } = operation;
+    const { call, outcome, input, invokedAt, returnedAt } = faults.backdate(operation);
     if (!('owner' in input) || outcome !== 'ok' || reportsWrite(operation)) continue;
     const during = tickets.filter(
       ({ createdAt, deletedAt }) => createdAt < returnedAt && deletedAt > invokedAt,

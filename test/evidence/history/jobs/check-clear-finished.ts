@@ -1,5 +1,5 @@
 import { numberOf } from '../facts.js';
-import type { Note, Violation } from '../record.js';
+import type { Violation } from '../record.js';
 import {
   type Clearing,
   clearingsOf,
@@ -15,24 +15,23 @@ import type { Snapshot } from './snapshot.js';
 /**
  * Checks which outcomes `clearFinished` deletes, and its result. `checkRecent` explains each deleted record, and
  * `checkTable` each deleted dead letter.
- *
- * @param faults the notes of the injected faults
  */
-export function checkClearFinished(history: JobHistory, faults: readonly Note[]): Violation[] {
+export function checkClearFinished(history: JobHistory): Violation[] {
   if (history.calls('clearFinished').length === 0) return [];
+  const { faults } = history;
   const clearings = clearingsOf(history);
   const outcomes = outcomesOf(history);
   const removed = outcomes.filter((outcome) => isRemoved(history, outcome));
   // After a compaction, a call reads the latest revision, where a dependent may no longer need the outcome.
-  const isCompacted = faults.some(({ what }) => what.startsWith('compact'));
-  const isNeeded = ({ start }: Clearing, { id, ended }: FinishedKey): boolean =>
-    dependenciesAt(history, start).has(id) &&
-    (!isCompacted || dependenciesAt(history, ended?.revision ?? Infinity).has(id));
+  const isNeeded = (clearing: Clearing, { id, ended }: FinishedKey): boolean =>
+    dependenciesAt(history, clearing.start).has(id) &&
+    (!faults.mayHaveCompacted({ from: faults.backdate(clearing).invokedAt, to: ended?.at ?? Infinity }) ||
+      dependenciesAt(history, ended?.revision ?? Infinity).has(id));
   const mayHaveCleared = (clearing: Clearing, outcome: FinishedKey): boolean =>
     mayHaveDeleted(clearing, outcome) && !isNeeded(clearing, outcome);
   // The runs are shorter than `keepMs`, so only a fault ends the lease of an outcome.
   const isRevoked = ({ ended }: FinishedKey): boolean =>
-    faults.some(({ what, at }) => what.endsWith('expire') && Math.abs((ended?.at ?? 0) - at) < 1);
+    ended !== undefined && faults.mayHaveRevoked({ from: ended.at, to: ended.at });
   const unexplained = removed
     .filter((outcome) => !isRevoked(outcome) && !clearings.some((each) => mayHaveCleared(each, outcome)))
     .map((outcome) => {

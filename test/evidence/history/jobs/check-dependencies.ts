@@ -7,10 +7,8 @@ import type { Transition } from './timeline.js';
 /**
  * Checks that a dependent is released only after its prerequisites, and dead-lettered only if one failed or its
  * outcome cannot be determined.
- *
- * @param isCompacted whether etcd may have compacted its history
  */
-export function checkDependencies(history: JobHistory, isCompacted: boolean): Violation[] {
+export function checkDependencies(history: JobHistory): Violation[] {
   return history.timeline.transitions.flatMap((transition) => {
     const { before, after, revision } = transition;
     if (before.state !== 'held' || after.state === 'held') return [];
@@ -25,7 +23,7 @@ export function checkDependencies(history: JobHistory, isCompacted: boolean): Vi
     if (after.state === 'dead') {
       const hasReason = prerequisites.some(
         ({ mustComplete, past }) =>
-          mustComplete && (past.some(isFailure) || (isCompacted && leavesNoOutcome(past.at(-1)))),
+          mustComplete && (past.some(isFailure) || isForgotten(history, past, transition)),
       );
       return hasReason ? [] : violation('was dead-lettered although no prerequisite failed');
     }
@@ -50,8 +48,21 @@ function isFailure(transition: Transition): boolean {
   return isExpiry(transition) || (isUnfinished(before) && !isUnfinished(after) && !isCompletion(transition));
 }
 
-/** Over quota, a job that is older than its flow completes without an outcome. */
-function leavesNoOutcome(transition: Transition | undefined): boolean {
-  if (!transition || !isCompletion(transition)) return false;
-  return transition.after.state === 'absent' && !transition.before.content?.hasDependents;
+/**
+ * Over quota, a job that is older than its flow completes without an outcome. The proof is in etcd's
+ * history since the dependent was enqueued, unless that is compacted.
+ */
+function isForgotten(history: JobHistory, past: readonly Transition[], death: Transition): boolean {
+  const { faults } = history;
+  const enqueue = history
+    .transitionsOf(death.id)
+    .findLast((each) => each.revision < death.revision && each.before.state === 'absent');
+  const [claim, last] = [past.at(-2), past.at(-1)];
+  if (!claim || !last || !isCompletion(last)) return false;
+  return (
+    last.after.state === 'absent' &&
+    !last.before.content?.hasDependents &&
+    faults.mayBeOverQuota({ from: claim.at, to: last.at }) &&
+    faults.mayHaveCompacted({ from: enqueue?.at ?? 0, to: death.at })
+  );
 }

@@ -39,12 +39,12 @@ export function checkListings(history: JobHistory): Violation[] {
 }
 
 /** Checks that `waitFor` after a `replace` does not return the result of an older value, if the new one ran. */
-export function checkWaits(history: JobHistory, undisturbedUntil: number): Violation[] {
-  return history.calls('waitFor').flatMap(({ id, input, output, returnedAt }) => {
+export function checkWaits(history: JobHistory): Violation[] {
+  return history.calls('waitFor').flatMap((call) => {
+    const { id, input, output, invokedAt } = history.faults.backdate(call);
     const [awaited] = history.arrivalsOf(textOf(input, 'tag'));
     const [returned] = history.arrivalsOf(textOf(output, 'tag'));
-    if (!awaited || !returned || returned.revision >= awaited.revision || returnedAt > undisturbedUntil)
-      return [];
+    if (!awaited || !returned || returned.revision >= awaited.revision || invokedAt < awaited.at) return [];
     const isCurrent = history
       .transitionsOf(awaited.id)
       .some(({ after }) => after.content?.payload.tag === input['tag']);

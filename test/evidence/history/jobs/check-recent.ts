@@ -1,6 +1,6 @@
 import { isDeepStrictEqual } from 'node:util';
 import { numberOf, textOf } from '../facts.js';
-import type { Facts, Note, Violation } from '../record.js';
+import type { Facts, Violation } from '../record.js';
 import {
   clearingsOf,
   existsAt,
@@ -16,21 +16,19 @@ import { describe, isInProgress, type JobHistory } from './job-history.js';
 import { isUnfinished } from './snapshot.js';
 import type { Transition } from './timeline.js';
 
-/** How much later than planned a simulation clears a fault. */
-const faultToleranceMs = 100;
 /** How long after a crash a delayed request of that process can arrive. */
 const lateRequestMs = 5_000;
 
-/** Checks the records of `keepRecent`, and the results of `recent`. @param faults the notes of the injected faults */
-export function checkRecent(history: JobHistory, faults: readonly Note[]): Violation[] {
+/** Checks the records of `keepRecent`, and the results of `recent`. */
+export function checkRecent(history: JobHistory): Violation[] {
   const records = recordsOf(history);
   return [
     ...checkContents(history, records),
-    ...checkFinishes(history, records, faults),
+    ...checkFinishes(history, records),
     ...checkFloors(history, records),
     ...checkDeletions(history, records),
-    ...checkBound(history, records, faults),
-    ...checkPages(history, records, faults),
+    ...checkBound(history, records),
+    ...checkPages(history, records),
   ];
 }
 
@@ -64,11 +62,7 @@ function checkContents(history: JobHistory, records: readonly RecordKey[]): Viol
 }
 
 /** Checks that a finish has one record if its process has the option, and none otherwise. */
-function checkFinishes(
-  history: JobHistory,
-  records: readonly RecordKey[],
-  faults: readonly Note[],
-): Violation[] {
+function checkFinishes(history: JobHistory, records: readonly RecordKey[]): Violation[] {
   return history.timeline.transitions.filter(isFinish).flatMap((finish) => {
     const { id, revision, at } = finish;
     const count = records.filter((each) => each.id === id && each.written.revision === revision).length;
@@ -77,9 +71,7 @@ function checkFinishes(
     const previous = history.transitionsOf(id).findLast((each) => each.revision < revision);
     const floor = floorChangesOf(history, outcomeOf(finish)).findLast((each) => each.revision < revision);
     const mayBeBeyondFloor = floor !== undefined && revisionIn(floor.value) >= (previous?.revision ?? 0);
-    const mayBeOverQuota = faults.some(
-      (fault) => fault.what === 'noSpace' && fault.at < at && (previous?.at ?? 0) < endOf(fault),
-    );
+    const mayBeOverQuota = history.faults.mayBeOverQuota({ from: previous?.at ?? 0, to: at });
     const isRequired = options.length > 0 && !options.includes(0) && !mayBeBeyondFloor && !mayBeOverQuota;
     if (count >= Number(isRequired) && count <= Number(options.some((each) => each > 0))) return [];
     const what = `${describe(finish)} has ${count} records, with a keepRecent of ${options.join(' or ')}`;
@@ -131,16 +123,13 @@ function checkDeletions(history: JobHistory, records: readonly RecordKey[]): Vio
 
 /**
  * Checks that a quiet queue has at most twice the largest `keepRecent` of records per outcome. If the last writer
- * crashed, the trim waits for the next writer, or for maintenance with the option.
+ * crashed, the trim waits for the next writer, or for maintenance with the option. A record does not name its
+ * writer, so any crash counts that a request may have outlived.
  */
-function checkBound(
-  history: JobHistory,
-  records: readonly RecordKey[],
-  faults: readonly Note[],
-): Violation[] {
+function checkBound(history: JobHistory, records: readonly RecordKey[]): Violation[] {
   const [quiet] = history.notes('quiet');
   const lastAt = Math.max(...records.map(({ written }) => written.at));
-  const mayMissTrim = faults.some(({ what, at }) => what.endsWith('crash') && lastAt < at + lateRequestMs);
+  const mayMissTrim = history.faults.mayHaveCrashed({ from: lastAt - lateRequestMs, to: Infinity });
   if (!quiet || mayMissTrim) return [];
   const largest = Math.max(...optionsOf(history).values());
   return finishedStates.flatMap((state) => {
@@ -157,19 +146,15 @@ function checkBound(
   });
 }
 
-/** Checks that each page of `recent` shows the records at one revision, during the call unless reads may be stale. */
-function checkPages(
-  history: JobHistory,
-  records: readonly RecordKey[],
-  faults: readonly Note[],
-): Violation[] {
-  const mayBeStale = faults.some(({ facts }) => facts['readsStale'] === true);
+/** Checks that each page of `recent` shows the records at one revision during the call. */
+function checkPages(history: JobHistory, records: readonly RecordKey[]): Violation[] {
   const changes = records.flatMap(({ written, ended }) => (ended ? [written, ended] : [written]));
-  return history.calls('recent').flatMap(({ id, input, output, outcome, invokedAt, returnedAt }) => {
+  return history.calls('recent').flatMap((call) => {
+    const { id, input, output, outcome, invokedAt, returnedAt } = history.faults.backdate(call);
     if (outcome !== 'ok') return [];
     const revisionsUntil = (time: number): number[] =>
       changes.filter(({ at }) => at < time).map((each) => each.revision);
-    const first = mayBeStale ? 0 : Math.max(0, ...revisionsUntil(invokedAt));
+    const first = Math.max(0, ...revisionsUntil(invokedAt));
     const isShown = (revision: number): boolean =>
       revision >= first && isDeepStrictEqual(pageAt(records, revision, input), output);
     if ([first, ...revisionsUntil(returnedAt)].some(isShown)) return [];
@@ -219,8 +204,4 @@ function optionsOfFinishers(history: JobHistory, { id, at, before, after }: Tran
       .some((call) => call.client === client && call.input['id'] === id && isInProgress(call, at));
   };
   return [...optionsOf(history)].flatMap(([client, value]) => (isFinisher(client) ? [value] : []));
-}
-
-function endOf({ at, facts }: Note): number {
-  return at + numberOf(facts, 'forMs') + faultToleranceMs;
 }

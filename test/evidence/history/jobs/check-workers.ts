@@ -1,5 +1,6 @@
 import { numberOf, textOf } from '../facts.js';
 import type { Facts, Note, Violation } from '../record.js';
+import { mayBeRevoked } from '../revoked-tokens.js';
 import { describe, type JobHistory } from './job-history.js';
 import type { Transition } from './timeline.js';
 
@@ -65,18 +66,19 @@ export function checkAcks(history: JobHistory): Violation[] {
 
 /**
  * Checks that no job is claimed while the queue is paused, and that no handler starts after its job expired.
- * Until `undisturbedUntil`, no handler may start after a pause, cancel or clear either. Later, the response to
- * a claim may have been delayed. `clear` does not remove a prefetched job, which must start soon instead.
+ * No handler may start after a pause, cancel or clear either, unless a fault may have delayed the messages of
+ * its process. `clear` does not remove a prefetched job, which must start soon instead.
  * Neither a pause nor a clear stops the jobs of a batch that is filling.
  */
-export function checkStarts(history: JobHistory, undisturbedUntil: number): Violation[] {
+export function checkStarts(history: JobHistory): Violation[] {
   const pauses = history.changes.filter(({ key }) => key === `${history.prefix}workers/paused`);
   const isPaused = (at: number): boolean => pauses.findLast((change) => change.at < at)?.type === 'put';
   return history.notes('started').flatMap((start) => {
     const claim = claimOf(history, start);
     if (!claim) return [];
     const justBefore = start.at - toleranceMs;
-    const isLate = start.at < undisturbedUntil && claim.at < justBefore;
+    const delays = history.faults.delaying({ from: claim.at, to: start.at }, start.client);
+    const isLate = delays.length === 0 && claim.at < justBefore;
     const isStoppable = isLate && !start.facts['isBatched'];
     const job = history.transitionsOf(claim.id).findLast(({ at }) => at < justBefore)?.after;
     const isPrefetching = 'prefetch' in start.facts;
@@ -103,13 +105,14 @@ export function checkStarts(history: JobHistory, undisturbedUntil: number): Viol
 export function checkRate(
   history: JobHistory,
   { max, perMs }: { readonly max: number; readonly perMs: number },
-  undisturbedUntil: number,
 ): Violation[] {
-  const starts = history
-    .notes('started')
-    .filter(({ at, facts }) => facts['hasRate'] && at < undisturbedUntil);
+  const starts = history.notes('started').filter(({ facts }) => facts['hasRate']);
+  const countsAt = (now: number, { client, at }: Note): boolean =>
+    at <= now &&
+    now - at < perMs / 1.1 - toleranceMs &&
+    !mayBeRevoked(history.faults, { client, at, perMs }, now);
   return starts
-    .filter(({ at }, i) => at - (starts[i - max]?.at ?? -Infinity) < perMs / 1.1 - toleranceMs)
+    .filter(({ at }) => starts.filter((start) => countsAt(at, start)).length > max)
     .map(({ at }) => ({
       rule: 'start',
       what: `more than ${max} handlers started in the ${perMs} ms before ${at}`,

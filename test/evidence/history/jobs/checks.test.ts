@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import type { Change, Entry, Facts } from '../record.js';
+import { nemesis } from '../../workload/workload.js';
+import type { Change, Entry, Facts, Note } from '../record.js';
 import { checkClearFinished } from './check-clear-finished.js';
 import { checkDependencies } from './check-dependencies.js';
 import { checkDrained } from './check-operators.js';
@@ -38,7 +39,7 @@ function historyOf(transactions: readonly Transaction[], entries: readonly Entry
   return new JobHistory(entries, changes, 'q/');
 }
 
-function note(what: string, facts: Facts): Entry {
+function note(what: string, facts: Facts): Note {
   return { kind: 'note', at: 2.5, client: 'c', on: 'q', what, facts };
 }
 
@@ -71,20 +72,29 @@ describe('the checkers of job histories', () => {
   });
 
   it.each([
-    { hasDependents: false, isCompacted: true, rules: [] },
-    { hasDependents: false, isCompacted: false, rules: ['dependency'] },
-    { hasDependents: true, isCompacted: true, rules: ['dependency'] },
+    { hasDependents: false, overQuotaAt: 3.5, compactedAt: 4.5, rules: [] },
+    { hasDependents: false, overQuotaAt: 3.5, compactedAt: 1, rules: ['dependency'] },
+    { hasDependents: false, overQuotaAt: 4.5, compactedAt: 4.5, rules: ['dependency'] },
+    { hasDependents: true, overQuotaAt: 3.5, compactedAt: 4.5, rules: ['dependency'] },
   ])(
     'check the dead dependent of a job that left no outcome: %j',
-    ({ hasDependents, isCompacted, rules }) => {
-      const history = historyOf([
-        { ...enqueue, 'job/j': { ...body, hasDependents } },
-        { 'job/k': { ...body, place: 'q/held/k' }, 'held/k': { ...record, after: [{ id: 'j' }] } },
-        claim,
-        finish,
-        { 'job/k': null, 'held/k': null, 'dead/k': { body, record } },
-      ]);
-      expect(checkDependencies(history, isCompacted).map(({ rule }) => rule)).toEqual(rules);
+    ({ hasDependents, overQuotaAt, compactedAt, rules }) => {
+      const fault = (what: string, at: number): Entry => ({
+        ...note(what, { do: what }),
+        client: nemesis,
+        at,
+      });
+      const history = historyOf(
+        [
+          { ...enqueue, 'job/j': { ...body, hasDependents } },
+          { 'job/k': { ...body, place: 'q/held/k' }, 'held/k': { ...record, after: [{ id: 'j' }] } },
+          claim,
+          finish,
+          { 'job/k': null, 'held/k': null, 'dead/k': { body, record } },
+        ],
+        [fault('noSpace', overQuotaAt), fault('compact', compactedAt)],
+      );
+      expect(checkDependencies(history).map(({ rule }) => rule)).toEqual(rules);
     },
   );
 
@@ -178,7 +188,7 @@ describe('the checkers of finished jobs', () => {
     ['an outcome that a call left', ['result'], completed, clearing(3, 0)],
   ])('check %s', (_, rules, transactions, entries) => {
     const history = historyOf(transactions, entries);
-    const violations = [...checkRecent(history, []), ...checkClearFinished(history, [])];
+    const violations = [...checkRecent(history), ...checkClearFinished(history)];
     expect(violations.map(({ rule }) => rule)).toEqual(rules);
   });
 

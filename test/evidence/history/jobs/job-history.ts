@@ -1,3 +1,4 @@
+import { InjectedFaults } from '../../workload/injected-faults.js';
 import { type Change, type Entry, type Note, notesOf, type Operation, operationsOf } from '../record.js';
 import { type Timeline, timelineOf, type Transition } from './timeline.js';
 
@@ -8,6 +9,7 @@ export class JobHistory {
   /** The prefix of the queue's keys. */
   readonly prefix: string;
   readonly operations: readonly Operation[];
+  readonly faults: InjectedFaults;
   readonly #notes: readonly Note[];
   readonly #byJob = new Map<string, Transition[]>();
   readonly #byTag = new Map<string, Transition[]>();
@@ -17,6 +19,7 @@ export class JobHistory {
     this.changes = changes;
     this.prefix = prefix;
     this.operations = operationsOf(entries);
+    this.faults = new InjectedFaults(entries);
     this.#notes = notesOf(entries);
     for (const transition of this.timeline.transitions) {
       const { id, before, after } = transition;

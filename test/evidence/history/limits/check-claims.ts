@@ -2,6 +2,7 @@ import { numberOf, parseFacts } from '../facts.js';
 import { describe, type JobHistory } from '../jobs/job-history.js';
 import type { Transition } from '../jobs/timeline.js';
 import type { Violation } from '../record.js';
+import { mayBeRevoked } from '../revoked-tokens.js';
 import type { Clocks } from './clocks.js';
 import { describeScope, type Limits, type Rate, type Scope, type StoredLimits } from './stored-limits.js';
 
@@ -89,16 +90,17 @@ export function checkQueueRate(
   ofWorkers: Rate,
 ): Violation[] {
   const changes = limits.overrideChanges(undefined);
-  const starts = history.notes('started').flatMap(({ at, facts }) => {
+  const starts = history.notes('started').flatMap(({ client, at, facts }) => {
     const revision = numberOf(facts, 'token');
     const rate = limits.at(undefined, revision).rate ?? (facts['hasRate'] ? ofWorkers : undefined);
     const isChanged = changes.some((change) => change.revision >= revision && change.at < at);
-    return rate && !isChanged && !clocks.mayHaveLostLeases(at) ? [{ at, revision, ...rate }] : [];
+    return rate && !isChanged ? [{ client, at, revision, ...rate }] : [];
   });
   return starts.flatMap(({ at, max, perMs }, i) => {
     const recent = starts
       .slice(0, i + 1)
-      .filter((start) => clocks.elapsed(start.at, at) < Math.min(perMs, start.perMs));
+      .filter((start) => clocks.elapsed(start.at, at) < Math.min(perMs, start.perMs))
+      .filter((start) => !mayBeRevoked(history.faults, start, at));
     const what = `the queue allowed ${max} of the handlers with the claims at ${revisionsOf(recent)}`;
     return recent.length > max ? [{ rule: 'rate', what }] : [];
   });

@@ -24,7 +24,8 @@ export function checkPauses(history: JobHistory, limits: StoredLimits, clocks: C
   const mayEnd = (scope: Scope, pause: Pause, at: number): boolean => {
     if (history.calls('resume').some((call) => scopeOf(call) === scope && isInProgress(call, at)))
       return true;
-    if (pause.until < Infinity && clocks.mayHaveLostLeases(at)) return true;
+    // A timed pause is on a lease.
+    if (pause.until < Infinity && history.faults.mayHaveRevoked({ from: at, to: at })) return true;
     const isTooShort = ({ invokedAt, input }: Operation): boolean =>
       clocks.elapsed(invokedAt, at) < numberOf(input, 'forMs') - toleranceMs;
     if (clocks.latestWall(at) < pause.until) return false;

@@ -1,3 +1,4 @@
+import type { InjectedFaults } from '../../workload/injected-faults.js';
 import { numberOf } from '../facts.js';
 import type { JobHistory } from '../jobs/job-history.js';
 import type { Note } from '../record.js';
@@ -19,11 +20,11 @@ const roundingMs = 2;
 /** Bounds what the clocks of a run can show, and tells when a limit may depend on their agreement. */
 export class Clocks {
   readonly #settings: ClockSettings;
-  readonly #faults: readonly Note[];
+  readonly #faults: InjectedFaults;
   /** Each change of the limit keeper. */
   readonly #keepers: { readonly at: number; readonly name: string | undefined }[] = [];
 
-  constructor({ changes, prefix }: JobHistory, faults: readonly Note[], settings: ClockSettings) {
+  constructor({ changes, prefix, faults }: JobHistory, settings: ClockSettings) {
     this.#settings = settings;
     this.#faults = faults;
     const tickets = new Map<string, string>();
@@ -44,8 +45,7 @@ export class Clocks {
 
   /** Returns a time that no wall clock has passed. */
   latestWall(at: number): number {
-    const jumps = this.#faults.filter((fault) => fault.what === 'jumpWall' && fault.at <= at);
-    const aheadMs = jumps.reduce((sum, { facts }) => sum + Math.max(0, numberOf(facts, 'ms')), 0);
+    const aheadMs = this.#faults.wallJumpsUntil(at).reduce((sum, ms) => sum + Math.max(0, ms), 0);
     return this.#settings.wallStart + this.elapsed(0, at) + aheadMs;
   }
 
@@ -53,22 +53,11 @@ export class Clocks {
   mayBeInherited(writtenAt: number, now: number): boolean {
     const keeper = this.#keepers.findLast(({ at }) => at <= now);
     if (keeper?.name === undefined || writtenAt < keeper.at + firstReadMs) return true;
-    const isHit = ({ facts }: Note): boolean =>
-      'by' in facts
-        ? keeper.name?.startsWith(`c${numberOf(facts, 'by')}.`) === true
-        : (facts['client'] ?? keeper.name) === keeper.name;
-    return this.#faults.some((fault) => fault.at < writtenAt && delays(fault) && isHit(fault));
-  }
-
-  /** Checks whether a fault may have revoked a lease before its time. */
-  mayHaveLostLeases(now: number): boolean {
-    return this.#faults.some(
-      ({ at, what, facts }) => at <= now && [what, facts['effect']].includes('expire'),
-    );
+    return this.#faults.delaying({ from: writtenAt, to: writtenAt }, keeper.name).some(delays);
   }
 }
 
 function delays({ what, facts }: Note): boolean {
   if (what === 'slow') return numberOf(facts, 'upToMs') > ordinaryLatencyMs;
-  return !['healed', 'crash', 'compact', 'jumpWall'].includes(what);
+  return what !== 'jumpWall';
 }
