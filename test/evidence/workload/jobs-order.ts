@@ -2,7 +2,7 @@ import { numberOf, textOf } from '../history/facts.js';
 import type { QueueCall } from '../history/models/fifo.js';
 import type { Lifetime } from '../history/lifetimes.js';
 import { queuePatterns } from '../history/queue-patterns.js';
-import type { Operation, Violation } from '../history/record.js';
+import type { Entry, Operation, Violation } from '../history/record.js';
 import type { Timed } from '../history/wgl.js';
 import type { JobsEvidence } from './check-jobs.js';
 import { byTag, type Phase, type StoredJob } from './stored-jobs.js';
@@ -184,8 +184,8 @@ function groupsAtOnce({ jobs }: JobsEvidence): string[] {
  * Checks that no worker waits while a job is ready, once the faults have stopped. A worker that crashed or
  * lost its session does not count as waiting.
  */
-function notWoken({ jobs, operations, entries, pauses, maxRunning }: JobsEvidence): string[] {
-  const recoveredAt = healedAt(entries) + aftereffectsMs;
+function notWoken({ jobs, operations, entries, ttlMs, pauses, maxRunning }: JobsEvidence): string[] {
+  const recoveredAt = recoveryOf(entries, ttlMs);
   const claims =
     maxRunning < Infinity ? jobs.flatMap((job) => job.claims.map(({ lifetime }) => lifetime)) : [];
   const blockers = [...pauses, ...claims];
@@ -215,12 +215,13 @@ function tooLate({
   jobs,
   operations,
   entries,
+  ttlMs,
   faults,
   clockDrift = usualDrift,
   lagMs = 0,
 }: JobsEvidence): string[] {
   const startedAt = entries[0]?.at ?? 0;
-  const recoveredAt = healedAt(entries) + aftereffectsMs;
+  const recoveredAt = recoveryOf(entries, ttlMs);
   // Without a worker, no process promotes a job.
   const stoppedAt = operations.findLast(({ call }) => call === 'receive')?.invokedAt ?? Infinity;
   return jobs.flatMap(({ tag, content, phases, body }) => {
@@ -236,6 +237,11 @@ function tooLate({
         : [`${tag} was due at ${due}, and was ready at ${lifetime.deletedAt}`];
     });
   });
+}
+
+/** Returns when the faults have no more effects. The lease of a lost worker expires within its TTL plus 1.5 s. */
+function recoveryOf(entries: readonly Entry[], ttlMs: number): number {
+  return healedAt(entries) + Math.max(aftereffectsMs, ttlMs + 1_500);
 }
 
 /** Returns how far jumps may have moved two wall clocks apart. Any process may run maintenance, so all jumps count. */
