@@ -1,4 +1,4 @@
-import { textOf } from '../facts.js';
+import { parseFacts, textOf } from '../facts.js';
 import type { Lifetime } from '../lifetimes.js';
 import type { Change, Operation, Violation } from '../record.js';
 
@@ -53,18 +53,23 @@ export function checkReasons(
   { sessions, ttlMs, stalls = [], changes = [], closedAt = Infinity }: ReasonOptions,
 ): Violation[] {
   const own = lifetimes.filter(({ key }) => key.startsWith(sessions) && !key.includes('/', sessions.length));
-  const firstEnd = Math.min(...own.map(({ deletedAt }) => deletedAt));
+  // A transfer also depends on the session of its target.
+  const hasLostSession = ({ call, client, returnedAt }: Operation): boolean =>
+    own.some(
+      (session) => session.deletedAt <= returnedAt && (call === 'transfer' || mayBelongTo(session, client)),
+    );
   // A duplicate of the request that opened the session may re-create its key long after the session ended.
   const sessionOf = ({ lease, createdAt }: Lifetime): Lifetime | undefined =>
     own.find((each) => each.lease === lease && each.deletedAt >= createdAt);
   const termAt = (revision: number): number | undefined =>
     changes.findLast((change) => change.revision <= revision)?.term;
   const tickets = new Map(lifetimes.map((lifetime) => [lifetime.key, lifetime]));
-  return operations.flatMap(({ call, client, error = '', input, returnedAt }) => {
+  return operations.flatMap((operation) => {
+    const { call, client, error = '', input, returnedAt } = operation;
     const report = (what: string): Violation[] => [
       { rule: 'I10', what: `${client} at ${returnedAt}: ${what}` },
     ];
-    if (unexpected.has(error) && returnedAt < firstEnd) return report(`${call} rejected with ${error}`);
+    if (unexpected.has(error) && !hasLostSession(operation)) return report(`${call} rejected with ${error}`);
     if (error !== 'HOLD_LOST' || !['release', 'resign'].includes(call)) return [];
     const ticket = tickets.get(textOf(input, 'key'));
     if (!ticket || ticket.deletedAt > returnedAt) return [];
@@ -82,6 +87,11 @@ export function checkReasons(
     if (termAt(next?.revision ?? Infinity) !== termAt(ticket.createRevision)) return [];
     return report(`${ticket.key} was reported lost on release, but its session stayed alive`);
   });
+}
+
+function mayBelongTo({ versions }: Lifetime, client: string): boolean {
+  const { holder } = parseFacts(versions[0]?.value ?? '') as { readonly holder?: { readonly name?: string } };
+  return (holder?.name ?? client) === client;
 }
 
 /** I10: checks for errors that no fault can explain. */
