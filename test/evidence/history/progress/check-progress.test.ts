@@ -198,6 +198,14 @@ describe('checkProgress', () => {
     });
   });
 
+  it('allows the recovery time of a crash after the exit of a denied process', () => {
+    const denial: ProgressEvent = { at: 1, client: 'other', what: 'denial', forMs: 40_000 };
+    const exit: ProgressEvent = { at: 20_000, client: 'other', what: 'exit' };
+    const late = [{ ...working, at: 20_001 }, startAt(25_000)];
+    expect(rulesBroken('ready/0/1-0/j', denial, exit, ...late)).toEqual([]);
+    expect(rulesBroken('ready/0/1-0/j', exit, ...late)).toEqual(['progress']);
+  });
+
   it('has the usual bound during a long stall of another process, once its session has expired', () => {
     const stall: ProgressEvent = { at: 1, client: 'other', what: 'stall', forMs: 40_000 };
     const rulesIfLate = (client: string): string[] =>

@@ -171,6 +171,9 @@ class ProgressChecker {
     if ('worker' in event) return this.#applyToWorker(event);
     const { at, client, what } = event;
     if (what === 'close') return this.#rateTickets.markLeft(client);
+    // A denied process cannot revoke its session, so its keys stay as they do after a crash.
+    if (what === 'exit' && this.#isAbsent(client))
+      return this.applyEvent({ at, client, what: 'crash', forMs: 0 });
     if (what === 'exit' || what === 'crash') {
       this.#rateTickets.markLeft(client);
       for (const [name, worker] of this.#workers) if (worker.client === client) this.#workers.delete(name);
