@@ -115,7 +115,7 @@ export class SimulatedClient {
     // A fault that has paused the process would resume it too early.
     if (!mayCompute() || (this.peer.activity !== 'running' && !this.#isComputing)) return;
     // With a thread, the machine can be suspended during a stall, and the computation would never end.
-    if (this.peer.thread && !this.#parts.isAwake) return;
+    if (this.peer.thread && this.#parts.leaseExcuses.isEverSuspended) return;
     this.#isComputing = true;
     this.#runtime.compute(ms);
     world.stall(this.peer);

@@ -17,6 +17,10 @@ export class LeaseExcuses {
     this.#lingersMs = clearingMs + ttlMs / slowest;
   }
 
+  get isEverSuspended(): boolean {
+    return this.#faults.some((fault) => fault.do === 'suspend');
+  }
+
   /** Timers stop while a machine is suspended. */
   mayHaveLateTimers(now: number): boolean {
     return this.#lingering('suspend', now).length > 0;

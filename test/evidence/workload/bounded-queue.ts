@@ -9,7 +9,6 @@ import { checkDueTimes, checkTimeouts } from '../history/jobs/check-times.js';
 import type { Payload } from '../history/jobs/payload.js';
 import type { Violation } from '../history/record.js';
 import { contextOf } from './client-context.js';
-import { earlyRevocationsOf } from './injected-faults.js';
 import { currentLibrary } from './library.js';
 import { checkJobs, historyOf } from './mixed-queue.js';
 import { Actor, queueName, retryOptions, sharedIds } from './mixed/actor.js';
@@ -236,7 +235,7 @@ function check(evidence: Evidence): Violation[] {
     ...checkFull(history, maxSize, faults),
     ...checkUntilEmpty(history, faults),
     ...checkBulkChanges(history, faults),
-    ...checkDeadKept(history, keepDeadMs, earlyRevocationsOf(evidence.entries)),
+    ...checkDeadKept(history, keepDeadMs),
     ...checkDueTimes(history),
     ...checkTimeouts(history),
     ...checkJobs(history),

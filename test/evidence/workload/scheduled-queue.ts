@@ -147,7 +147,7 @@ function check(evidence: Evidence): Violation[] {
   const history = historyOf(evidence);
   const faults = history.notesBy(nemesis);
   return [
-    ...checkOccurrences(history, new Clocks(history, faults, evidence.clocks)),
+    ...checkOccurrences(history, new Clocks(history, evidence.clocks)),
     ...checkOmissions(history),
     ...checkDefinitions(history, faults),
     ...checkUntilEmpty(history, faults),

@@ -7,14 +7,8 @@ const toleranceMs = 1;
 
 /**
  * Checks that every dead letter is written with the expiry of `keepDeadMs`, and does not expire early.
- *
- * @param revocations the times at which a fault ended leases
  */
-export function checkDeadKept(
-  history: JobHistory,
-  keepDeadMs: number,
-  revocations: readonly number[],
-): Violation[] {
+export function checkDeadKept(history: JobHistory, keepDeadMs: number): Violation[] {
   const misconfigured = history.timeline.transitions
     .filter(({ after }) => after.letter && after.letter.expires !== keepDeadMs < Infinity)
     .map((death) => `${describe(death)} ignores a keepDeadMs of ${keepDeadMs}`);
@@ -23,7 +17,7 @@ export function checkDeadKept(
       .transitionsOf(expiry.id)
       .findLast(({ revision, before }) => revision < expiry.revision && before.state !== 'dead');
     const ageMs = expiry.at - (death?.at ?? 0);
-    const isRevoked = revocations.some((at) => Math.abs(expiry.at - at) <= toleranceMs);
+    const isRevoked = history.faults.mayHaveRevoked({ from: expiry.at - toleranceMs, to: expiry.at });
     return ageMs >= keepDeadMs || isRevoked
       ? []
       : `${describe(expiry)} expired after ${ageMs} of ${keepDeadMs} ms`;
