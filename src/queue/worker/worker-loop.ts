@@ -321,8 +321,8 @@ export class Consumer {
         if (runner?.token) return result; // a runner spends its own token, when its handler starts
         if (token.spend()) return result;
         const hasNewToken = await token.spendLate(wait.ended, result.signal); // never rejects
-        if (hasNewToken && result.isHeld()) return result;
-        await wait.race(result[Symbol.asyncDispose]()); // without a token, or in doubt, the job returns to the queue
+        if (hasNewToken && result.isHeld() && !result.isExpired) return result;
+        await wait.race(result[Symbol.asyncDispose]()); // the job returns to the queue
       }
     } finally {
       if (!runner?.token) token.refund();

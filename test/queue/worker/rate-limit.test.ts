@@ -1,4 +1,4 @@
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import { prefix, type Queue, type StandardSchema } from '../../../src/index.js';
 import { World } from '../../../src/testing/index.js';
 import { errorMatching } from '../../support/error-matching.js';
@@ -280,6 +280,33 @@ it('jobs start, and at the rate, even if validation outlasts every token', async
   expect(started[2]! - started[1]!).toBeGreaterThanOrEqual(1_000);
   expect(started[1]! - started[0]!).toBeGreaterThanOrEqual(1_000);
 });
+
+it.each(['receive', 'work'])(
+  '%s starts no job that expires while its token is being replaced',
+  async (method) => {
+    await using world = await World.open({ trace: false });
+    const client = await world.client();
+    const expiresAt = world.wallNow() + 50_000;
+    let validations = 0;
+    const validate = async (value: unknown) => {
+      // Both validations outlast their tokens, so the call then waits for a token with the job claimed.
+      await world.sleep(client, ++validations === 1 ? 20_000 : expiresAt - world.wallNow() - 5);
+      return { value };
+    };
+    const queue = client.queue('q', { schema: { '~standard': { version: 1, vendor: 'test', validate } } });
+    await queue.setLimits({ rate: { max: 1, perMs: 1_000 } });
+    await client.queue('q').enqueue(1, { id: 'a', expiresAt });
+    world.latency(client, { requestMs: 10, replyMs: 10 });
+    const start = vi.fn();
+
+    if (method === 'work') void queue.work(start, { onError: () => {} });
+    else queue.receive().then(start, () => {});
+    await world.advance(55_000);
+
+    expect(start).not.toHaveBeenCalled();
+    expect(await world.run(queue.deadLetters.get('a'))).toMatchObject({ reason: 'expired', attempts: 0 });
+  },
+);
 
 describe('if the session comes into doubt while a receive replaces its token', () => {
   async function setUp(world: World) {

@@ -80,14 +80,12 @@ export class BatchBuffer {
    * spent, so nothing may be awaited before the handler starts.
    */
   take(count: number): Delivery[] {
-    const now = this.#context.client.runtime.wallNow();
     const batch: Delivery[] = [];
     this.expected.batchStarted();
     for (const job of this.#jobs.splice(0, count)) {
       const { delivery, token } = job;
       // An expired job is dead-lettered by its next claim.
-      const isExpired = now > (delivery.job.body.expiresAt ?? Infinity);
-      if (isExpired || delivery.isCancelled || !delivery.isHeld()) {
+      if (delivery.isExpired || delivery.isCancelled || !delivery.isHeld()) {
         this.#release(job);
         continue;
       }

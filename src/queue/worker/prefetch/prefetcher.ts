@@ -100,10 +100,8 @@ export class Prefetcher {
 
   /** Checks the clock as well, because handlers that block the event loop delay the timer and the watches. */
   #mayStart({ delivery, deadline }: Prefetched): boolean {
-    const { runtime } = this.#context.client;
-    const { expiresAt = Infinity } = delivery.job.body;
     if (this.#hasStoredLimits()) return false;
-    return runtime.now() < deadline && runtime.wallNow() <= expiresAt && delivery.isHeld();
+    return this.#now() < deadline && !delivery.isExpired && delivery.isHeld();
   }
 
   #start({ runner, resolve }: Waiter, delivery: Delivery): void {
