@@ -142,6 +142,23 @@ describe('claims with --max-txn-ops=32', () => {
     expect(sizes.reduce((sum, size) => sum + size)).toBe(150);
     expect(client.store.txnLimit.maxOps).toBe(32);
   });
+
+  it('give jobs to a distant worker without a receipt, even if its first lease is full', async () => {
+    await using world = await worldWith(32);
+    const [near, distant] = [await world.client(), await world.client({ keysPerLease: 100 })];
+    await Promise.all(times(100, (i) => distant.mutex(`m${i}`).acquire()));
+    await near.queue('q').enqueueAll(times(600, (value) => ({ value })));
+    world.deny(distant, 'conclave/did/');
+    world.latency(near, { requestMs: 1, replyMs: 1 });
+    world.latency(distant, { requestMs: 25, replyMs: 25 });
+    const handle = vi.fn(() => world.sleep(distant, 200));
+
+    void near.queue('q').work(() => world.sleep(near, 50), { concurrency: 10 });
+    void distant.queue('q').work(handle, { concurrency: 50 });
+    await world.advance(2_500);
+
+    expect(handle.mock.calls.length).toBeGreaterThan(40);
+  });
 });
 
 describe.each([64, 32])('with --max-txn-ops=%i', (limit) => {
