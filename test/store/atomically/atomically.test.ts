@@ -270,6 +270,23 @@ describe('conclave.atomically', () => {
     expect(await count(world)).toBe(0);
   });
 
+  // guarantees.md: transaction-once
+  it('does not apply a duplicate of a conflicted commit after the conflicting key is gone again', async () => {
+    await using world = await World.open();
+    const client = await harness(world);
+    world.repeatRequest(client, { method: 'txn', where: isCommit, ms: 20_000 });
+    const running = client.atomically(async (txn) => {
+      if ((await txn.get('n/other')) !== undefined) return 'refused';
+      await increment(txn);
+      await world.store.put('n/other', 'there');
+      return 'done';
+    });
+    expect(await world.run(running, { limitMs: 19_000 })).toBe('refused');
+    await world.store.remove('n/other');
+    await world.advance(60_000);
+    expect(await count(world)).toBe(0);
+  });
+
   it('retries on a conflict, and names the conflicting keys when it gives up', async () => {
     await using world = await World.open();
     const client = await harness(world);
