@@ -1,7 +1,8 @@
 import { setTimeout as delay } from 'node:timers/promises';
+import { nemesis } from '../history/injected-faults.js';
 import type { Facts, Json, Violation } from '../history/record.js';
 import { Random } from '../../../src/testing/random.js';
-import { type Evidence, nemesis, type Workload } from '../workload/workload.js';
+import type { Evidence, Workload } from '../workload/workload.js';
 import { Archive, evidenceOf, type InjectedFault } from './archive.js';
 import type { Trigger, ClientOptions } from './client/protocol.js';
 import { HistoryFile } from './client/history-file.js';

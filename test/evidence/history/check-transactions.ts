@@ -1,16 +1,8 @@
 import { grouped } from '../workload/grouped.js';
 import { numberOf } from './facts.js';
-import {
-  type Change,
-  type Entry,
-  type Note,
-  notesOf,
-  type Operation,
-  operationsOf,
-  type Violation,
-} from './record.js';
-import { readPeriodIn, wasActive } from './fault-periods.js';
-import { statesOf } from './states.js';
+import { InjectedFaults } from './injected-faults.js';
+import { type Change, type Entry, notesOf, type Operation, operationsOf, type Violation } from './record.js';
+import { statesDuring, statesOf } from './states.js';
 
 /** A read or write of one attempt. A read has the pairs that it returned. */
 export type Access =
@@ -56,12 +48,11 @@ export function checkTransactions(
   const attempts = attemptsByCall.flat();
   const own = changes.filter(({ key }) => key.startsWith(prefix));
   const states = statesOf(own, prefix);
-  const { committed, violations } = matchCommits(attempts, own, notesOf(entries));
-  const periodOf = readPeriodIn(entries);
+  const faults = new InjectedFaults(entries);
+  const { committed, violations } = matchCommits(attempts, own, faults);
   for (const attempt of attempts) {
-    const { from, to } = periodOf(attempt);
-    const snapshots = states.filter(
-      ({ at, keys }, i) => at <= to && from <= (states[i + 1]?.at ?? Infinity) && replay(attempt, keys),
+    const snapshots = statesDuring(states, faults.backdate(attempt)).filter(({ keys }) =>
+      replay(attempt, keys),
     );
     if (snapshots.length === 0)
       violations.push({
@@ -90,7 +81,7 @@ interface Span {
 function matchCommits(
   attempts: readonly Attempt[],
   changes: readonly Change[],
-  notes: readonly Note[],
+  faults: InjectedFaults,
 ): { readonly committed: ReadonlySet<Attempt>; readonly violations: Violation[] } {
   const committed = new Set<Attempt>();
   const violations: Violation[] = [];
@@ -107,7 +98,7 @@ function matchCommits(
       isExpiry(span) ||
       sent.some(
         (each) =>
-          isFence(each, span) || isDuplicateCreation(each, span) || isResentDeletion(each, span, notes),
+          isFence(each, span) || isDuplicateCreation(each, span) || isResentDeletion(each, span, faults),
       );
     let rest = transaction;
     while (rest.length > 0) {
@@ -139,7 +130,7 @@ function leadingSpansOf(changes: readonly Change[], before: Keys): Span[] {
   });
 }
 
-/** Whether the attempt, run alone, makes exactly these changes. */
+/** Checks whether the attempt, run alone, makes exactly these changes. */
 function fits(attempt: Attempt, { before, after, changes }: Span): boolean {
   const isChanged = ({ key }: Change): boolean => !isSameValue(before.get(key), after.get(key));
   return changes.every(isChanged) && isSame(replay(attempt, before), after);
@@ -175,14 +166,14 @@ function isSameValue(a: Value | undefined, b: Value | undefined): boolean {
   return a?.value === b?.value && a?.lease === b?.lease;
 }
 
-/** Whether the changes delete exactly the keys of one lease. */
+/** Checks whether the changes delete exactly the keys of one lease. */
 function isExpiry({ before, after, changes }: Span): boolean {
   const lease = before.get(changes[0]!.key)?.lease ?? '0';
   const rest = new Map([...before].filter(([, value]) => value.lease !== lease));
   return lease !== '0' && isSame(rest, after);
 }
 
-/** Whether the changes only rewrite one key of a sessionless attempt, which resolves a lost response. */
+/** Checks whether the changes only rewrite one key of a sessionless attempt, which resolves a lost response. */
 function isFence({ parent, accesses }: Attempt, { before, after, changes }: Span): boolean {
   if (!parent.input['isSessionless'] || changes.length > 1 || !isSame(before, after)) return false;
   return accesses.some((access) => access.kind !== 'read' && access.key === changes[0]?.key);
@@ -200,12 +191,15 @@ function isDuplicateCreation(attempt: Attempt, span: Span): boolean {
  * Over quota, a sessionless attempt that only deletes has no receipt. If a proxy resends it, the second response
  * reports a conflict. See "Retries by a proxy" in failures.md.
  */
-function isResentDeletion(attempt: Attempt, span: Span, notes: readonly Note[]): boolean {
+function isResentDeletion(attempt: Attempt, span: Span, faults: InjectedFaults): boolean {
   if (!attempt.parent.input['isSessionless'] || span.changes.some(({ type }) => type === 'put')) return false;
   const sending = { from: attempt.returnedAt, to: span.changes[0]!.at };
-  const had = (fault: string): boolean =>
-    notes.some((note) => note.what === fault && wasActive(note, sending));
-  return sending.to < attempt.parent.returnedAt && fits(attempt, span) && had('noSpace') && had('resend');
+  return (
+    sending.to < attempt.parent.returnedAt &&
+    fits(attempt, span) &&
+    faults.mayBeOverQuota(sending) &&
+    faults.mayHaveResent(sending)
+  );
 }
 
 /** Checks the result of a call against its function and its options. */

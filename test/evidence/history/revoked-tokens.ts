@@ -1,5 +1,5 @@
 import { leaseTtlSeconds } from '../../../src/core/rate-tokens/block-leases.js';
-import type { InjectedFaults } from '../workload/injected-faults.js';
+import type { InjectedFaults } from './injected-faults.js';
 
 /** The use of one token of a rate. */
 export interface TokenUse {

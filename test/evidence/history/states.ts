@@ -28,10 +28,10 @@ export function statesOf(changes: readonly Change[], prefix: string): State[] {
  *
  * @param lagMs how late changes may have been observed
  */
-export function statesDuring<S extends State>(
+export function statesDuring<S extends Pick<State, 'at'>>(
   states: readonly S[],
-  { invokedAt, returnedAt }: Operation,
-  lagMs: number,
+  { invokedAt, returnedAt }: Pick<Operation, 'invokedAt' | 'returnedAt'>,
+  lagMs = 0,
 ): S[] {
   return states.filter(({ at }, i) => {
     const endedAt = states[i + 1]?.at ?? Infinity;

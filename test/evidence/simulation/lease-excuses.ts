@@ -1,8 +1,7 @@
+import { stepMs } from '../history/injected-faults.js';
 import type { Fault } from './faults.js';
 import type { Plan } from './plan.js';
 
-/** How much later than planned a run clears a fault. */
-const clearingMs = 50;
 /** The rate of the slowest clock. */
 const slowest = 0.9;
 
@@ -14,7 +13,7 @@ export class LeaseExcuses {
 
   constructor({ faults, ttlMs }: Pick<Plan, 'faults' | 'ttlMs'>, slot: number) {
     this.#faults = faults.filter((fault) => 'by' in fault && fault.by === slot);
-    this.#lingersMs = clearingMs + ttlMs / slowest;
+    this.#lingersMs = stepMs + ttlMs / slowest;
   }
 
   get isEverSuspended(): boolean {

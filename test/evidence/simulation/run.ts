@@ -4,10 +4,11 @@ import type { Timer } from '../../../src/base/runtime.js';
 import { credits } from '../../../src/store/request/throttle.js';
 import { World, type WorldOptions } from '../../../src/testing/index.js';
 import { Random } from '../../../src/testing/random.js';
+import { nemesis, stepMs } from '../history/injected-faults.js';
 import type { Change, Entry, Facts, Violation } from '../history/record.js';
 import { checkReplay } from '../history/replay.js';
 import { currentLibrary } from '../workload/library.js';
-import { forbiddenPath, nemesis, type Workload } from '../workload/workload.js';
+import { forbiddenPath, type Workload } from '../workload/workload.js';
 import { SimulatedClient } from './client.js';
 import { Dump } from './dump.js';
 import { Frontend } from './frontend.js';
@@ -42,8 +43,6 @@ export const namespace = 'conclave';
 const usualCredits = { ...credits };
 /** The gap between two entries recorded at the same virtual time. A power of two keeps sums exact. */
 const shortestMs = 2 ** -20;
-/** The time step. Faults are cleared at most this late. */
-const sliceMs = 50;
 /**
  * After the last fault, every client must complete a round within this time. It lets leases and penalties
  * expire.
@@ -210,7 +209,7 @@ class Run {
     }
     await this.#advanceUntil(lengthMs);
     this.#mayCompute = false;
-    while (this.#slots.some(({ isComputing }) => isComputing)) await this.#pass(sliceMs);
+    while (this.#slots.some(({ isComputing }) => isComputing)) await this.#pass(stepMs);
   }
 
   /** Clears the faults, and checks that all clients make progress. */
@@ -236,7 +235,7 @@ class Run {
     const before = this.#slots.map(({ rounds }) => rounds);
     const isLate = (client: SimulatedClient, slot: number): boolean => client.rounds <= (before[slot] ?? 0);
     const limit = world.now() + recoveryLimitMs;
-    while (this.#slots.some(isLate) && world.now() < limit) await this.#pass(sliceMs);
+    while (this.#slots.some(isLate) && world.now() < limit) await this.#pass(stepMs);
     for (const { peer } of this.#slots.filter(isLate))
       this.#report(
         'liveness',
@@ -267,7 +266,7 @@ class Run {
     const isInFlight = ({ peer }: SimulatedClient): boolean =>
       peer.transport.routes.some(({ isIdle: isQuiet }) => !isQuiet);
     const limit = world.now() + endLimitMs;
-    while (this.#all.some(isInFlight) && world.now() < limit) await world.advance(sliceMs);
+    while (this.#all.some(isInFlight) && world.now() < limit) await world.advance(stepMs);
   }
 
   /**
@@ -278,7 +277,7 @@ class Run {
     const world = this.#world;
     const limit = world.now() + availableLimitMs;
     while (abandonedTickets(world, namespace).length > 0 && world.now() < limit)
-      await world.advance(5 * sliceMs);
+      await world.advance(5 * stepMs);
     for (const key of abandonedTickets(world, namespace))
       this.#report('available', `${key} still exists ${availableLimitMs} ms after all calls have returned`);
     for (const key of this.#all.flatMap(({ peer }) => sweptTickets(world, peer)))
@@ -314,7 +313,7 @@ class Run {
     const world = this.#world;
     const limit = world.now() + 2 * this.#plan.ttlMs;
     while (world.engine.execute('leaseList', {}).leases.length > 0 && world.now() < limit)
-      await world.advance(sliceMs);
+      await world.advance(stepMs);
   }
 
   #startClient(slot: number): void {
@@ -365,7 +364,7 @@ class Run {
   async #advanceUntil(end: number): Promise<void> {
     const world = this.#world;
     do {
-      await this.#pass(Math.min(sliceMs, Math.max(0, end - world.now())));
+      await this.#pass(Math.min(stepMs, Math.max(0, end - world.now())));
       const due = this.#scheduled.filter(({ at }) => at <= world.now());
       this.#scheduled = this.#scheduled.filter((each) => !due.includes(each));
       for (const { act } of due) act();

@@ -14,7 +14,7 @@ import { checkJobs, historyOf } from './mixed-queue.js';
 import { Actor, queueName, retryOptions, sharedIds } from './mixed/actor.js';
 import { completeAll, perform, settle, start } from './mixed/consume.js';
 import { enqueueFlow } from './mixed/produce.js';
-import { type Evidence, nemesis, type Workload, type WorkloadContext } from './workload.js';
+import type { Evidence, Workload, WorkloadContext } from './workload.js';
 
 const timeoutMs = 250;
 
@@ -229,12 +229,11 @@ async function drain(actor: Actor): Promise<void> {
 function check(evidence: Evidence): Violation[] {
   const { maxSize, keepDeadMs } = optionsOf(evidence.seed);
   const history = historyOf(evidence);
-  const faults = history.notesBy(nemesis);
   return [
-    ...checkMaxSize(history, maxSize, faults),
-    ...checkFull(history, maxSize, faults),
-    ...checkUntilEmpty(history, faults),
-    ...checkBulkChanges(history, faults),
+    ...checkMaxSize(history, maxSize),
+    ...checkFull(history, maxSize),
+    ...checkUntilEmpty(history),
+    ...checkBulkChanges(history),
     ...checkDeadKept(history, keepDeadMs),
     ...checkDueTimes(history),
     ...checkTimeouts(history),

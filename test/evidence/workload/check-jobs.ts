@@ -1,5 +1,6 @@
 import { QueueLayout } from '../../../src/queue/model/keys.js';
 import { numberOf, parseFacts, textOf } from '../history/facts.js';
+import { InjectedFaults } from '../history/injected-faults.js';
 import { checkDelivery } from '../history/invariants/delivery.js';
 import { checkUnexpectedErrors } from '../history/invariants/reasons.js';
 import { existsAt, type Lifetime, lifetimesOf } from '../history/lifetimes.js';
@@ -7,7 +8,6 @@ import { notesOf, operationsOf, type Operation, type Violation } from '../histor
 import { grouped } from './grouped.js';
 import { checkOrder } from './jobs-order.js';
 import { byTag, type StoredJob, storedJobs } from './stored-jobs.js';
-import { InjectedFaults } from './injected-faults.js';
 import type { Evidence } from './workload.js';
 
 /** The name of a queue and the options that it was created with. */

@@ -1,4 +1,5 @@
 import { isPersistentKey } from '../../../src/base/keys.js';
+import { healedAt, InjectedFaults, stallsOf } from '../history/injected-faults.js';
 import { checkLosses } from '../history/invariants/losses.js';
 import { checkOwnPositions, checkSharedPositions } from '../history/invariants/positions.js';
 import { checkUnexpectedErrors, checkReasons } from '../history/invariants/reasons.js';
@@ -12,7 +13,6 @@ import type { LockKind } from '../history/lock-kinds.js';
 import { type Entry, notesOf, type Operation, operationsOf, type Violation } from '../history/record.js';
 import { withUniqueKeys } from '../history/unique-keys.js';
 import { Witness } from '../history/witness.js';
-import { healedAt, InjectedFaults, stallsOf } from './injected-faults.js';
 import type { Evidence } from './workload.js';
 
 /** One lock or election of a workload. */

@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest';
+import { nemesis } from '../history/injected-faults.js';
 import type { Facts } from '../history/record.js';
 import { HistoryBuilder } from '../history/synthetic/history-builder.js';
 import { barrier } from './barrier.js';
@@ -6,7 +7,7 @@ import { election } from './election.js';
 import { mutex } from './mutex.js';
 import { once } from './once.js';
 import { shards } from './shards.js';
-import { nemesis, type Workload } from './workload.js';
+import type { Workload } from './workload.js';
 
 const namespace = 'conclave';
 

@@ -1,6 +1,7 @@
 import type { Candidate, Election, Leadership } from '../../../src/index.js';
 import { electionCalls } from '../history/election-calls.js';
 import { numberOf, textOf } from '../history/facts.js';
+import { InjectedFaults } from '../history/injected-faults.js';
 import { checkHandovers } from '../history/invariants/handovers.js';
 import { checkObservers, type LeaderState, leaderStatesIn } from '../history/invariants/observers.js';
 import { afterCompactions } from '../history/invariants/skipped-changes.js';
@@ -13,7 +14,6 @@ import { revisionBy } from '../history/witness.js';
 import { type IndexedEvidence, indexEvidence, checkWaitQueues } from './check-wait-queues.js';
 import { count, release, randomWait, holdFacts, randomInt } from './locking.js';
 import { LeaderObserver } from './leader-observer.js';
-import { InjectedFaults } from './injected-faults.js';
 import type { WorkloadContext, Workload } from './workload.js';
 
 const name = 'e';

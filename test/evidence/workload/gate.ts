@@ -1,8 +1,8 @@
+import { InjectedFaults } from '../history/injected-faults.js';
 import { operationsOf } from '../history/record.js';
 import { statesDuring, statesOf } from '../history/states.js';
 import { checkUnexpectedErrors } from '../history/invariants/reasons.js';
 import { randomTimeoutMs } from './random-timeout.js';
-import { InjectedFaults } from './injected-faults.js';
 import type { Workload } from './workload.js';
 
 const name = 'g';

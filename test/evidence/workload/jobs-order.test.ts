@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest';
+import { InjectedFaults } from '../history/injected-faults.js';
 import type { Lifetime } from '../history/lifetimes.js';
 import type { Entry, Operation } from '../history/record.js';
 import type { JobsEvidence } from './check-jobs.js';
-import { InjectedFaults } from './injected-faults.js';
 import { checkOrder } from './jobs-order.js';
 
 /** The start time on a machine that has been up for about half a day. */

@@ -1,4 +1,5 @@
 import { numberOf, textOf } from '../history/facts.js';
+import { aftereffectsMs, healedAt, type InjectedFaults } from '../history/injected-faults.js';
 import type { QueueCall } from '../history/models/fifo.js';
 import type { Lifetime } from '../history/lifetimes.js';
 import { queuePatterns } from '../history/queue-patterns.js';
@@ -7,7 +8,6 @@ import type { Timed } from '../history/wgl.js';
 import type { JobsEvidence } from './check-jobs.js';
 import { byTag, type Phase, type StoredJob } from './stored-jobs.js';
 import { grouped } from './grouped.js';
-import { aftereffectsMs, healedAt, type InjectedFaults } from './injected-faults.js';
 
 /** Once the faults have stopped, a ready job must reach a waiting worker within this time. */
 const wakeUpMs = 2_000;

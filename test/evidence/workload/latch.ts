@@ -1,11 +1,11 @@
 import { isConclaveError } from '../../../src/index.js';
 import { numberOf, textOf } from '../history/facts.js';
+import { InjectedFaults } from '../history/injected-faults.js';
 import { checkUnexpectedErrors } from '../history/invariants/reasons.js';
 import { lifetimesOf } from '../history/lifetimes.js';
 import { operationsOf } from '../history/record.js';
 import { statesDuring, statesOf } from '../history/states.js';
 import { randomTimeoutMs } from './random-timeout.js';
-import { InjectedFaults } from './injected-faults.js';
 import type { Workload } from './workload.js';
 
 const name = 'l';

@@ -1,9 +1,9 @@
 import { Conclave, type Hold } from '../../../src/index.js';
 import { numberOf, parseFacts } from '../history/facts.js';
+import { InjectedFaults } from '../history/injected-faults.js';
 import { checkUnexpectedErrors } from '../history/invariants/reasons.js';
 import { notesOf, operationsOf, type Violation } from '../history/record.js';
 import { type State, statesDuring, statesOf } from '../history/states.js';
-import { InjectedFaults } from './injected-faults.js';
 import { randomTimeoutMs } from './random-timeout.js';
 import type { Evidence, Workload, WorkloadContext } from './workload.js';
 

@@ -1,10 +1,10 @@
 import { type Conclave, isConclaveError, type Rate } from '../../../src/index.js';
 import { numberOf } from '../history/facts.js';
+import { InjectedFaults } from '../history/injected-faults.js';
 import { type Entry, operationsOf, type Violation } from '../history/record.js';
 import { mayBeRevoked, type TokenUse } from '../history/revoked-tokens.js';
 import { expectAvailable, checkAvailability, withNewClient } from './availability.js';
 import { randomInt } from './locking.js';
-import { InjectedFaults } from './injected-faults.js';
 import type { WorkloadContext, Workload } from './workload.js';
 
 export const name = 'r';

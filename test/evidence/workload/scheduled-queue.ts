@@ -18,7 +18,7 @@ import { historyOf } from './mixed-queue.js';
 import { Actor, queueName, retryOptions } from './mixed/actor.js';
 import { start } from './mixed/consume.js';
 import { drain } from './mixed/rounds.js';
-import { type Evidence, nemesis, type Workload, type WorkloadContext } from './workload.js';
+import type { Evidence, Workload, WorkloadContext } from './workload.js';
 
 // The import takes real time, so the first run that waited for it would differ from its replay.
 await loadCronParser();
@@ -145,12 +145,11 @@ async function work(actor: Actor): Promise<void> {
 function check(evidence: Evidence): Violation[] {
   if (!evidence.clocks) throw new Error('the workload scheduled-queue runs only in the simulation');
   const history = historyOf(evidence);
-  const faults = history.notesBy(nemesis);
   return [
     ...checkOccurrences(history, new Clocks(history, evidence.clocks)),
     ...checkOmissions(history),
-    ...checkDefinitions(history, faults),
-    ...checkUntilEmpty(history, faults),
+    ...checkDefinitions(history),
+    ...checkUntilEmpty(history),
     ...history.timeline.violations,
     ...checkTable(history),
     ...checkDeliveries(history),

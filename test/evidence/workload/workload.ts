@@ -50,12 +50,6 @@ export interface WorkloadContext {
   note(what: string, on: string, facts?: Facts): void;
 }
 
-/**
- * The client name under which faults appear in the history. `note.what` is the fault, or `healed` when all
- * faults have been cleared.
- */
-export const nemesis = 'nemesis';
-
 /** The path that the clients of a workload with `deniable` have no permission for. */
 export const forbiddenPath = '/forbidden';
 

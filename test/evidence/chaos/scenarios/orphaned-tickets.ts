@@ -1,7 +1,8 @@
 import { textOf } from '../../history/facts.js';
+import { nemesis } from '../../history/injected-faults.js';
 import { type Lifetime, lifetimesOf } from '../../history/lifetimes.js';
 import { notesOf } from '../../history/record.js';
-import { type Evidence, nemesis } from '../../workload/workload.js';
+import type { Evidence } from '../../workload/workload.js';
 
 /** A ticket that a killed client left in etcd until its lease expired. */
 export interface OrphanedTicket {

@@ -1,8 +1,8 @@
 /** Checks `maxHoldMs`. The rule `section` covers the holders that stop within the safety margin. */
 import { ticketNameIn } from '../../../../src/base/keys.js';
-import { aftereffectsMs, InjectedFaults } from '../../workload/injected-faults.js';
-import { type Evidence, nemesis } from '../../workload/workload.js';
+import type { Evidence } from '../../workload/workload.js';
 import { numberOf, textOf } from '../facts.js';
+import { aftereffectsMs, InjectedFaults, nemesis } from '../injected-faults.js';
 import { type Lifetime, lifetimesOf } from '../lifetimes.js';
 import { type Note, notesOf, type Operation, operationsOf, type Violation } from '../record.js';
 

@@ -1,7 +1,7 @@
 /** Matches the calls of `tryReserve` and `unreserve` with etcd's history. I4 checks the holds behind a reservation. */
-import { InjectedFaults } from '../../workload/injected-faults.js';
 import type { Evidence } from '../../workload/workload.js';
 import { numberOf, parseFacts, textOf } from '../facts.js';
+import { InjectedFaults } from '../injected-faults.js';
 import { existsAt, type Lifetime, lifetimesDirectlyUnder, lifetimesOf } from '../lifetimes.js';
 import { type Change, type Facts, type Operation, operationsOf, type Violation } from '../record.js';
 

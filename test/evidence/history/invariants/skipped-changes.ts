@@ -1,5 +1,5 @@
-import { InjectedFaults } from '../../workload/injected-faults.js';
 import type { Evidence } from '../../workload/workload.js';
+import { InjectedFaults } from '../injected-faults.js';
 
 /** Checks whether a watch that has reported `revision` may skip changes in a notification at the time `at`. */
 export type MaySkip = (revision: number, at: number) => boolean;

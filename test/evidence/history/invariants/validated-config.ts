@@ -49,7 +49,7 @@ function* falseResults({ changes, operations }: History): Generator<string> {
   for (const operation of operations) {
     const { id, call, input, output, outcome, error } = operation;
     // The conditions are in a transaction, which is never stale.
-    const revisions = statesDuring(states, operation, 0).map(revisionIn);
+    const revisions = statesDuring(states, operation).map(revisionIn);
     if (error === 'CONFLICT' && revisions.every((each) => each === input['ifRevision']))
       yield `${call} (${id}) reports a conflict, but the key had the expected revision`;
     if (outcome !== 'ok') continue;

@@ -1,7 +1,7 @@
 import { numberOf } from '../facts.js';
-import type { Note, Operation, Violation } from '../record.js';
+import type { Operation, Violation } from '../record.js';
+import { statesDuring } from '../states.js';
 import { describe, isInProgress, type JobHistory } from './job-history.js';
-import { isWithin, readPeriodOf, statesDuring, stepMs } from './periods.js';
 import { absent, isUnfinished, type Snapshot } from './snapshot.js';
 import type { Transition } from './timeline.js';
 
@@ -18,9 +18,6 @@ interface BulkCall {
   readonly change: BulkChange;
   readonly call: Operation;
 }
-
-/** The faults after which a write can have an unknown outcome. */
-const losses = /^(sudden )?(lose|delay|repeat|resend|partition|silence|pause|suspend|etcdErrors)/;
 
 const clear: BulkChange = {
   name: 'clear',
@@ -41,15 +38,15 @@ const retryAll: BulkChange = {
 };
 
 /** Checks `clear`, `retryAll` and `dropAll`, in a workload in which no other call has their effects. */
-export function checkBulkChanges(history: JobHistory, faults: readonly Note[]): Violation[] {
+export function checkBulkChanges(history: JobHistory): Violation[] {
   return [clear, dropAll, retryAll].flatMap((change) => [
     ...checkScope(history, change),
     ...history
       .calls(change.name)
       .filter(({ outcome }) => outcome === 'ok')
       .flatMap((call) => [
-        ...checkCount(history, { change, call }, faults),
-        ...checkNoneLeft(history, { change, call }, faults),
+        ...checkCount(history, { change, call }),
+        ...checkNoneLeft(history, { change, call }),
       ]),
   ]);
 }
@@ -68,7 +65,7 @@ function checkScope(history: JobHistory, change: BulkChange): Violation[] {
     }));
 }
 
-function checkCount(history: JobHistory, { change, call }: BulkCall, faults: readonly Note[]): Violation[] {
+function checkCount(history: JobHistory, { change, call }: BulkCall): Violation[] {
   const possible = effectsOf(history, change).filter((each) =>
     causesOf(history, change, each).includes(call),
   );
@@ -77,7 +74,9 @@ function checkCount(history: JobHistory, { change, call }: BulkCall, faults: rea
   );
   const count = numberOf(call.output, 'count');
   // `clear` works over quota, so it writes no receipt. Without a response, it counts the jobs that no longer wait.
-  const isInDoubt = change === clear && faults.some((fault) => mayLoseResponse(fault, call));
+  const isInDoubt =
+    change === clear &&
+    history.faults.mayHaveLostResponse({ from: call.invokedAt, to: call.returnedAt }, call.client);
   const departures = history.timeline.transitions.filter(
     ({ at, before, after }) =>
       isInProgress(call, at) &&
@@ -91,17 +90,13 @@ function checkCount(history: JobHistory, { change, call }: BulkCall, faults: rea
 }
 
 /** Checks that no job was in the scope of the call from its start to its end. */
-function checkNoneLeft(
-  history: JobHistory,
-  { change, call }: BulkCall,
-  faults: readonly Note[],
-): Violation[] {
-  const period = readPeriodOf(call, faults);
-  const isCompacted = faults.some((fault) => fault.what.includes('compact') && isWithin(fault, period));
+function checkNoneLeft(history: JobHistory, { change, call }: BulkCall): Violation[] {
+  const { invokedAt, returnedAt } = history.faults.backdate(call);
+  const isCompacted = history.faults.mayHaveCompacted({ from: invokedAt, to: returnedAt });
   const ids = new Set(history.timeline.transitions.map(({ id }) => id));
   return [...ids].flatMap((id) => {
-    const [first, ...later] = statesDuring(history.transitionsOf(id), period);
-    if (!first || first.at >= period.from || (isCompacted && later.length > 0)) return [];
+    const [first, ...later] = statesDuring(history.transitionsOf(id), { invokedAt, returnedAt });
+    if (!first || first.at >= invokedAt || (isCompacted && later.length > 0)) return [];
     const isLeft = [first, ...later].every(
       ({ after }) =>
         isInScope(change, call, after) && after.content?.fingerprint === first.after.content?.fingerprint,
@@ -139,13 +134,6 @@ function isInScope({ appliesTo, timeOf }: BulkChange, { input }: Operation, job:
   const isInGroup = input['group'] === undefined || input['group'] === job.content?.options.group;
   const isOldEnough = input['latest'] === undefined || (timeOf(job) ?? NaN) <= numberOf(input, 'latest');
   return appliesTo(job) && isInGroup && isOldEnough;
-}
-
-function mayLoseResponse({ at, what, facts }: Note, { client, invokedAt, returnedAt }: Operation): boolean {
-  const isOfClient = !('by' in facts) || client.startsWith(`c${numberOf(facts, 'by')}.`);
-  // A fault without a duration waits for a request.
-  const isOver = at + numberOf(facts, 'forMs') + stepMs < invokedAt;
-  return losses.test(what) && isOfClient && at <= returnedAt && !isOver;
 }
 
 function mayBeExpiry({ before, after }: Transition): boolean {

@@ -1,7 +1,7 @@
 import { textOf } from '../facts.js';
-import type { Note, Violation } from '../record.js';
+import type { Violation } from '../record.js';
+import { statesDuring } from '../states.js';
 import { describe, type JobHistory } from './job-history.js';
-import { isWithin, readPeriodOf, statesDuring } from './periods.js';
 import { isUnfinished } from './snapshot.js';
 import type { Transition } from './timeline.js';
 
@@ -16,7 +16,7 @@ interface Size {
  * Checks that no enqueue takes the queue beyond `maxSize`. Next jobs, next runs and retried dead letters ignore the
  * limit, so those that arrive during the call do not count.
  */
-export function checkMaxSize(history: JobHistory, maxSize: number, faults: readonly Note[]): Violation[] {
+export function checkMaxSize(history: JobHistory, maxSize: number): Violation[] {
   const sizes = sizesOf(history);
   const enqueues = history.calls('enqueue').flatMap((call) => {
     const [arrival] = history.arrivalsOf(textOf(call.input, 'tag'));
@@ -26,18 +26,16 @@ export function checkMaxSize(history: JobHistory, maxSize: number, faults: reado
     (each) => isAddition(each) && !enqueues.some(({ arrival }) => arrival === each),
   );
   return enqueues.flatMap(({ call, arrival }) => {
-    const period = { ...readPeriodOf(call, faults), to: Infinity };
-    const concurrent = unlimited.filter(
-      (each) => isWithin(each, period) && each.revision <= arrival.revision,
-    );
+    const { invokedAt } = history.faults.backdate(call);
+    const concurrent = unlimited.filter((each) => each.at >= invokedAt && each.revision <= arrival.revision);
     const jobs = sizes.find(({ revision }) => revision === arrival.revision)?.jobs ?? 0;
     // A job takes the room of its predecessor with the same id, even in a queue that those jobs have overfilled.
     const predecessorsEnd = history
       .transitionsOf(arrival.id)
       .findLast(
-        (each) => each.revision < arrival.revision && isUnfinished(each.before) && isWithin(each, period),
+        (each) => each.revision < arrival.revision && isUnfinished(each.before) && each.at >= invokedAt,
       );
-    const earlier = predecessorsEnd ? statesDuring(sizes, { ...period, to: predecessorsEnd.at }) : [];
+    const earlier = predecessorsEnd ? statesDuring(sizes, { invokedAt, returnedAt: predecessorsEnd.at }) : [];
     if (jobs - concurrent.length <= Math.max(maxSize, ...earlier.map((size) => size.jobs))) return [];
     return [
       { rule: 'max-size', what: `${describe(arrival)} made ${jobs} jobs, with a maxSize of ${maxSize}` },
@@ -46,15 +44,14 @@ export function checkMaxSize(history: JobHistory, maxSize: number, faults: reado
 }
 
 /** Checks that the queue had no room for a rejected job and for the other jobs that its client was enqueueing. */
-export function checkFull(history: JobHistory, maxSize: number, faults: readonly Note[]): Violation[] {
+export function checkFull(history: JobHistory, maxSize: number): Violation[] {
   const sizes = sizesOf(history);
   const enqueues = history.calls('enqueue');
   const rejected = new Set(history.notes('full').map(({ facts }) => facts['tag']));
   return enqueues
     .filter(({ input }) => rejected.has(input['tag']))
     .flatMap((call) => {
-      const period = readPeriodOf(call, faults);
-      const jobs = Math.max(...statesDuring(sizes, period).map((size) => size.jobs));
+      const jobs = Math.max(...statesDuring(sizes, history.faults.backdate(call)).map((size) => size.jobs));
       const own = enqueues.filter(
         ({ client, invokedAt, returnedAt }) =>
           client === call.client && invokedAt <= call.returnedAt && returnedAt >= call.invokedAt,
@@ -65,12 +62,12 @@ export function checkFull(history: JobHistory, maxSize: number, faults: readonly
 }
 
 /** Checks that the queue was empty at some time during each call that `untilEmpty` ended. */
-export function checkUntilEmpty(history: JobHistory, faults: readonly Note[]): Violation[] {
+export function checkUntilEmpty(history: JobHistory): Violation[] {
   const sizes = sizesOf(history);
   return history
     .calls('work')
     .filter(({ output }) => output['isEmpty'] === true)
-    .filter((call) => statesDuring(sizes, readPeriodOf(call, faults)).every(({ jobs }) => jobs > 0))
+    .filter((call) => statesDuring(sizes, history.faults.backdate(call)).every(({ jobs }) => jobs > 0))
     .map(({ id }) => ({ rule: 'until-empty', what: `${id} resolved although the queue was never empty` }));
 }
 

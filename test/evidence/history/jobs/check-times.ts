@@ -1,7 +1,7 @@
 import { numberOf, textOf } from '../facts.js';
 import type { Violation } from '../record.js';
+import { statesDuring } from '../states.js';
 import type { JobHistory } from './job-history.js';
-import { statesDuring } from './periods.js';
 import type { Snapshot } from './snapshot.js';
 
 /** Checks that a `change` of `runAt` that resolved with true stored that time, unless it had passed by then. */
@@ -10,10 +10,7 @@ export function checkDueTimes(history: JobHistory): Violation[] {
     if (!('runAt' in input) || output['isStored'] !== true) return [];
     const runAt = numberOf(input, 'runAt');
     if (numberOf(output, 'wallNow') >= runAt) return [];
-    const states = statesDuring(history.transitionsOf(textOf(input, 'id')), {
-      from: invokedAt,
-      to: returnedAt,
-    });
+    const states = statesDuring(history.transitionsOf(textOf(input, 'id')), { invokedAt, returnedAt });
     if (states.some(({ after }) => dueTimeOf(after) === runAt)) return [];
     return [{ rule: 'result', what: `${id} (change) did not store ${JSON.stringify(input)}` }];
   });

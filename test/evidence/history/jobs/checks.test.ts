@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { nemesis } from '../../workload/workload.js';
+import { nemesis } from '../injected-faults.js';
 import type { Change, Entry, Facts, Note } from '../record.js';
 import { checkClearFinished } from './check-clear-finished.js';
 import { checkDependencies } from './check-dependencies.js';

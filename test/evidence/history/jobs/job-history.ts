@@ -1,4 +1,4 @@
-import { InjectedFaults } from '../../workload/injected-faults.js';
+import { InjectedFaults } from '../injected-faults.js';
 import { type Change, type Entry, type Note, notesOf, type Operation, operationsOf } from '../record.js';
 import { type Timeline, timelineOf, type Transition } from './timeline.js';
 
@@ -36,10 +36,6 @@ export class JobHistory {
 
   notes(what: string): Note[] {
     return this.#notes.filter((note) => note.what === what);
-  }
-
-  notesBy(client: string): Note[] {
-    return this.#notes.filter((note) => note.client === client);
   }
 
   transitionsOf(id: string): readonly Transition[] {

@@ -1,5 +1,5 @@
-import type { InjectedFaults } from '../../workload/injected-faults.js';
 import { numberOf } from '../facts.js';
+import type { InjectedFaults } from '../injected-faults.js';
 import type { JobHistory } from '../jobs/job-history.js';
 import type { Note } from '../record.js';
 

@@ -1,7 +1,7 @@
 import { grouped } from '../../workload/grouped.js';
 import { numberOf, textOf } from '../facts.js';
+import { InjectedFaults } from '../injected-faults.js';
 import { type Change, type Entry, notesOf, type Operation, operationsOf, type Violation } from '../record.js';
-import { type ReadPeriod, readPeriodIn } from '../fault-periods.js';
 import { allVersionsOf, storedVersionsOf, type Version } from './stored-number.js';
 
 const writes: ReadonlySet<string> = new Set(['add', 'set', 'compareAndSet']);
@@ -25,20 +25,20 @@ export function checkCounter(
   const calls = operations.filter(({ call }) => writes.has(call));
   const { steps, unexplained } = explain(allVersionsOf(changes, key), calls.filter(mayHaveChanged));
   const stored = storedVersionsOf(changes, key);
-  const periodOf = readPeriodIn(entries);
+  const faults = new InjectedFaults(entries);
   const as = (rule: string, problems: Iterable<string>): Violation[] =>
     [...problems].map((what) => ({ rule, what }));
   return [
     ...as('counter-write', unexplained),
     ...[...grouped(calls, ({ client }) => client).values()].flatMap((own) =>
-      as('counter-result', checkResults(own, steps, periodOf)),
+      as('counter-result', checkResults(own, steps, faults)),
     ),
-    ...as('counter-read', checkReads(operations, stored, periodOf)),
-    ...as('counter-read', checkObservers(entries, stored)),
+    ...as('counter-read', checkReads(operations, stored, faults)),
+    ...as('counter-read', checkObservers(entries, stored, faults)),
   ];
 }
 
-/** Whether the call reported that it left the value unchanged: an overflow, or a comparison that failed. */
+/** Checks whether the call reported that it left the value unchanged: an overflow, or a comparison that failed. */
 function wasSkipped({ output, error }: Operation): boolean {
   return output['isSet'] === false || error === 'CONFLICT';
 }
@@ -103,14 +103,14 @@ function* batchesOf(calls: readonly Operation[], before: bigint, version: Versio
 function* checkResults(
   calls: readonly Operation[],
   steps: readonly Step[],
-  periodOf: ReadPeriod,
+  faults: InjectedFaults,
 ): Generator<string> {
   let reached = 0;
   for (const call of calls.filter((each) => each.outcome === 'ok' || wasSkipped(each))) {
-    const { from, to } = periodOf(call);
+    const { invokedAt, returnedAt } = faults.backdate(call);
     const fits = (step: Step): boolean =>
       wasSkipped(call)
-        ? step.from <= to && from <= step.to && apply(call, step.value) === undefined
+        ? step.from <= returnedAt && invokedAt <= step.to && apply(call, step.value) === undefined
         : step.call === call;
     const index = steps.findIndex((step, i) => i >= reached && fits(step));
     if (index >= 0) reached = index;
@@ -124,20 +124,22 @@ function* checkResults(
 function* checkReads(
   operations: readonly Operation[],
   stored: readonly Version[],
-  periodOf: ReadPeriod,
+  faults: InjectedFaults,
 ): Generator<string> {
   for (const read of operations.filter(({ output }) => 'revision' in output)) {
     const version = stored.findLast(({ revision }) => revision <= numberOf(read.output, 'revision'))!;
-    if (String(version.value) !== read.output['value'] || version.to < periodOf(read).from)
+    if (String(version.value) !== read.output['value'] || version.to < faults.backdate(read).invokedAt)
       yield `${read.call} ${read.id} returned ${JSON.stringify(read.output)}, which was not current`;
   }
 }
 
 /** Checks that each observer gets every new value in order, unless etcd compacted since its previous value. */
-function* checkObservers(entries: readonly Entry[], stored: readonly Version[]): Generator<string> {
-  const notes = notesOf(entries);
-  const compactions = notes.filter(({ what }) => what.startsWith('compact'));
-  for (const { what, client, at, facts } of notes) {
+function* checkObservers(
+  entries: readonly Entry[],
+  stored: readonly Version[],
+  faults: InjectedFaults,
+): Generator<string> {
+  for (const { what, client, at, facts } of notesOf(entries)) {
     if (what !== 'observed') continue;
     const after = stored.filter(({ revision }) => revision > numberOf(facts, 'previous'));
     const passed = after.filter(({ revision }) => revision <= numberOf(facts, 'revision'));
@@ -146,7 +148,7 @@ function* checkObservers(entries: readonly Entry[], stored: readonly Version[]):
     const since = stored.at(-1 - after.length)!.from;
     const where = `${client} observed ${JSON.stringify(facts)}`;
     if (String(last?.value) !== facts['value']) yield `${where}, which is not a new value`;
-    else if (skipped && !compactions.some((each) => since < each.at && each.at < at))
+    else if (skipped && !faults.mayHaveCompacted({ from: since, to: at }))
       yield `${where}, and missed ${skipped.value}`;
   }
 }

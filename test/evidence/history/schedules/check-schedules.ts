@@ -1,10 +1,10 @@
 import { isDeepStrictEqual } from 'node:util';
 import { describe, type JobHistory } from '../jobs/job-history.js';
-import { readPeriodOf, statesDuring } from '../jobs/periods.js';
 import { isUnfinished } from '../jobs/snapshot.js';
 import type { Transition } from '../jobs/timeline.js';
 import type { Clocks } from '../limits/clocks.js';
-import type { Facts, Note, Violation } from '../record.js';
+import type { Facts, Violation } from '../record.js';
+import { statesDuring } from '../states.js';
 import {
   occurrencesUntil,
   type ScheduleWrite,
@@ -96,7 +96,7 @@ export function checkOmissions(history: JobHistory): Violation[] {
 }
 
 /** Checks that the schedules of a call's `name` or `set` had its `tags` at some time during the call. */
-export function checkDefinitions(history: JobHistory, faults: readonly Note[]): Violation[] {
+export function checkDefinitions(history: JobHistory): Violation[] {
   const writes = scheduleWritesOf(history);
   const states = [{ at: -Infinity, revision: 0 }, ...writes];
   const tagsAt = (revision: number, { name, set }: Facts): string[] => {
@@ -111,7 +111,7 @@ export function checkDefinitions(history: JobHistory, faults: readonly Note[]): 
   return history.operations
     .filter(({ input, outcome }) => 'tags' in input && outcome === 'ok')
     .filter((call) =>
-      statesDuring(states, readPeriodOf(call, faults)).every(
+      statesDuring(states, history.faults.backdate(call)).every(
         ({ revision }) => !isDeepStrictEqual(tagsAt(revision, call.input), call.input['tags']),
       ),
     )

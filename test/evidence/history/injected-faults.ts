@@ -1,7 +1,12 @@
-import { textOf } from '../history/facts.js';
-import type { Stall } from '../history/invariants/reasons.js';
-import { type Entry, type Note, notesOf, type Operation } from '../history/record.js';
-import { nemesis } from './workload.js';
+import { textOf } from './facts.js';
+import type { Stall } from './invariants/reasons.js';
+import { type Entry, type Note, notesOf, type Operation } from './record.js';
+
+/**
+ * The client name under which faults appear in the history. `note.what` is the fault, or `healed` when all
+ * faults have been cleared.
+ */
+export const nemesis = 'nemesis';
 
 export interface Period {
   readonly from: number;
@@ -11,8 +16,8 @@ export interface Period {
 /** A fault, and the period in which it may be in effect. */
 type Fault = Note & Period;
 
-/** How much later than planned a simulation clears a fault. */
-const clearingMs = 50;
+/** The time step of a simulation, which clears a fault at most this late. */
+export const stepMs = 50;
 /** The tolerance for events at the same virtual time. */
 const momentMs = 1;
 /** How long a fault may have aftereffects, such as lost sessions and requests that await a response. */
@@ -31,9 +36,11 @@ const harmless = [
 const instantaneous = /^(sudden )?(crash|expire|compact.*|break.*|leaderChange|jumpWall|killThread)$/;
 /** A history does not show when these faults hit the request that they wait for. */
 const armed = /^(sudden )?(lose.*|delay.*|repeat)$/;
+/** After these faults, a client may not know whether a request was applied, and etcd may receive it twice. */
+const lossy = /^(sudden )?(lose|delay|repeat|resend|partition|silence|pause|suspend|etcdErrors)/;
 
 /**
- * Answers which faults may explain an observation, by client and time.
+ * Finds the faults that may explain an observation, by client and time.
  *
  * A real cluster records only the start of a fault. Its victims are unknown, and etcd may misbehave after the fault
  * was undone, so such a fault counts for all clients until the end of the run.
@@ -82,6 +89,15 @@ export class InjectedFaults {
     return this.#during(period, client).some(({ what }) => what === 'deny' || what === 'rotatePassword');
   }
 
+  mayHaveLostResponse(period: Period, client: string): boolean {
+    return this.#during(period, client).some(({ what }) => lossy.test(what));
+  }
+
+  /** Checks whether a proxy may have resent a request. */
+  mayHaveResent(period: Period): boolean {
+    return this.#during(period).some(({ what }) => what === 'resend');
+  }
+
   /** Returns the faults that may delay a client during a period, if only by their aftereffects. */
   delaying({ from, to }: Period, client: string): Note[] {
     return this.#during({ from: from - aftereffectsMs, to }, client).filter(
@@ -107,7 +123,7 @@ function endOf({ at, what, facts }: Note): number {
   const isSimulated = 'do' in facts || 'by' in facts;
   if (isSimulated && instantaneous.test(what)) return at + momentMs;
   if (armed.test(what) || 'afterLossAt' in facts) return Infinity;
-  return at + Number(facts['forMs'] ?? Infinity) + clearingMs;
+  return at + Number(facts['forMs'] ?? Infinity) + stepMs;
 }
 
 function hits({ facts }: Note, client: string): boolean {

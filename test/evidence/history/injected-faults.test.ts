@@ -1,10 +1,9 @@
 import { describe, expect, it } from 'vitest';
-import { afterCompactions } from '../history/invariants/skipped-changes.js';
-import type { Facts, Note } from '../history/record.js';
-import { mayBeRevoked } from '../history/revoked-tokens.js';
-import { HistoryBuilder } from '../history/synthetic/history-builder.js';
-import { InjectedFaults } from './injected-faults.js';
-import { nemesis } from './workload.js';
+import { afterCompactions } from './invariants/skipped-changes.js';
+import type { Facts, Note } from './record.js';
+import { mayBeRevoked } from './revoked-tokens.js';
+import { HistoryBuilder } from './synthetic/history-builder.js';
+import { InjectedFaults, nemesis } from './injected-faults.js';
 
 const at = 10_000;
 const noteOf = (what: string, facts: Facts): Note => ({
