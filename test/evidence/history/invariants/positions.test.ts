@@ -142,6 +142,25 @@ it.each([
 });
 
 it.each([
+  ['before', []],
+  ['after', ['a']],
+])('checks the ticket of a release if the password is rotated %s the release returns', (when, expected) => {
+  const history = new MutexHistory();
+  const rotate = (): void => {
+    history.now += 100;
+    history.note('nemesis', 'password', 'run', { client: 'c', isCurrent: false });
+  };
+  history.request();
+  const id = history.invoke('c', 'release', 'm', {});
+  history.createTicket('a');
+  if (when === 'before') rotate();
+  history.return(id, 'ok', {});
+  if (when === 'after') rotate();
+  history.leave('a');
+  expect(history.check(checkSharedPositions)).toEqual(expected);
+});
+
+it.each([
   [0, []],
   [100, ['a']],
 ])('checks a deletion %i ms before a crash that hides the end of the call', (ms, expected) => {

@@ -3,6 +3,7 @@ import { parseFacts, textOf } from '../facts.js';
 import { grantsOf, type WaitQueueEvidence, ticketsOf } from '../wait-queue.js';
 import type { Lifetime } from '../lifetimes.js';
 import { type Entry, type Facts, notesOf, type Violation } from '../record.js';
+import { statesDuring } from '../states.js';
 
 /** Entries recorded at one moment of virtual time are less than this far apart. Timers are farther apart. */
 const momentMs = 0.1;
@@ -128,7 +129,7 @@ function isExcused(evidence: PositionEvidence, { createdAt, deletedAt }: Lifetim
 
 /**
  * While a release waits for a new password, the other tasks of its process join the wait queue by themselves. The
- * ticket that the release finally creates for them is then not needed.
+ * ticket that the release creates for them, in an attempt before or after that wait, is then not needed.
  */
 function mayBeFromRejectedRelease(
   { entries, operations }: PositionEvidence,
@@ -136,17 +137,16 @@ function mayBeFromRejectedRelease(
   client: string,
 ): boolean {
   const passwords = notesOf(entries).filter(
-    ({ what, facts, at }) => what === 'password' && facts['client'] === client && at < createdAt,
+    ({ what, facts }) => what === 'password' && facts['client'] === client,
   );
-  const hadOldPasswordSince = (from: number): boolean =>
-    passwords.some(({ facts }, i) => !facts['isCurrent'] && from < (passwords[i + 1]?.at ?? createdAt));
   return operations.some(
     (each) =>
       each.client === client &&
       each.call === 'release' &&
       each.outcome === 'ok' &&
+      each.invokedAt < createdAt &&
       createdAt < each.returnedAt + momentMs &&
-      hadOldPasswordSince(each.invokedAt),
+      statesDuring(passwords, each).some(({ facts }) => !facts['isCurrent']),
   );
 }
 
