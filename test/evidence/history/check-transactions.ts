@@ -98,7 +98,9 @@ function matchCommits(
       isExpiry(span) ||
       sent.some(
         (each) =>
-          isFence(each, span) || isDuplicateCreation(each, span) || isResentDeletion(each, span, faults),
+          isFence(each, span) ||
+          isDuplicateCreation(each, span, faults) ||
+          isResentDeletion(each, span, faults),
       );
     let rest = transaction;
     while (rest.length > 0) {
@@ -180,10 +182,13 @@ function isFence({ parent, accesses }: Attempt, { before, after, changes }: Span
 }
 
 /** Without a session, a duplicate of an attempt can be applied whenever none of the keys that it writes exists. */
-function isDuplicateCreation(attempt: Attempt, span: Span): boolean {
+function isDuplicateCreation(attempt: Attempt, span: Span, faults: InjectedFaults): boolean {
   const isNew = (access: Access): boolean => access.kind === 'read' || !span.before.has(access.key);
   return (
-    attempt.parent.input['isSessionless'] === true && attempt.accesses.every(isNew) && fits(attempt, span)
+    attempt.parent.input['isSessionless'] === true &&
+    attempt.accesses.every(isNew) &&
+    fits(attempt, span) &&
+    faults.mayHaveLostResponse({ from: attempt.returnedAt, to: span.changes[0]!.at }, attempt.client)
   );
 }
 

@@ -2,12 +2,7 @@ import type { Violation } from '../record.js';
 import { expiredLettersOf } from './check-bulk.js';
 import { describe, type JobHistory } from './job-history.js';
 
-/** The tolerance for events at the same virtual time. */
-const toleranceMs = 1;
-
-/**
- * Checks that every dead letter is written with the expiry of `keepDeadMs`, and does not expire early.
- */
+/** Checks that every dead letter is written with the expiry of `keepDeadMs`, and does not expire early. */
 export function checkDeadKept(history: JobHistory, keepDeadMs: number): Violation[] {
   const misconfigured = history.timeline.transitions
     .filter(({ after }) => after.letter && after.letter.expires !== keepDeadMs < Infinity)
@@ -17,7 +12,7 @@ export function checkDeadKept(history: JobHistory, keepDeadMs: number): Violatio
       .transitionsOf(expiry.id)
       .findLast(({ revision, before }) => revision < expiry.revision && before.state !== 'dead');
     const ageMs = expiry.at - (death?.at ?? 0);
-    const isRevoked = history.faults.mayHaveRevoked({ from: expiry.at - toleranceMs, to: expiry.at });
+    const isRevoked = history.faults.mayHaveRevoked({ from: expiry.at, to: expiry.at });
     return ageMs >= keepDeadMs || isRevoked
       ? []
       : `${describe(expiry)} expired after ${ageMs} of ${keepDeadMs} ms`;

@@ -14,16 +14,17 @@ const requeues: Readonly<Record<string, string>> = { failed: 'retrying', crashed
 export function checkJobEvents(history: JobHistory): Violation[] {
   return history.calls('events').flatMap(({ id: call, input, output }) => {
     const id = textOf(input, 'id');
-    const events = history
-      .notes('event')
-      .filter(({ facts }) => facts['stream'] === input['stream'])
-      .map(({ facts: { revision, kind, detail } }): Event => ({ revision, kind, detail }));
+    const notes = history.notes('event').filter(({ facts }) => facts['stream'] === input['stream']);
+    const events = notes.map(({ facts: { revision, kind, detail } }): Event => ({ revision, kind, detail }));
     const changes = changesOf(history, id);
     const problems = events.flatMap((event, i) => {
       const previous = events[i - 1];
       const revision = numberOf(event, 'revision');
+      const mayRestart = (prior: Event): boolean =>
+        event['kind'] === 'state' &&
+        mayMissEvents(history, id, { reported: numberOf(prior, 'revision'), now: notes[i]!.at });
       const expected =
-        event['kind'] === 'state' || !previous
+        !previous || mayRestart(previous)
           ? { revision, kind: 'state', detail: stateOf(jobAt(history, id, revision)) }
           : changes.find((change) => numberOf(change, 'revision') > numberOf(previous, 'revision'));
       if (previous && revision < numberOf(previous, 'revision')) return `went back to revision ${revision}`;
@@ -36,6 +37,27 @@ export function checkJobEvents(history: JobHistory): Violation[] {
     if (output['hasEnded'] === true && !isOver) problems.push(`ended while the job was ${stateOf(last)}`);
     return problems.map((what) => ({ rule: 'job-events', what: `${call} (job ${id}) ${what}` }));
   });
+}
+
+/**
+ * Checks whether a stream that has reported a revision may be unable to read its next event. That needs a compaction,
+ * or a dead letter that is retried while the stream watches its pending next run.
+ */
+function mayMissEvents(
+  history: JobHistory,
+  id: string,
+  { reported, now }: { readonly reported: number; readonly now: number },
+): boolean {
+  const since = history.changes.findLast(({ revision }) => revision <= reported)?.at ?? -Infinity;
+  return (
+    history.faults.mayHaveCompacted({ from: since, to: now }) ||
+    history
+      .transitionsOf(id)
+      .some(
+        ({ revision, at, before }) =>
+          reported < revision && at < now && before.state === 'dead' && before.nextRun,
+      )
+  );
 }
 
 function jobAt(history: JobHistory, id: string, revision: number): Snapshot {
