@@ -3,7 +3,7 @@ import { afterCompactions } from './invariants/skipped-changes.js';
 import type { Facts, Note } from './record.js';
 import { mayBeRevoked } from './revoked-tokens.js';
 import { HistoryBuilder } from './synthetic/history-builder.js';
-import { InjectedFaults, nemesis } from './injected-faults.js';
+import { InjectedFaults, latencyOf, nemesis } from './injected-faults.js';
 
 const at = 10_000;
 const noteOf = (what: string, facts: Facts): Note => ({
@@ -47,6 +47,17 @@ describe('a simulated fault', () => {
     const faults = simulated(what, { by: 1, ...facts });
     expect(timesOf((period) => faults.delaying(period, 'c1.0').length > 0)).toEqual(expected);
     expect(timesOf((period) => faults.delaying(period, 'c0.0').length > 0)).toEqual([]);
+  });
+
+  it.each([
+    ['reorder', { upToMs: 5 }, 5, []],
+    ['resend', { upToMs: 20 }, 20, [at, 10_500]],
+    ['resend', { upToMs: 200 }, Infinity, [at, 10_500]],
+    ['etcdErrors', {}, Infinity, [at, 10_500]],
+  ])('%s with %o delays a message by up to %d ms, and loses responses at %j', (what, facts, ms, losses) => {
+    const faults = simulated(what, { forMs: 1_000, ...facts });
+    expect(latencyOf(faults.delaying({ from: at, to: at }, 'c0.0'))).toBe(ms);
+    expect(timesOf((period) => faults.mayHaveLostResponse(period, 'c0.0'))).toEqual(losses);
   });
 
   it('revokes only the tokens that its client uses from the blocks of that time', () => {

@@ -22,6 +22,8 @@ export const stepMs = 50;
 const momentMs = 1;
 /** How long a fault may have aftereffects, such as lost sessions and requests that await a response. */
 export const aftereffectsMs = 10_000;
+/** Latency up to this causes no timeout. */
+export const maxLatencyMs = 40;
 
 /** These notes delay no message and stop no process that keeps running. `atProbe` only announces a `sudden` fault. */
 const harmless = [
@@ -33,6 +35,8 @@ const harmless = [
   'password',
   'rejected after a loss',
 ];
+/** These faults delay a message by at most `upToMs`, and it still arrives. */
+const delaysOnly = ['slow', 'reorder', 'resend'];
 const instantaneous = /^(sudden )?(crash|expire|compact.*|break.*|leaderChange|jumpWall|killThread)$/;
 /** A history does not show when these faults hit the request that they wait for. */
 const armed = /^(sudden )?(lose.*|delay.*|repeat)$/;
@@ -117,6 +121,17 @@ export class InjectedFaults {
       (fault) => fault.from <= to && from < fault.to && (client === undefined || hits(fault, client)),
     );
   }
+}
+
+/**
+ * Returns how long these faults together may delay one message, or Infinity if they may do more than add a small
+ * latency. A checker that allows for this latency need not be skipped.
+ */
+export function latencyOf(faults: readonly Note[]): number {
+  const total = faults
+    .map(({ what, facts }) => (delaysOnly.includes(what) ? Number(facts['upToMs'] ?? Infinity) : Infinity))
+    .reduce((sum, ms) => sum + ms, 0);
+  return total <= maxLatencyMs ? total : Infinity;
 }
 
 function endOf({ at, what, facts }: Note): number {

@@ -2,16 +2,16 @@
 import { ticketNameIn } from '../../../../src/base/keys.js';
 import type { Evidence } from '../../workload/workload.js';
 import { numberOf, textOf } from '../facts.js';
-import { aftereffectsMs, InjectedFaults, nemesis } from '../injected-faults.js';
+import { aftereffectsMs, InjectedFaults, latencyOf, maxLatencyMs, nemesis } from '../injected-faults.js';
 import { type Lifetime, lifetimesOf } from '../lifetimes.js';
 import { type Note, notesOf, type Operation, operationsOf, type Violation } from '../record.js';
 
 /** The range of the clients' clock rates. */
 const [slowest, fastest] = [0.9, 1.1];
 const roundingMs = 1;
-/** Latency up to this does not count as a fault. A release may wait for a few other requests. */
-const latencyMs = 20;
-const releaseMs = 8 * latencyMs;
+/** A release may wait for a few other requests, so it takes this many messages. */
+const releaseMessages = 8;
+const minLatencyMs = 20;
 
 /** The locks that have a lock delay. */
 interface DelayedLocks {
@@ -37,14 +37,15 @@ export function checkMaxHold({ entries, changes, ttlMs }: Evidence, delayed: Del
     if (what !== 'limit reached') continue;
     if (numberOf(facts, 'earlyMs') > roundingMs)
       report('max-hold', `the hold is lost ${textOf(facts, 'earlyMs')} ms before the limit`);
-    const dueAt = at + marginMs / slowest + releaseMs;
+    const dueWith = (latencyMs: number): number =>
+      at + marginMs / slowest + releaseMessages * Math.max(minLatencyMs, latencyMs);
+    const dueAt = dueWith(latencyOf(faults.delaying({ from: at, to: dueWith(maxLatencyMs) }, client)));
     // A callback that outlasts the drain timeout keeps its ticket until the lease expires.
     const isClosed = closes.some((close) => close.on === on && close.returnedAt < dueAt);
     // The rule `available` covers a client that may be late, because some hung holders never release.
     const mayBeLate =
       isClosed ||
       faults.mayHaveCrashed({ from: at - roundingMs, to: dueAt }, client) ||
-      faults.delaying({ from: at, to: dueAt }, client).some((fault) => !isOrdinaryLatency(fault)) ||
       notes.some((note) => note.at < dueAt && blocks(note, client, at));
     const tickets = lifetimes.filter(
       (each) => each.createRevision === token && ticketNameIn(each.key) === ticketNameIn(key),
@@ -64,10 +65,6 @@ export function checkMaxHold({ entries, changes, ttlMs }: Evidence, delayed: Del
     }
   }
   return violations;
-}
-
-function isOrdinaryLatency({ what, facts }: Note): boolean {
-  return what === 'slow' && numberOf(facts, 'upToMs') <= latencyMs;
 }
 
 /** Returns whether a client's own computation, or a permanent fault, may delay a release that starts at `from`. */

@@ -1,4 +1,5 @@
 import { numberOf, textOf } from '../facts.js';
+import { latencyOf } from '../injected-faults.js';
 import type { Facts, Note, Violation } from '../record.js';
 import { mayBeRevoked } from '../revoked-tokens.js';
 import { describe, type JobHistory } from './job-history.js';
@@ -6,6 +7,8 @@ import type { Transition } from './timeline.js';
 
 /** The tolerance for events at the same virtual time. */
 const toleranceMs = 1;
+/** A worker may need this many messages to learn of a change, because it may have to read and watch first. */
+const noticeMessages = 8;
 /** How long a prefetched job may wait for its handler, on a clock up to 10% slow. */
 const prefetchedMs = 250 / 0.9;
 
@@ -66,8 +69,8 @@ export function checkAcks(history: JobHistory): Violation[] {
 
 /**
  * Checks that no job is claimed while the queue is paused, and that no handler starts after its job expired.
- * No handler may start after a pause, cancel or clear either, unless a fault may have delayed the messages of
- * its process. `clear` does not remove a prefetched job, which must start soon instead.
+ * No handler may start after a pause, cancel or clear either, once its process must have learned of it.
+ * `clear` does not remove a prefetched job, which must start soon instead.
  * Neither a pause nor a clear stops the jobs of a batch that is filling.
  */
 export function checkStarts(history: JobHistory): Violation[] {
@@ -76,14 +79,15 @@ export function checkStarts(history: JobHistory): Violation[] {
   return history.notes('started').flatMap((start) => {
     const claim = claimOf(history, start);
     if (!claim) return [];
-    const justBefore = start.at - toleranceMs;
     const delays = history.faults.delaying({ from: claim.at, to: start.at }, start.client);
-    const isLate = delays.length === 0 && claim.at < justBefore;
+    const justBefore = start.at - toleranceMs - noticeMessages * latencyOf(delays);
+    const isLate = claim.at < justBefore;
     const isStoppable = isLate && !start.facts['isBatched'];
     const job = history.transitionsOf(claim.id).findLast(({ at }) => at < justBefore)?.after;
     const isPrefetching = 'prefetch' in start.facts;
+    const hasPauseChanged = pauses.some(({ at }) => justBefore <= at && at < start.at);
     const blockers = {
-      pause: isPaused(claim.at) || (isStoppable && isPaused(justBefore) && isPaused(start.at)),
+      pause: isPaused(claim.at) || (isStoppable && isPaused(justBefore) && !hasPauseChanged),
       expiry: numberOf(start.facts, 'wallNow') > (claim.after.content?.options.expiresAt ?? Infinity),
       cancel: isLate && job?.isCancelRequested,
       clear:

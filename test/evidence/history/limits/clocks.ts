@@ -1,7 +1,5 @@
-import { numberOf } from '../facts.js';
-import type { InjectedFaults } from '../injected-faults.js';
+import { type InjectedFaults, latencyOf } from '../injected-faults.js';
 import type { JobHistory } from '../jobs/job-history.js';
-import type { Note } from '../record.js';
 
 /** The clocks of a simulated run, before any fault. */
 export interface ClockSettings {
@@ -11,13 +9,14 @@ export interface ClockSettings {
   readonly maxRate: number;
 }
 
-/** The latency that does not count as a fault, and how long a new limit keeper may then take for its first read. */
+/** The latency of the workloads with limits. */
 export const ordinaryLatencyMs = 10;
-const firstReadMs = 200;
+/** The messages that a new limit keeper may need until it has made its first read. */
+const firstReadMessages = 20;
 /** Stored times are rounded. */
 const roundingMs = 2;
 
-/** Bounds what the clocks of a run can show, and tells when a limit may depend on their agreement. */
+/** Bounds what the clocks of a run can show, and finds when a limit may depend on their agreement. */
 export class Clocks {
   readonly #settings: ClockSettings;
   readonly #faults: InjectedFaults;
@@ -52,12 +51,9 @@ export class Clocks {
   /** Checks whether a limit keeper may, by `now`, have found a write in its first read instead of watching it. */
   mayBeInherited(writtenAt: number, now: number): boolean {
     const keeper = this.#keepers.findLast(({ at }) => at <= now);
-    if (keeper?.name === undefined || writtenAt < keeper.at + firstReadMs) return true;
-    return this.#faults.delaying({ from: writtenAt, to: writtenAt }, keeper.name).some(delays);
+    if (keeper?.name === undefined) return true;
+    const faults = this.#faults.delaying({ from: writtenAt, to: writtenAt }, keeper.name);
+    const latencyMs = latencyOf(faults.filter(({ what }) => what !== 'jumpWall'));
+    return writtenAt < keeper.at + firstReadMessages * Math.max(ordinaryLatencyMs, latencyMs);
   }
-}
-
-function delays({ what, facts }: Note): boolean {
-  if (what === 'slow') return numberOf(facts, 'upToMs') > ordinaryLatencyMs;
-  return what !== 'jumpWall';
 }
