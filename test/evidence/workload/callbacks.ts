@@ -9,6 +9,7 @@ import { ticketPrefixOf } from '../history/check-lock.js';
 import { election, type LockKind, mutex } from '../history/lock-kinds.js';
 import { notesOf, type Violation } from '../history/record.js';
 import { indexEvidence } from './check-wait-queues.js';
+import { contextOf } from './client-context.js';
 import { count, holdFacts, randomInt } from './locking.js';
 import type { WorkloadContext, Evidence, Workload } from './workload.js';
 
@@ -155,7 +156,8 @@ export const shutdownCallbacks: Workload = {
   /** Completes the remaining jobs, including those of crashed clients. */
   async finish({ conclave }) {
     const queue = conclave.queue('shutdown', { keepMs: 0 });
-    const receive = () => queue.receive({ timeoutMs: 5_000 }).catch(() => undefined);
+    const timeoutMs = Math.max(5_000, contextOf(conclave).options.ttlMs + 2_000); // outlasts their leases
+    const receive = () => queue.receive({ timeoutMs }).catch(() => undefined);
     for (let job = await receive(); job; job = await receive()) await job.ack();
   },
 
