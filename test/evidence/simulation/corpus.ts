@@ -18,8 +18,8 @@ export interface Regression {
 }
 
 /**
- * Replays every plan that once failed, and checks that it passes. Each plan runs with both kinds of
- * scheduling, because it may reach its bug only with the kind under which it was recorded.
+ * Replays every plan that once failed, and checks that it passes. A plan with rounds runs with both kinds of
+ * scheduling, because it may reach its bug only with the kind under which it was recorded. Fleets have only one kind.
  *
  * @param root the root of the checkout, with a trailing "/"
  */
@@ -29,10 +29,13 @@ export async function runCorpus(root: string): Promise<Check[]> {
   const checks: Check[] = [];
   for (const { what, plan, bugOf } of corpus) {
     const violations: Violation[] = [];
-    for (const scheduling of ['production', 'immediate'] as const) {
-      const outcome = await run({ ...plan, scheduling }, simulatedWorkloadNamed(plan.workload), {
-        trace: false,
-      });
+    const workload = simulatedWorkloadNamed(plan.workload);
+    const plans: Plan[] =
+      'run' in workload
+        ? [plan]
+        : (['production', 'immediate'] as const).map((scheduling) => ({ ...plan, scheduling }));
+    for (const each of plans) {
+      const outcome = await run(each, workload, { trace: false });
       violations.push(...outcome.violations);
     }
     const details = violations.map(({ rule, what: how }) => `${rule}: ${how}`).join('; ');
