@@ -1,6 +1,6 @@
 /**
  * `npm run search -- --minutes N` runs fresh seeds of all simulated workloads on all cores. It continues after
- * failures, and counts them by kind. SIGINT and SIGTERM end it early, with its summary.
+ * failures, and counts them by kind. Ctrl-C or a SIGTERM to its process group ends it early, with its summary.
  *
  * - `--workload`, which may be repeated, `--first-seed` and `--processes` replace the defaults.
  * - `--write` adds the search to the tally in docs/internals/evidence.md.
