@@ -1,7 +1,7 @@
 import { type Check, check } from '../simulation/check.js';
 import { drawFor } from '../simulation/plan.js';
 import { run } from '../simulation/run.js';
-import type { SimulatedWorkload } from '../simulation/simulated-workload.js';
+import { simulatedWorkloads } from '../simulation/workloads.js';
 import { publicOptions } from './public-options.js';
 import { recordUses } from './record-uses.js';
 import { unusedOptions } from './unused-options.js';
@@ -10,7 +10,7 @@ import { unusedOptions } from './unused-options.js';
 const [minSeeds, maxSeeds] = [10, 50];
 
 /** Checks that each option of the primitives is either passed by a workload or listed as unused, and not both. */
-export async function checkOptions(root: string, workloads: readonly SimulatedWorkload[]): Promise<Check[]> {
+export async function checkOptions(root: string): Promise<Check[]> {
   const options = publicOptions(`${root}dist`);
   const names = [...new Set(options.map(({ name }) => name))];
   const listed = Object.values(unusedOptions).flat();
@@ -20,7 +20,8 @@ export async function checkOptions(root: string, workloads: readonly SimulatedWo
   while (seeds < (missing().length > 0 ? maxSeeds : minSeeds)) {
     seeds++;
     const size = seeds % 10 === 0 ? 'full' : 'micro';
-    for (const workload of workloads) await run(drawFor(workload, size, seeds), workload, { trace: false });
+    for (const workload of simulatedWorkloads)
+      await run(drawFor(workload, size, seeds), workload, { trace: false });
   }
   const stale = listed.filter((name) => used.names.has(name) || !names.includes(name));
   const totals = `${used.names.size} of ${names.length} options are used in ${seeds} seeds of each workload`;

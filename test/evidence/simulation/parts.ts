@@ -106,7 +106,7 @@ export function partsOf({
     month: () => runMonth(isLong ? 30 : 5),
     leaks: () => checkLeaks(withRounds),
     // Importing it loads the compiler.
-    options: async () => (await import('../options/check-options.js')).checkOptions(root, workloads),
+    options: async () => (await import('../options/check-options.js')).checkOptions(root),
     scenarios: () => runScenarios({ extent: isLong ? 'full' : 'standard', only: scenarios }),
     versions: () => runOnOtherVersions(isLong ? 'all' : 'standard'),
     connections: () => runEnduranceTests(isLong, connection),
