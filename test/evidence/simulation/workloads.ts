@@ -6,6 +6,7 @@ import { transactions } from '../workload/atomically.js';
 import { applicationPermits } from '../workload/application/permits.js';
 import { barrier } from '../workload/barrier.js';
 import { boundedQueue } from '../workload/bounded-queue.js';
+import { burstQueue } from '../workload/burst-queue.js';
 import { leadCallbacks, runCallbacks, shutdownCallbacks } from '../workload/callbacks.js';
 import { config } from '../workload/config.js';
 import { counter } from '../workload/counter.js';
@@ -84,6 +85,7 @@ export const workloads: readonly Workload[] = [
   boundedQueue,
   typedQueue,
   scheduledQueue,
+  burstQueue,
   deniedMutex,
   deniedRwLock,
   tryLock,
