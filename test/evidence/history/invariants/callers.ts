@@ -6,7 +6,15 @@ import { grouped } from '../../workload/grouped.js';
 import type { Evidence } from '../../workload/workload.js';
 import { numberOf, parseFacts, textOf } from '../facts.js';
 import { type Lifetime, lifetimesOf } from '../lifetimes.js';
-import { type Facts, type Note, notesOf, type Operation, operationsOf, type Violation } from '../record.js';
+import {
+  type Change,
+  type Facts,
+  type Note,
+  notesOf,
+  type Operation,
+  operationsOf,
+  type Violation,
+} from '../record.js';
 
 interface History extends Evidence {
   readonly lifetimes: readonly Lifetime[];
@@ -95,10 +103,23 @@ function excusedFrom(history: History, { on, input }: Operation, key: string): n
   return isForced || isReleasedByClose || isSessionLost ? deletedAt : Infinity;
 }
 
-function* overdueCallbacks({ notes }: History): Generator<string> {
-  for (const { on, at, facts } of notes('callback'))
-    if (facts['isOverdue'] === true)
-      yield `${on} starts a callback at ${at}, after the deadline of ${textOf(facts, 'key')}`;
+function* overdueCallbacks(history: History): Generator<string> {
+  for (const { on, at, facts } of history.notes('callback')) {
+    const [key, openLease] = [textOf(facts, 'key'), facts['openLease']];
+    const isOfEarlierSession = typeof openLease === 'string' && !isOfSession(history, key, openLease);
+    if (facts['isOverdue'] === true || isOfEarlierSession)
+      yield `${on} starts a callback at ${at}, after the deadline of ${key}`;
+  }
+}
+
+/** Returns whether a ticket is named after this lease, or after an extension of its session. */
+function isOfSession({ changes, namespace }: History, ticket: string, lease: string): boolean {
+  const isOwnExtension = (change: Change): boolean =>
+    change.type === 'put' &&
+    change.key === `${namespace}/session/${change.lease.padStart(16, '0')}` &&
+    ticket.includes(change.lease) &&
+    change.value.includes(`"extends":"${lease.padStart(16, '0')}"`);
+  return ticket.includes(lease) || changes.some(isOwnExtension);
 }
 
 /**

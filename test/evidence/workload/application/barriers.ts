@@ -67,7 +67,7 @@ async function enterAndLeave(app: Application, arrival: ArrivalOptions): Promise
   const barrier = app.conclave.doubleBarrier(name, { parties });
   const callback = ({ key }: BarrierEntry): Promise<void> => {
     const session = contextOf(app.conclave).openSession;
-    app.note('callback', { key, isOverdue: !session || !key.includes(session.leaseId.toString(16)) });
+    app.note('callback', { key, isOverdue: !session, openLease: session?.leaseId.toString(16) });
     return work(app, undefined, { depth: 0, isInCallback: true });
   };
   if (app.withProbability(0.6)) return barrier.run(callback, arrival);
