@@ -19,6 +19,7 @@ export interface ClientParts {
   readonly random: Random;
   readonly seed: number;
   readonly keepRecent: number | undefined;
+  readonly keysPerLease: number | undefined;
   readonly ttlMs: number;
   readonly clockRate: number;
   readonly scheduling: Plan['scheduling'];
@@ -80,9 +81,9 @@ export class SimulatedClient {
   #writer: HistoryWriter | undefined;
 
   constructor(parts: ClientParts) {
-    const { world, name, ttlMs, clockRate } = parts;
+    const { world, name, ttlMs, clockRate, keysPerLease } = parts;
     this.#parts = parts;
-    const { maxStallMs, keysPerLease } = parts.workload;
+    const { maxStallMs } = parts.workload;
     this.peer = world.peer({ name, clockRate, hasThread: maxStallMs !== undefined });
     const { runtime, transport, thread } = this.peer;
     this.#runtime = new ProcessRuntime(runtime, parts.random.split(0));

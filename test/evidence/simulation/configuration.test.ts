@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { prefix } from '../../../src/index.js';
+import { prefix, put, txn } from '../../../src/index.js';
 import { credits } from '../../../src/store/request/throttle.js';
 import type { World } from '../../../src/testing/index.js';
 import { mutex } from '../workload/mutex.js';
@@ -24,8 +24,8 @@ describe('the seeds', () => {
   it('draw every pair of features, and none', () => {
     const drawn = plans.map(featuresOf);
     const pairs = drawn.flatMap((features) => features.flatMap((a) => features.map((b) => `${a} ${b}`)));
-    expect(new Set(drawn.flat()).size).toBe(10);
-    expect(new Set(pairs).size).toBe(100);
+    expect(new Set(drawn.flat()).size).toBe(12);
+    expect(new Set(pairs).size).toBe(144);
     expect(drawn).toContainEqual([]);
   });
 
@@ -44,7 +44,7 @@ describe('the seeds', () => {
   it('configure a fleet without faults, but add no fault to it', () => {
     const fleets = seeds.map((seed) => drawFor(progressWorkloads[0]!, 'micro', seed));
     expect(fleets.flatMap(({ faults }) => faults)).toEqual([]);
-    expect(new Set(fleets.flatMap(featuresOf)).size).toBe(5);
+    expect(new Set(fleets.flatMap(featuresOf)).size).toBe(6);
   });
 });
 
@@ -97,6 +97,29 @@ describe('a run', () => {
       return length;
     });
     expect(leases).toBe(expected);
+  });
+
+  it('with small leases spreads the holds of a session over several', async () => {
+    const leases = await observe({ keysPerLease: 2 }, async ({ conclave }, { engine }) => {
+      const holds = await Promise.all(keys.slice(0, 6).map((key) => conclave.mutex(key).acquire()));
+      const { length } = engine.execute('leaseList', {}).leases;
+      await Promise.all(holds.map((hold) => hold.release()));
+      return length;
+    });
+    expect(leases).toBe(3);
+  });
+
+  it.each([
+    [{}, true],
+    [{ hasOldRelease: true } as const, false],
+  ])('with a login and %o batches concurrent commits: %s', async (release, expected) => {
+    const revisions = await observe({ hasLogin: true, ...release }, async (context) => {
+      const commit = (key: string) => context.conclave.store.commit(txn({ then: [put(key, '')] }));
+      await commit('app/first'); // starts the query for the release
+      await context.pause(10);
+      return (await Promise.all(keys.map(commit))).map(({ header }) => header.revision);
+    });
+    expect(new Set(revisions).size < keys.length).toBe(expected);
   });
 
   it('with a small throttle makes calls wait for a credit, and restores the throttle', async () => {

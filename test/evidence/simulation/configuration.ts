@@ -5,8 +5,15 @@ import type { Plan } from './plan.js';
 
 /** What applies to a whole run. Without any of it, anonymous clients connect directly to three members. */
 export interface Configuration {
-  /** The clients have a user, and so a role lease, lease pools and permission probes. */
+  /** The clients have a user, and so a role lease and lease pools. */
   readonly hasLogin?: true;
+  /**
+   * etcd reports a release that does not check the permissions of nested operations. Clients with a user then batch no
+   * transactions, and send permission probes before they nest one.
+   */
+  readonly hasOldRelease?: true;
+  /** The keys after which a session continues on another lease, so that a few holds fill one as hundreds do. */
+  readonly keysPerLease?: number;
   readonly hasOneMember?: true;
   /** The clients expect duplicates of their writes. Only then does a plan have `resend` faults. */
   readonly isBehindEnvoy?: true;
@@ -17,7 +24,7 @@ export interface Configuration {
   readonly hasLateWatches?: true;
 }
 
-/** The probability of each feature. Most plans have two or three, and one in ten has none. */
+/** The probability of each feature. A plan has two of the nine on average, and one plan in 13 has none. */
 const share = 0.25;
 /** The default of `sessionTtlMs`. */
 const defaultTtlMs = 15_000;
@@ -28,9 +35,11 @@ const lowestMaxTxnOps = 32;
 export function withConfiguration(plan: Plan, random: Random): Plan {
   const { configuration, faults } = draw(plan, random, [1, 5, 20]);
   const credits = random.next() < share ? { credits: Math.floor(random.between(1, 5)) } : {};
+  const hasSmallLeases = configuration.hasLogin && random.next() < 0.5;
+  const leases = hasSmallLeases ? { keysPerLease: Math.floor(random.between(1, 4)) } : {};
   const configured = {
     ...plan,
-    configuration: { ...configuration, ...credits },
+    configuration: { ...configuration, ...credits, ...leases },
     faults: merge(plan.isHarmless ? faults.filter((fault) => fault.do === 'reorder') : faults, plan.faults),
   };
   return random.next() < share ? withDefaultTtl(configured) : configured;
@@ -53,7 +62,7 @@ function draw(
   const isChosen = (): boolean => random.next() < share;
   const pick = (list: readonly number[]): number => list[Math.floor(random.between(0, list.length))]!;
   const configuration: Configuration = {
-    ...(isChosen() && { hasLogin: true }),
+    ...(isChosen() && { hasLogin: true, ...(random.next() < 0.5 && { hasOldRelease: true }) }),
     ...(isChosen() && { hasOneMember: true }),
     ...(isChosen() && { isBehindEnvoy: true }),
     ...(isChosen() && { maxTxnOps: lowestMaxTxnOps }),

@@ -12,6 +12,8 @@ import type { FrontendFault } from './faults.js';
 
 /** The interval of etcd's loop that serves watches from a past revision. */
 const syncLoopMs = 100;
+/** The last 3.5 release that does not check the permissions of nested operations. */
+const oldRelease = '3.5.27';
 /** These get no errors. A member serves the first two alone, and the World uses the third to renew as a stale leader. */
 const sparedMethods: ReadonlySet<Method> = new Set(['status', 'leaseList', 'leaseTimeToLive']);
 
@@ -20,7 +22,7 @@ const sparedMethods: ReadonlySet<Method> = new Set(['status', 'leaseList', 'leas
  * queue, reorder and reject requests.
  */
 export class Frontend {
-  /** Called when a client gets an injected error, or a write of that client is resent. */
+  /** Called when a client gets an injected error, or a request of that client is resent. */
   onDisturbance: (peer: Peer) => void = () => {};
   readonly #configuration: Configuration;
   readonly #random: Random;
@@ -43,13 +45,17 @@ export class Frontend {
 
   /** Returns the cluster as this peer sees it. */
   wrap(inner: Transport, peer: Peer): Transport {
-    const { hasLogin = false, isBehindEnvoy = false, hasLateWatches } = this.#configuration;
+    const { hasLogin = false, isBehindEnvoy = false, hasLateWatches, hasOldRelease } = this.#configuration;
     return {
       endpoints: inner.endpoints,
       hasUser: hasLogin,
       mayDuplicate: isBehindEnvoy,
       unary: (endpoint, method, request, options) => {
-        const execute = () => inner.unary(endpoint, method, request, options);
+        const execute = () => {
+          const responding = inner.unary(endpoint, method, request, options);
+          if (!hasOldRelease || method !== 'status') return responding;
+          return responding.then((status) => ({ ...status, version: oldRelease }));
+        };
         // An added promise would change the order of events in plans without these faults.
         if (this.#active.size === 0) return execute();
         const serve = () =>

@@ -328,6 +328,7 @@ class Run {
       random: this.#random.split(100 * slot + generation),
       seed: this.#plan.seed,
       keepRecent: keepRecent?.[this.#all.length % keepRecent.length],
+      keysPerLease: this.#workload.keysPerLease ?? this.#plan.configuration?.keysPerLease,
       ttlMs,
       clockRate: clockRates[slot] ?? 1,
       scheduling: this.#plan.scheduling,
