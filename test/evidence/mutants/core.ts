@@ -15,6 +15,7 @@ export const coreMutants: readonly Mutant[] = [
     find: '!store.mayDuplicate || this.#isDenied',
     replace: 'true',
     test: 'duplicate-2',
+    simulation: { workload: 'atomically', size: 'micro', rule: 'txn-commit' },
   },
   {
     name: 'proxy retries: an expired receipt means that nothing was applied',

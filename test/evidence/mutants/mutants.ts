@@ -1,6 +1,7 @@
 import { barrierMutants } from './barrier.js';
 import { baseMutants } from './base.js';
 import { clientMutants } from './client.js';
+import { configurationMutants } from './configuration.js';
 import { coreMutants } from './core.js';
 import { electionMutants } from './election.js';
 import { integrationMutants } from './integrations.js';
@@ -11,11 +12,12 @@ import { queueMutants } from './queue.js';
 import { sharedStateMutants } from './shared-state.js';
 import { storeMutants } from './store.js';
 
-/** Each list is named after the folder of `src` that its mutants change. */
+/** Each list, except that of the configuration, is named after the folder of `src` that its mutants change. */
 export const mutants: readonly Mutant[] = [
   ...barrierMutants,
   ...baseMutants,
   ...clientMutants,
+  ...configurationMutants,
   ...coreMutants,
   ...electionMutants,
   ...integrationMutants,
