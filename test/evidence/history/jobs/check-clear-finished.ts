@@ -12,6 +12,9 @@ import {
 import type { JobHistory } from './job-history.js';
 import type { Snapshot } from './snapshot.js';
 
+/** The default, which the workload uses. */
+const keepMs = 3_600_000;
+
 /**
  * Checks which outcomes `clearFinished` deletes, and its result. `checkRecent` explains each deleted record, and
  * `checkTable` each deleted dead letter.
@@ -29,9 +32,10 @@ export function checkClearFinished(history: JobHistory): Violation[] {
       dependenciesAt(history, ended?.revision ?? Infinity).has(id));
   const mayHaveCleared = (clearing: Clearing, outcome: FinishedKey): boolean =>
     mayHaveDeleted(clearing, outcome) && !isNeeded(clearing, outcome);
-  // The runs are shorter than `keepMs`, so only a fault ends the lease of an outcome.
-  const isRevoked = ({ ended }: FinishedKey): boolean =>
-    ended !== undefined && faults.mayHaveRevoked({ from: ended.at, to: ended.at });
+  // A run outlasts `keepMs` only if its final leak check waits for an unused lease to expire.
+  const isRevoked = ({ written, ended }: FinishedKey): boolean =>
+    ended !== undefined &&
+    (ended.at - written.at >= keepMs || faults.mayHaveRevoked({ from: ended.at, to: ended.at }));
   const unexplained = removed
     .filter((outcome) => !isRevoked(outcome) && !clearings.some((each) => mayHaveCleared(each, outcome)))
     .map((outcome) => {
