@@ -33,7 +33,7 @@ const lowestMaxTxnOps = 32;
 
 /** Adds a configuration, and the faults that belong to it, to the plan of a workload with rounds. */
 export function withConfiguration(plan: Plan, random: Random): Plan {
-  const { configuration, faults } = draw(plan, random, [1, 5, 20]);
+  const { configuration, faults } = draw(plan, random, { reorderMs: [1, 5, 20], resendMs: [1, 5, 20, 200] });
   const credits = random.next() < share ? { credits: Math.floor(random.between(1, 5)) } : {};
   const hasSmallLeases = configuration.hasLogin && random.next() < 0.5;
   const leases = hasSmallLeases ? { keysPerLease: Math.floor(random.between(1, 4)) } : {};
@@ -50,14 +50,15 @@ export function withConfiguration(plan: Plan, random: Random): Plan {
  * because a full one is an overload. A fleet without faults gets none.
  */
 export function withFleetConfiguration(plan: Plan, random: Random): Plan {
-  const { configuration, faults } = draw(plan, random, [0.25]); // a part of the shortest round trip
+  // The bounds count round trips, so a delay must be a part of the shortest one.
+  const { configuration, faults } = draw(plan, random, { reorderMs: [0.25], resendMs: [0.25] });
   return { ...plan, configuration, faults: plan.faults.length > 0 ? merge(faults, plan.faults) : [] };
 }
 
 function draw(
   { lengthMs }: Plan,
   random: Random,
-  reorderMs: readonly number[],
+  { reorderMs, resendMs }: Record<'reorderMs' | 'resendMs', readonly number[]>,
 ): { configuration: Configuration; faults: FrontendFault[] } {
   const isChosen = (): boolean => random.next() < share;
   const pick = (list: readonly number[]): number => list[Math.floor(random.between(0, list.length))]!;
@@ -76,7 +77,7 @@ function draw(
   const shares = [0.02, 0.1, 0.3];
   const faults: FrontendFault[] = [];
   if (configuration.isBehindEnvoy)
-    faults.push({ ...period(), do: 'resend', share: pick(shares), upToMs: pick([...reorderMs, 200]) });
+    faults.push({ ...period(), do: 'resend', share: pick(shares), upToMs: pick(resendMs) });
   if (isChosen()) faults.push({ ...period(), do: 'etcdErrors', share: pick(shares) });
   if (isChosen()) faults.push({ at: 0, forMs: lengthMs, do: 'reorder', upToMs: pick(reorderMs) });
   return { configuration, faults };
