@@ -69,7 +69,7 @@ export async function readJob(
     await settle(context, withoutBody(claimed), { kind: 'requeue', delayMs: 0 });
     throw error;
   }
-  const body = stored ?? { ...placeholderBody, value: kv && toText(kv.value) };
+  const body = stored ?? substituteBody(claimed, kv);
   const job = withBody(claimed, body);
   if (!stored) {
     const error = "the job's data is missing or was written by another application";
@@ -127,9 +127,14 @@ async function drop(context: ReadContext, job: OwnedJob, verdict: JobVerdict): P
   context.onGroup(job.body.group);
 }
 
+/** Replaces a missing or foreign body. If the record does not name the group, maintenance frees the job's slot. */
+function substituteBody({ record: { admission } }: ClaimedJob, kv: KeyValue | undefined): JobBody {
+  return { ...placeholderBody, value: kv && toText(kv.value), ...(admission && { group: admission.group }) };
+}
+
 /** Returning a job to the queue needs only its priority. */
 function withoutBody(claimed: ClaimedJob): OwnedJob {
-  return withBody(claimed, { ...placeholderBody, priority: claimed.priority });
+  return { ...withBody(claimed, { ...placeholderBody, priority: claimed.priority }), lacksBody: true };
 }
 
 function withBody(
