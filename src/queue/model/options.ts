@@ -50,7 +50,7 @@ export interface QueueOptions<Schema extends StandardSchema = StandardSchema> {
   /**
    * The maximum number of waiting and running jobs, beyond which `enqueue` rejects. The limit is not stored
    * in etcd, so each process applies its own value. Scheduled jobs, `next` jobs and retried dead letters can
-   * exceed it.
+   * exceed it. Even then, a new job can take the room of a job with the same id that finishes during the call.
    *
    * @default Infinity
    */
