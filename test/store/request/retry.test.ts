@@ -69,6 +69,23 @@ describe('retry', () => {
     expect(times).toEqual([0, 50, 150, 200]);
   });
 
+  it('keeps backing off if its deadline is extended, as by a stall', async () => {
+    const runtime = new ManualRuntime();
+    const times: number[] = [];
+    const options = {
+      backoff: { minMs: 100, maxMs: 100, jitter: 'none' } as const,
+      until: 150,
+      shouldRetry: () => times.length < 5,
+    };
+    const attempt = (): Promise<never> => {
+      if (times.push(runtime.now()) === 2) options.until += 1_000;
+      return Promise.reject(error);
+    };
+    retry(runtime, attempt, options).catch(() => {});
+    await runtime.advance(60_000);
+    expect(times).toEqual([0, 100, 200, 300, 400]);
+  });
+
   it.each([error, new TypeError('fetch'), 'text', undefined, null, 0])(
     'rejects with the unchanged error if shouldRetry returns false: %o',
     async (thrown) => {
