@@ -72,13 +72,20 @@ export function findLeaks({ engine, peers, mayRemain }: LeakScope): Leak[] {
   ];
 }
 
-/** Returns the longest granted TTL of any existing lease. */
-export function longestLeaseMs(engine: Engine): number {
+/**
+ * Returns the longest TTL of any existing lease, and of any lease that a fault may have ended early. Its client may
+ * still have a timer for the deadline.
+ */
+export function longestLeaseMs(engine: Engine, peers: readonly Peer[]): number {
   const { leases } = engine.execute('leaseList', {});
   const seconds = leases.map(
     (id) => engine.execute('leaseTimeToLive', { id, keys: false }).grantedTtlSeconds,
   );
-  return Math.max(0, ...seconds) * 1_000;
+  const requested = peers
+    .filter(({ isDisturbed }) => isDisturbed)
+    .flatMap(({ transport }) => transport.sent)
+    .flatMap(({ method, request }) => (method === 'leaseGrant' ? [request.ttlSeconds] : []));
+  return [...seconds, ...requested].reduce((a, b) => Math.max(a, b), 0) * 1_000;
 }
 
 function leaksOf({ name, runtime, thread, transport, isDisturbed }: Peer): Leak[] {

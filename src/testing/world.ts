@@ -440,7 +440,7 @@ export class World extends Faults implements AsyncDisposable {
         peers: this.peers,
         mayRemain: (key) => this.#allowedPrefixes.some((start) => key.startsWith(start)),
       });
-    const limit = this.now() + longestLeaseMs(this.engine) + graceMs;
+    const limit = this.now() + longestLeaseMs(this.engine, this.peers) + graceMs;
     let leaks = find();
     // The interval doubles, because a lease can last a day, and each search visits every request.
     for (let ms = 100; leaks.length > 0 && leaks.every(({ mayExpire }) => mayExpire); ms *= 2) {

@@ -15,6 +15,18 @@ async function leaksOf(world: World): Promise<readonly string[]> {
 }
 
 describe('disposing a world', () => {
+  it('gives the timers of a client one TTL to end, even if a fault has revoked its lease', async () => {
+    const world = await World.open();
+    const peer = world.peer();
+    const options = { signal: new AbortController().signal, requireLeader: false };
+    await peer.transport.unary('member-1', 'leaseGrant', { id: 1n, ttlSeconds: 30 }, options);
+    peer.runtime.setTimer(30_000, () => {}); // like the deadline of a session
+    world.stalledLeaderRevokes(peer);
+    await world.advance(1_000);
+
+    expect(await leaksOf(world)).toEqual([]);
+  });
+
   it('reports no leak for clients that hold locks, because closing them releases everything', async () => {
     const world = await World.open();
     const client = await world.client();
