@@ -9,8 +9,8 @@ import type { Timed } from './wgl.js';
  *
  * - An `acquire` with an unknown outcome is omitted: no client received its token, so at most it blocked
  *   others. A `write` with an unknown outcome is also omitted, because it changes nothing for other clients.
- * - A `downgrade` from writer to reader may have been applied if its outcome is unknown or the hold was lost.
- *   It is included because it admits other readers.
+ * - A `downgrade` from writer to reader may have been applied if its outcome is unknown, the hold was lost or
+ *   etcd was over quota. It is included because it admits other readers.
  * - A hold ends with its release. If its key was deleted without a release, the environment ended the hold at
  *   some time between the grant and the moment when the deletion was observed.
  *
@@ -27,14 +27,14 @@ export function lockCalls(
     return { client, from, to, call: { kind, key } };
   });
   for (const { call, outcome, error, client, input, output, invokedAt: from, returnedAt: to } of operations) {
-    const isLost = error === 'HOLD_LOST';
-    if (call === 'downgrade' && (outcome !== 'no' || isLost)) {
+    const isUndecided = error === 'HOLD_LOST' || error === 'RESOURCE_EXHAUSTED';
+    if (call === 'downgrade' && (outcome !== 'no' || isUndecided)) {
       const downgrade = {
         kind: 'downgrade' as const,
         key: textOf(input, 'key'),
         weight: kind.weightOf({ mode: 'read' }),
       };
-      calls.push({ client, from, to: isLost ? Infinity : to, call: downgrade });
+      calls.push({ client, from, to: isUndecided ? Infinity : to, call: downgrade });
     }
     if (outcome !== 'ok') continue;
     if (call === 'acquire') {

@@ -113,17 +113,17 @@ it('a confirmed release ends the hold, even if a later release has an unknown ou
   expect(verdictOf([acquired('a', 1, 0), first, written('a', 1, 20), again], {})).toBe('illegal');
 });
 
-it('a writer that was lost during a downgrade may have admitted readers', () => {
+it.each(['HOLD_LOST', 'RESOURCE_EXHAUSTED'])('a downgrade that fails with %s may admit readers', (error) => {
   const writer = { ...acquired('a', 1, 0), input: { mode: 'write' } };
   const reader = { ...acquired('b', 2, 20), input: { mode: 'read' } };
-  const lost = {
+  const failed = {
     ...called('downgrade', 'a', 10),
     input: { key: 'a' },
     outcome: 'no' as const,
-    error: 'HOLD_LOST',
+    error,
   };
-  expect(verdictOf([writer, lost, reader], {}, rwLock)).toBe('linearizable');
-  expect(verdictOf([writer, { ...lost, error: 'ALREADY_HELD' }, reader], {}, rwLock)).toBe('illegal');
+  expect(verdictOf([writer, failed, reader], {}, rwLock)).toBe('linearizable');
+  expect(verdictOf([writer, { ...failed, error: 'ALREADY_HELD' }, reader], {}, rwLock)).toBe('illegal');
 });
 
 function verdictOf(
