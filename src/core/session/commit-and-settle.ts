@@ -24,6 +24,8 @@ export interface SettledCommit<Result> extends GroupCommitOptions {
   readonly then: readonly Op[];
   /** The reads to run if the comparisons fail. */
   readonly else: readonly Op[];
+  /** The keys of the tickets that `then` creates, if they may be outside the namespace. @default none */
+  readonly ticketKeys?: readonly string[];
   /** Whether `then` refers to leases other than the session's lease. @default false */
   readonly usesOtherLeases?: boolean;
   /**
@@ -116,6 +118,9 @@ export async function commitAndSettle<Result>(
       if (settled !== undefined) return settled;
       throw tryAgain;
     }
+    // A proxy may have resent the request after it was applied, and access may have been denied in between.
+    if (store.mayDuplicate && isConclaveError(error, 'AUTH'))
+      session.revived.expectUnknown(commit.ticketKeys ?? []);
     if (isConclaveError(error, 'NOT_FOUND')) {
       if (commit.usesOtherLeases) await session.confirm();
       else session.gone();

@@ -4,6 +4,7 @@ import { folderPrefix, parseMessageKey, type WaitQueueFolder, ticketNameIn } fro
 import { backgroundStore } from '../../store/traffic-classes.js';
 import { compare, remove } from '../../store/model/operations.js';
 import type { Store } from '../../store/store.js';
+import type { RoleLease } from './role-lease.js';
 import type { SessionMessages } from './ticket-messages.js';
 import { isTicketNameOf, maxWaitQueues, type TicketNames } from './ticket-names.js';
 
@@ -35,7 +36,8 @@ interface Owner {
  * A session can survive a restore, and would then keep them alive for as long as the process runs.
  *
  * A snapshot can be of any age, so remembering the released tickets would take unbounded memory. Instead,
- * the keys on the lease are compared with the tickets that are in use.
+ * the keys on the lease are compared with the tickets that are in use. That also finds those that the session
+ * created without learning of it (see `expectUnknown`).
  */
 export class RevivedTickets {
   readonly #session: Owner;
@@ -45,6 +47,7 @@ export class RevivedTickets {
   /** The removals in progress, each with the names of its tickets. */
   readonly #removals = new Map<Promise<unknown>, readonly string[]>();
   #isSweeping = false;
+  #expectsUnknown = false;
 
   constructor(session: Owner) {
     this.#session = session;
@@ -62,17 +65,28 @@ export class RevivedTickets {
     this.#paths.delete(oldest);
   }
 
+  /**
+   * Makes all later sweeps look for tickets that the session never knew, after a request that may have created
+   * some despite its rejection. Retrying their removal instead would add an endless loop for each call of a user
+   * who never had the permission.
+   */
+  expectUnknown(keys: readonly string[]): void {
+    this.#expectsUnknown = true;
+    for (const key of keys) this.recordLocation(key);
+  }
+
   /** Leaves unused tickets to their own removal, which also cleans up around them. Settles like `removal`. */
   ignoreDuring<T>(keys: readonly string[], removal: Promise<T>): Promise<T> {
     this.#removals.set(removal, keys.map(ticketNameIn));
     return removal.finally(() => this.#removals.delete(removal));
   }
 
-  /** Sends one request per lease if nothing was revived, and none before the first release. Never rejects. */
-  async sweep(roleLeaseId?: bigint): Promise<void> {
+  /** Sends one request per lease if nothing was revived, and none if nothing can have been. Never rejects. */
+  async sweep(roleLease?: RoleLease): Promise<void> {
     const { leaseId, messages, signal } = this.#session;
     const store = backgroundStore(this.#session.store);
-    if (this.#isSweeping || messages.newestEnded === 0n) return;
+    if (this.#isSweeping || (messages.newestEnded === 0n && !this.#expectsUnknown)) return;
+    const roleLeaseId = roleLease?.hasRemovals || this.#expectsUnknown ? roleLease?.id : undefined;
     this.#isSweeping = true;
     try {
       for (const lease of roleLeaseId ? [leaseId, roleLeaseId] : [leaseId]) {
@@ -93,7 +107,8 @@ export class RevivedTickets {
     const { messages, names, signal } = this.#session;
     const store = backgroundStore(this.#session.store);
     const [kv] = (await store.get(key, { signal })).kvs;
-    if (kv?.lease !== leaseId || kv.createRevision > messages.newestEnded) return;
+    if (kv?.lease !== leaseId) return;
+    if (kv.createRevision > messages.newestEnded && !this.#expectsUnknown) return;
     // A name is in use from before its ticket is created. If it is unused after the read, the ticket that
     // was read has been released.
     if (!this.#isUnusedTicket(key)) return;

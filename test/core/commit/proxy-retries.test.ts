@@ -136,6 +136,26 @@ describe('behind a proxy that may resend writes', () => {
     expect((await world.store.get(prefix('conclave/lock/'))).count).toBe(0);
   });
 
+  it.each([
+    ['permission', 'm', 'conclave/lock/m/'],
+    ['password', { path: '/m' }, '/m/'],
+  ])('a ticket is removed if the %s is rejected between the duplicates', async (what, name, start) => {
+    await using world = await World.open();
+    const { client, resend } = await proxied(world);
+    await client.mutex('opens the session').acquire();
+    let reject = () => (what === 'password' ? world.rotatePassword(client) : world.deny(client, start));
+    resend(() => reject());
+    await expect(world.run(client.mutex(name).acquire())).rejects.toMatchObject({ code: 'AUTH' });
+    expect((await world.store.get(prefix(start))).count).toBe(1);
+
+    reject = () => {};
+    world.mend();
+    await world.advance(601_000);
+
+    expect((await world.store.get(prefix(start))).count).toBe(0);
+    expect((await world.store.get(prefix('conclave/lock/'))).count).toBe(1);
+  });
+
   it('a commit after a revocation is fenced out', async () => {
     await using world = await World.open();
     const { client } = await proxied(world);

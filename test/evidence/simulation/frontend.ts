@@ -1,4 +1,6 @@
-import { memberProbe } from '../../../src/store/model/operations.js';
+import { toText } from '../../../src/base/bytes.js';
+import { memberProbe, type Op, type TxnOp } from '../../../src/store/model/operations.js';
+import { isAuthRejection } from '../../../src/store/request/outcome.js';
 import {
   type Method,
   type Transport,
@@ -24,6 +26,8 @@ const sparedMethods: ReadonlySet<Method> = new Set(['status', 'leaseList', 'leas
 export class Frontend {
   /** Called when a client gets an injected error, or a request of that client is resent. */
   onDisturbance: (peer: Peer) => void = () => {};
+  /** The keys that a transaction may have written before etcd denied access to the proxy's duplicate of it. */
+  readonly unreportedKeys: Set<string> = new Set();
   readonly #configuration: Configuration;
   readonly #random: Random;
   readonly #now: () => number;
@@ -66,7 +70,7 @@ export class Frontend {
             return response;
           });
         if (request === memberProbe || sparedMethods.has(method)) return serve();
-        return this.#proxy(peer, serve);
+        return this.#proxy(peer, request, serve);
       },
       watchStream: hasLateWatches ? this.#withLateWatches(inner, peer) : inner.watchStream.bind(inner),
       keepAliveStream: (...args) => inner.keepAliveStream(...args),
@@ -79,13 +83,16 @@ export class Frontend {
    * A proxy that resends discards the first result, and other requests may be applied before the second. The first
    * request never arrives last, because failures.md excludes that case from the guarantees.
    */
-  async #proxy<T>(peer: Peer, serve: () => Promise<T>): Promise<T> {
+  async #proxy<T>(peer: Peer, request: object, serve: () => Promise<T>): Promise<T> {
     const fault = this.#strike('resend', peer);
-    if (fault) {
-      await serve().catch(() => {});
-      await this.#delay(peer, fault.upToMs);
-    }
-    return this.#strike('etcdErrors', peer) ? this.#fail(peer, serve) : serve();
+    const discarded = fault && (await serve().catch(() => undefined));
+    if (fault) await this.#delay(peer, fault.upToMs);
+    const response = this.#strike('etcdErrors', peer) ? this.#fail(peer, serve) : serve();
+    response.catch((error: unknown) => {
+      if (!discarded || !(error instanceof TransportError && isAuthRejection(error))) return;
+      if ('if' in request) for (const key of keysPutBy(request as TxnOp)) this.unreportedKeys.add(key);
+    });
+    return response;
   }
 
   /** After the first two errors, a write has no effect. After the others, it may be applied, even later. */
@@ -168,6 +175,11 @@ export class Frontend {
       };
     };
   }
+}
+
+function keysPutBy(op: Op): string[] {
+  if (op.kind === 'txn') return op.then.flatMap(keysPutBy);
+  return op.kind === 'put' ? [toText(op.key)] : [];
 }
 
 /** Runs a callback on the server, even if the peer stops. The World counts it as a request in flight. */

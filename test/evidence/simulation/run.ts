@@ -280,7 +280,9 @@ class Run {
       await world.advance(5 * stepMs);
     for (const key of abandonedTickets(world, namespace))
       this.#report('available', `${key} still exists ${availableLimitMs} ms after all calls have returned`);
-    for (const key of this.#all.flatMap(({ peer }) => sweptTickets(world, peer)))
+    const swept = this.#all.flatMap(({ peer }) => sweptTickets(world, peer));
+    // failures.md leaves a ticket to the sweep if access was denied between a proxy's two requests.
+    for (const key of swept.filter((each) => !this.#context.frontend.unreportedKeys.has(each)))
       this.#report('liveness', `${key} was forgotten until the sweep for revived tickets found it`);
   }
 
