@@ -19,6 +19,11 @@ const perSecond = 300;
 const joinMs = 500;
 /** The time that the workers get to learn the rate of the others. */
 const adaptMs = 2_000;
+/**
+ * With a `--max-txn-ops` of 32, a worker with up to 24 slots competes only if the others start at most 4 jobs during
+ * its round trip (docs/operations/capacity.md).
+ */
+const lowTxnLimit = { slots: 24, roundTripMs: (1_000 * 4) / perSecond };
 
 export function sharesOn(library: Library): FleetWorkload {
   return {
@@ -65,7 +70,9 @@ async function runFleet(world: World, plan: Plan, library: Library): Promise<Out
   }
 
   function work({ name: worker, slots: concurrency }: (typeof workers)[number]): Promise<void> {
-    const { queue, runtime } = open(worker, maxRoundTripMs * random.between(0.25, 1));
+    const mustBeNear = plan.configuration?.maxTxnOps !== undefined && concurrency <= lowTxnLimit.slots;
+    const limitMs = mustBeNear ? lowTxnLimit.roundTripMs : maxRoundTripMs;
+    const { queue, runtime } = open(worker, limitMs * random.between(0.25, 1));
     const handle = (jobs: readonly Delivery<number>[]): Promise<void> => {
       const ms = handlerMs * random.between(0.2, 1.8);
       for (const { value: job, id, fencingToken: token } of jobs)
