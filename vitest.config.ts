@@ -172,11 +172,12 @@ const config: ViteUserConfig = {
       project('smoke', 1, { include: [smoke], maxWorkers: 4, env: fastStartup, ...sharedProcess }),
       // These run alone, because `taskkill` has a time limit.
       project('windows-only', 2, { include: [windowsOnly] }),
-      project('realtime', 1, { include: [realtime], exclude: verifyOnly, maxWorkers: 4, env: fastStartup }),
-      clusterProject('etcd', 1, {
+      // These wait even more than the smoke tests.
+      project('realtime', 3, { include: [realtime], exclude: verifyOnly, maxWorkers: 5, env: fastStartup }),
+      clusterProject('etcd', 3, {
         include: [cluster],
         exclude: [smoke, ...serial, ...verifyOnly],
-        maxWorkers: 4,
+        maxWorkers: 5,
         env: fastStartup,
         ...sharedProcess,
       }),
