@@ -19,6 +19,8 @@ const perSecond = 300;
 const joinMs = 500;
 /** The time that the workers get to learn the rate of the others. */
 const adaptMs = 2_000;
+/** Shares are measured over three average handlers. In less time, one partial batch decides a worker's share. */
+const fleets = { micro: { workers: 6, periodMs: 3_000 }, full: { workers: 12, periodMs: 6_000 } };
 /**
  * With a `--max-txn-ops` of 32, a worker with up to 24 slots competes only if the others start at most 4 jobs during
  * its round trip (docs/operations/capacity.md).
@@ -33,8 +35,8 @@ export function sharesOn(library: Library): FleetWorkload {
       workload: name,
       seed,
       ttlMs: 10_000,
-      clockRates: Array.from({ length: size === 'full' ? 12 : 6 }, () => 1),
-      lengthMs: joinMs + adaptMs + 1_500,
+      clockRates: Array.from({ length: fleets[size].workers }, () => 1),
+      lengthMs: joinMs + adaptMs + fleets[size].periodMs,
       faults: [],
     }),
     run: (world, plan) => runFleet(world, plan, library),
