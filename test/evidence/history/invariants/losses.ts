@@ -1,5 +1,6 @@
 import { grouped } from '../../workload/grouped.js';
 import { textOf } from '../facts.js';
+import { InjectedFaults } from '../injected-faults.js';
 import { describeGrant, type Grant, grantsOf } from '../wait-queue.js';
 import type { Lifetime } from '../lifetimes.js';
 import { type Entry, type Note, notesOf, type Operation, operationsOf, type Violation } from '../record.js';
@@ -27,6 +28,15 @@ export function checkLosses(
     notesOf(entries).filter(({ what }) => what === 'lost'),
     ({ facts }) => textOf(facts, 'key'),
   );
+  const faults = new InjectedFaults(entries);
+  const unprovenDowngrades = new Set(
+    operations
+      .filter(
+        ({ call, error }) => call === 'downgrade' && (error === 'AUTH' || error === 'RESOURCE_EXHAUSTED'),
+      )
+      .filter(({ invokedAt: from, returnedAt: to, client }) => faults.mayHaveRejected({ from, to }, client))
+      .map(({ input }) => textOf(input, 'key')),
+  );
   const violations: Violation[] = [];
   const report = (what: string): void => void violations.push({ rule: 'I10', what });
   const checked = new Set<string>();
@@ -42,6 +52,7 @@ export function checkLosses(
       notes: lossNotes.get(grant.key) ?? [],
       releases: releases.get(grant.key) ?? [],
       goneAt: isExchanged ? Infinity : goneAt,
+      isReleasedInBackground: unprovenDowngrades.has(grant.key),
     };
     const problem = problemIn(history, bounds);
     if (problem) report(`${describeGrant(grant)} ${problem}`);
@@ -68,13 +79,19 @@ interface HoldHistory {
   readonly notes: readonly Note[];
   readonly releases: readonly Operation[];
   readonly goneAt: number;
+  /**
+   * A downgrade failed while etcd rejected the client, so the release of its read hold continues. That hold shares
+   * the key and the signal of the write hold, whose own `release` has nothing left to do.
+   */
+  readonly isReleasedInBackground: boolean;
 }
 
-function problemIn({ grant, notes, releases, goneAt }: HoldHistory, bounds: Bounds): string | undefined {
+function problemIn(history: HoldHistory, bounds: Bounds): string | undefined {
+  const { grant, notes, releases, goneAt, isReleasedInBackground } = history;
   const [note] = notes;
   if (notes.length > 1) return `was notified ${notes.length} times of its loss`;
   const released = releases.find(({ outcome }) => outcome === 'ok');
-  if (note && released && released.returnedAt < note.at)
+  if (note && released && released.returnedAt < note.at && !isReleasedInBackground)
     return `was notified of a loss at ${note.at}, after its release at ${released.returnedAt}`;
   // If the ticket was already deleted when the grant arrived, the bound starts at the grant.
   const from = Math.max(goneAt, grant.returnedAt, bounds.healedAt ?? 0);
