@@ -1,4 +1,5 @@
 import { setMaxListeners } from 'node:events';
+import { isConclaveError } from '../../../src/base/errors.js';
 import { setInvariantCheck } from '../../../src/base/invariant.js';
 import type { Timer } from '../../../src/base/runtime.js';
 import { credits } from '../../../src/store/request/throttle.js';
@@ -54,6 +55,8 @@ const endLimitMs = 60_000;
 const availableLimitMs = 30_000;
 /** The remaining work must finish within this time, even if clock jumps have postponed it. */
 const finishLimitMs = 200_000;
+/** The longest wait for a request that gets no response, with its retry (docs/reference/failures.md). */
+const lostRequestMs = 15_500;
 
 /** Runs a plan in a new World. The same plan produces the same run on the same version of Node. */
 export async function run(
@@ -251,13 +254,29 @@ class Run {
     await world.run(Promise.all(this.#slots.map(({ ended }) => ended)), { limitMs: endLimitMs });
     await this.#drainNetwork();
     await this.#locksBecomeAvailable();
-    await world.run(this.#slot(0).finish(), { limitMs: finishLimitMs });
+    await this.#finish();
     this.#nextElection?.cancel();
     this.#closedAt = this.#moment();
     const closed = Promise.all(this.#slots.map((client) => client.close()));
     await world.run(closed, { limitMs: endLimitMs });
     await this.#leasesEnd();
     await world[Symbol.asyncDispose]();
+  }
+
+  /** A write that a fault dropped silently can outlast its call, and the client's next write then waits behind it. */
+  async #finish(): Promise<void> {
+    const world = this.#world;
+    const finish = (): Promise<void> => world.run(this.#slot(0).finish(), { limitMs: finishLimitMs });
+    const mayAwaitResponse = this.#plan.faults.some(
+      (fault) => (fault.do === 'loseRequest' || fault.do === 'loseReply') && fault.isSilent && fault.by === 0,
+    );
+    try {
+      await finish();
+    } catch (error) {
+      if (!mayAwaitResponse || !isConclaveError(error, 'UNAVAILABLE')) throw error;
+      await world.advance(lostRequestMs);
+      await finish();
+    }
   }
 
   /** Waits for the requests in flight, including those of crashed clients. */
