@@ -17,7 +17,7 @@ import { TaskLoop, type MaintenanceContext, type MaintenanceTask } from './recon
 import { rescueOrphans } from './rescue-orphans.js';
 import { resolveOnce } from './resolve-dependencies.js';
 
-/** How often a poll searches during a catch-up, which can take longer than the poll may. */
+/** How often a poll searches for jobs of other processes during a catch-up, which can take longer than the poll may. */
 const searchEveryMs = 250;
 /** The most held jobs, and the most group lanes, that a process that keeps polling reads after its writes. */
 const maxRechecked = 100;
@@ -40,6 +40,8 @@ export class MaintenanceCatchUp {
   #isRunning = false;
   /** A process that polls again after an empty result is not a script that exits on one. */
   #hasReportedEmpty = false;
+  /** The number of calls of `noteReady`. */
+  #promotions = 0;
   /** Each function makes a waiting poll search again. */
   readonly #sleepers = new Set<() => void>();
   readonly #runs = new Batcher<undefined, undefined>(async (polls) => {
@@ -54,6 +56,12 @@ export class MaintenanceCatchUp {
   /** Records a write that may have unblocked a held job. */
   noteWrite(): void {
     this.#hasWritten = true;
+  }
+
+  /** Makes the waiting polls search again, because this process has made jobs ready. */
+  noteReady(): void {
+    this.#promotions++;
+    for (const wake of this.#sleepers) wake();
   }
 
   /** Makes the next catch-up as thorough as the first. */
@@ -73,6 +81,7 @@ export class MaintenanceCatchUp {
     let failure: string | undefined;
     for (;;) {
       const wasRunning = step !== undefined;
+      const promotions = this.#promotions;
       try {
         return await receive();
       } catch (error) {
@@ -91,7 +100,7 @@ export class MaintenanceCatchUp {
           });
       }
       wait.setReason("no job is ready, and the queue's maintenance has not caught up");
-      if (step) await this.#untilNextSearch(wait.race(step));
+      if (step && promotions === this.#promotions) await this.#untilNextSearch(wait.race(step));
       wait.ended.throwIfAborted();
       wait.clearReason();
     }
@@ -136,8 +145,7 @@ export class MaintenanceCatchUp {
       if (isFirst && this.limitLoops) await this.#untilKeeperIsElected();
       for (const loop of this.limitLoops?.values() ?? []) await loop.untilCaughtUp();
       // The jobs that a new keeper has unblocked need not wait for the rest.
-      if (isFirst && this.limitLoops?.size)
-        void groups.untilFilled().then(() => this.#sleepers.forEach((wake) => wake()));
+      if (isFirst && this.limitLoops?.size) void groups.untilFilled().then(() => this.noteReady());
       const loops = [...this.loops.values()];
       await Promise.all(loops.map((loop) => loop.untilCaughtUp()));
       const isMaintained = loops.length > 0 && loops.every((loop) => loop.isHealthy);

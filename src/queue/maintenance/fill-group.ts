@@ -55,6 +55,7 @@ export interface FillRequest {
   readonly recheck?: readonly string[] | undefined;
   readonly search: Search;
   readonly signal: AbortSignal;
+  readonly onReady: () => void;
 }
 
 /** Brings a group's ready jobs in line with its limits. */
@@ -101,6 +102,7 @@ export class GroupFill {
       { if: [], then: floors.map(txn) },
     ]);
     if (move.then.length > 0 && !(await this.#commit(move))) return 'conflict';
+    if (batch.length > 0) this.#request.onReady();
     // Since the read, another process may have freed a slot or added a job, and found no token yet.
     if (returnsTokens(group) && freeTokens(group) > batch.length) return 'again';
     if (batch.length === 0) return (await this.#adoptWorkersConcurrency(group)) ? 'again' : 'done';

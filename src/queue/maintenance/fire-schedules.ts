@@ -219,6 +219,7 @@ async function fire(
   );
   const onMaybeApplied = (): void => {
     for (const { body } of jobs) groups.promote(body.group);
+    if (jobs.some(({ body }) => body.group === undefined)) context.onReady();
     for (const firing of firings) reportIfBlocked(context, firing);
   };
   runtime.probe('queue.fire');

@@ -62,10 +62,13 @@ export class QueueMaintenance {
 
   constructor(context: QueueContext, options: Pick<MaintenanceContext, 'maxCrashes' | 'groups'>) {
     const onError = (error: unknown): void => this.#resignIfRejected(error);
+    const onReady = (): void => this.catchUp?.noteReady();
     options.groups.onError = onError;
+    options.groups.onReady = onReady;
     const { client, layout } = context;
     const recentWriter = (): QueueContext['recent'] => candidaciesOf(client).get(layout.prefix)?.recent;
-    this.#context = { ...context, ...options, onError, recentWriter, dueBy: () => client.runtime.wallNow() };
+    const dueBy = (): number => client.runtime.wallNow();
+    this.#context = { ...context, ...options, onError, onReady, recentWriter, dueBy };
   }
 
   /** Undefined unless this client takes part in the queue's maintenance, as it does during a `use`. */

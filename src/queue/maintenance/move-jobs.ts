@@ -73,6 +73,8 @@ export async function moveJobs(
         if (outcomes[i]) onApplied?.();
         else conflicts.add(id);
       }
+      if (batch.some(({ routing }, i) => outcomes[i] && routing && routing.group === undefined))
+        context.onReady();
     }
   };
   const capacityFor = ([move]: readonly PlannedMove[]): number =>

@@ -52,6 +52,8 @@ export class GroupPromotion {
   isWorker = false;
   /** Receives the errors of the fills in the background. */
   onError: (error: unknown) => void = () => {};
+  /** Called after a fill has made jobs ready. */
+  onReady: () => void = () => {};
   readonly defaults: GroupDefaults;
   readonly #context: QueueContext;
   readonly #queues: Map<string, PendingFills>;
@@ -197,11 +199,12 @@ export class GroupPromotion {
     return search;
   }
 
-  #fill(request: Omit<FillRequest, 'defaults' | 'isWorker'>): Promise<void> {
+  #fill(request: Omit<FillRequest, 'defaults' | 'isWorker' | 'onReady'>): Promise<void> {
     return new GroupFill(this.#context, {
       ...request,
       defaults: this.defaults,
       isWorker: this.isWorker,
+      onReady: this.onReady,
     }).run();
   }
 }

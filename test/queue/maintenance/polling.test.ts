@@ -93,6 +93,34 @@ it('a poll finds an overdue job even if its promotion is lost', async () => {
   expect(await world.run(drain(script.queue('q')))).toEqual([1]);
 });
 
+// guarantees.md: queue-progress
+it.each([
+  ['an overdue job', 8],
+  ['an overdue job of a group', 11],
+  ['a due schedule', 10],
+  ['the job of a lost worker', 13],
+])('a first poll claims %s in %i round trips, before the rest of maintenance', async (name, roundTrips) => {
+  const [, fill] = backlogs.find(([each]) => each === name)!;
+  await using world = await World.open({ trace: false });
+  const producer = await scriptIn(world);
+  // These make the other tasks take many round trips.
+  await world.run(
+    producer.queue('q').enqueueFlow([
+      { id: 'later', value: 0, group: 'other', delayMs: 86_400_000 },
+      { id: 'held', value: 0, after: ['later'] },
+    ]),
+  );
+  await world.run(fill(producer.queue('q')));
+  world.crash(producer);
+  await world.advance(20_000);
+  const script = await scriptIn(world);
+  const startedAt = world.now();
+
+  await world.run(script.queue('q').receive({ timeoutMs: 0 }));
+
+  expect((world.now() - startedAt) / 10).toBe(roundTrips);
+});
+
 it('a poll returns the first overdue job without waiting for the promotion of all', async () => {
   await using world = await World.open({ trace: false });
   const producer = (await world.client()).queue('q');
