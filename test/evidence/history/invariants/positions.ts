@@ -106,7 +106,8 @@ function abandoned(evidence: PositionEvidence): AbandonedTicket[] {
     const session = sessionOf.get(ticket.lease);
     const isLost = !session || session.deleteRevision <= ticket.deleteRevision;
     const client = holderOf(ticket);
-    return isLost || granted.has(ticket.createRevision) || isExcused(evidence, ticket, client)
+    if (isLost || granted.has(ticket.createRevision)) return [];
+    return isExcused(evidence, ticket, client) || isUndoneOverQuota(evidence, ticket, client)
       ? []
       : [{ ticket, session, client }];
   });
@@ -124,6 +125,17 @@ function isExcused(evidence: PositionEvidence, { createdAt, deletedAt }: Lifetim
     entry.kind === 'return'
       ? createdAt < entry.at && entry.at < deletedAt && isRejection(entry.id)
       : entry.kind === 'note' && entry.what === 'sudden crash' && Math.abs(entry.at - deletedAt) < momentMs,
+  );
+}
+
+/** A call that gets the quota error first removes the ticket that etcd may have created anyway, and then rejects. */
+function isUndoneOverQuota({ operations }: PositionEvidence, ticket: Lifetime, client: string): boolean {
+  return operations.some(
+    (each) =>
+      each.client === client &&
+      each.error === 'RESOURCE_EXHAUSTED' &&
+      each.invokedAt < ticket.createdAt &&
+      ticket.deletedAt < each.returnedAt,
   );
 }
 
