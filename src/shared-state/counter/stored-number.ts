@@ -8,6 +8,7 @@ import { withLeaseCapacity } from '../../core/session/lease-pool.js';
 import type { Session } from '../../core/session/session.js';
 import { compare, get, type GetOp, prefix, put } from '../../store/model/operations.js';
 import { type KeyValue, kvsOf } from '../../store/model/results.js';
+import { isDenied } from '../../store/request/rejections.js';
 import { retry, tryAgain } from '../../store/request/retry.js';
 import type { NumberKeys } from './combine.js';
 import { parseNumber, readNumber, type Update } from './number-value.js';
@@ -88,7 +89,7 @@ export class StoredNumber implements NumberKeys {
     try {
       return await this.#retry(plan, wait, [swap, propose]);
     } catch (error) {
-      if (!isConclaveError(error, 'AUTH')) throw error;
+      if (!isDenied(error)) throw error;
     }
     // A role may be restricted to the number's own key.
     this.#proposals = 0;

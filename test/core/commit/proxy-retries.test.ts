@@ -156,6 +156,18 @@ describe('behind a proxy that may resend writes', () => {
     expect((await world.store.get(prefix('conclave/lock/'))).count).toBe(1);
   });
 
+  it('an addition is applied once if its proposals are denied between the duplicates', async () => {
+    await using world = await World.open();
+    const { client, resend } = await proxied(world);
+    await client.mutex('opens the session').acquire();
+    resend(() => world.deny(client, 'conclave/counter/n/'));
+
+    expect(await world.run(client.counter('n').add(5n))).toBe(5n);
+
+    expect((await client.counter('n').get()).value).toBe(5n);
+    world.mend();
+  });
+
   it('a commit after a revocation is fenced out', async () => {
     await using world = await World.open();
     const { client } = await proxied(world);
