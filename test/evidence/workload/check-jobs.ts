@@ -4,6 +4,7 @@ import { InjectedFaults } from '../history/injected-faults.js';
 import { checkDelivery } from '../history/invariants/delivery.js';
 import { checkUnexpectedErrors } from '../history/invariants/reasons.js';
 import { existsAt, type Lifetime, lifetimesOf } from '../history/lifetimes.js';
+import { permitLossesIn } from '../history/lost-permits.js';
 import { notesOf, operationsOf, type Operation, type Violation } from '../history/record.js';
 import { grouped } from './grouped.js';
 import { checkOrder } from './jobs-order.js';
@@ -266,13 +267,15 @@ function* cancels({ jobs, operations, lagMs = 0 }: JobsEvidence): Generator<stri
 /**
  * Checks that at most `maxRunning` jobs run at a time, and that no job is claimed while the queue is paused.
  */
-function* running({ jobs, pauses, maxRunning }: JobsEvidence): Generator<string> {
+function* running({ jobs, pauses, maxRunning, changes }: JobsEvidence): Generator<string> {
+  const lostAt = permitLossesIn(changes);
+  const runsAt = (claim: Lifetime, at: number): boolean => existsAt(claim, at) && at < lostAt(claim.lease);
   const claims = jobs.flatMap(({ tag, claims: own }) => own.map(({ lifetime }) => ({ tag, lifetime })));
   for (const { tag, lifetime } of claims) {
     const { createRevision: at } = lifetime;
     if (pauses.some((pause) => existsAt(pause, at)))
       yield `${tag} was claimed at revision ${at}, while the queue was paused`;
-    const count = maxRunning < Infinity ? claims.filter((each) => existsAt(each.lifetime, at)).length : 1;
+    const count = maxRunning < Infinity ? claims.filter((each) => runsAt(each.lifetime, at)).length : 1;
     if (count > maxRunning) yield `${count} ran at revision ${at}`;
   }
 }

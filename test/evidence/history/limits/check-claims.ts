@@ -1,6 +1,7 @@
 import { numberOf, parseFacts } from '../facts.js';
 import { describe, type JobHistory } from '../jobs/job-history.js';
 import type { Transition } from '../jobs/timeline.js';
+import { permitLossesIn } from '../lost-permits.js';
 import type { Violation } from '../record.js';
 import { mayBeRevoked } from '../revoked-tokens.js';
 import type { Clocks } from './clocks.js';
@@ -10,6 +11,8 @@ interface Claim extends Transition {
   readonly group: Scope;
   /** The revision at which the job was settled or the claim was lost. */
   readonly endRevision: number;
+  /** The revision from which the claim no longer counts against the queue's concurrency, because its permit expired. */
+  readonly permitLostAt: number;
   /** The worker ended the claim. After a loss, the job's record outlives it. */
   readonly isSettled: boolean;
   /** The worker's wall-clock time when it prepared the claim. */
@@ -49,12 +52,14 @@ export function checkClaims(history: JobHistory, limits: StoredLimits, clocks: C
     const past = claims.filter(
       ({ revision, group }) => revision <= claim.revision && (scope ?? group) === group,
     );
-    const running = past.filter(({ endRevision }) => endRevision > claim.revision);
+    const isRunning = ({ endRevision, permitLostAt }: Claim): boolean =>
+      endRevision > claim.revision && (scope !== undefined || permitLostAt > claim.revision);
+    const running = past.filter(isRunning);
     if (running.length > concurrency)
       return violation('concurrency', `allowed ${concurrency} of the claims at ${revisionsOf(running)}`);
     const busy = past.filter(
       (each) =>
-        each.endRevision > claim.revision ||
+        isRunning(each) ||
         (isCleaningUp(each, claim.at) && limits.at(scope, each.revision - 1).concurrency < Infinity),
     );
     if (busy.length > concurrency)
@@ -111,6 +116,7 @@ function claimsIn(history: JobHistory): Claim[] {
   const under = (start: string): typeof changes =>
     changes.filter(({ key }) => key.startsWith(prefix + start));
   const [active, dead, limits] = [under('active/'), under('dead/'), under('limits/')];
+  const lostAt = permitLossesIn(changes);
   return timeline.transitions
     .filter(({ before, after }) => before.state !== 'running' && after.state === 'running')
     .map((claim) => {
@@ -119,6 +125,7 @@ function claimsIn(history: JobHistory): Claim[] {
       const end = active.find(
         (each) => each.revision > revision && each.type === 'delete' && each.key.includes(`/${after.key}/`),
       );
+      const ticket = active.find((each) => each.revision === revision && each.key.includes(`/${after.key}/`));
       const token = limits.find(
         (each) => each.revision === revision && each.key.endsWith(`/${group}/token-${after.record.slot}`),
       );
@@ -128,6 +135,7 @@ function claimsIn(history: JobHistory): Claim[] {
       return {
         ...claim,
         group,
+        permitLostAt: ticket ? lostAt(ticket.lease) : Infinity,
         endRevision: end?.revision ?? Infinity,
         isSettled: history.transitionsOf(id).some((each) => each.revision === end?.revision),
         writtenAt: token ? numberOf(parseFacts(token.value), 'at') : Infinity,
