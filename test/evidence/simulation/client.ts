@@ -148,7 +148,10 @@ export class SimulatedClient {
 
   /** Checks S1 and S4 for all holds whose tickets were deleted. */
   recheck(): void {
-    if (this.#gone.size > 0 && this.#canCheck) this.#checkDeletedTickets();
+    if (this.#gone.size === 0) return;
+    if (this.#canCheck) return this.#checkDeletedTickets();
+    // The process has stopped before it had to notice an early revoke, so its timers will be late.
+    for (const [hold, gone] of this.#gone) this.#gone.set(hold, { ...gone, wasExpected: false });
   }
 
   /**
