@@ -2,6 +2,8 @@ import { describe, expect, it, vi } from 'vitest';
 import { findCommand } from '../../../src/cli/commands.js';
 import { Failure } from '../../../src/cli/failure.js';
 import type { Signals } from '../../../src/cli/signals.js';
+// Commands import this lazily, and virtual time would run to its limit while the module loads.
+import '../../../src/dashboard/overview/discover.js';
 import type { Conclave } from '../../../src/index.js';
 import { World } from '../../../src/testing/index.js';
 
