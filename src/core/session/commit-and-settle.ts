@@ -3,6 +3,7 @@ import type { Probe } from '../../base/probes.js';
 import type { Compare, Op } from '../../store/model/operations.js';
 import { kvsOf, type OpResult } from '../../store/model/results.js';
 import type { GroupCommitOptions } from '../../store/request/group-commit.js';
+import { isDenied } from '../../store/request/rejections.js';
 import { isUnavailable, tryAgain } from '../../store/request/retry.js';
 import type { Session } from './session.js';
 
@@ -58,6 +59,13 @@ export interface SettledCommit<Result> extends GroupCommitOptions {
    * @returns undefined if the transaction was not applied and can be retried
    */
   readonly settle: (error: OutcomeUnknownError) => Promise<Result | undefined>;
+  /**
+   * Determines the outcome when etcd may have denied only a proxy's duplicate.
+   *
+   * @returns undefined to reject with the denial
+   * @default no check
+   */
+  readonly settleDenied?: (error: Error) => Promise<Result | undefined>;
 }
 
 /**
@@ -119,8 +127,11 @@ export async function commitAndSettle<Result>(
       throw tryAgain;
     }
     // A proxy may have resent the request after it was applied, and access may have been denied in between.
-    if (store.mayDuplicate && isConclaveError(error, 'AUTH'))
+    if (store.mayDuplicate && isConclaveError(error, 'AUTH')) {
       session.revived.expectUnknown(commit.ticketKeys ?? []);
+      const settled = isDenied(error) ? await commit.settleDenied?.(error) : undefined;
+      if (settled !== undefined) return settled;
+    }
     if (isConclaveError(error, 'NOT_FOUND')) {
       if (commit.usesOtherLeases) await session.confirm();
       else session.gone();

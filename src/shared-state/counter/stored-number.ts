@@ -89,7 +89,8 @@ export class StoredNumber implements NumberKeys {
     try {
       return await this.#retry(plan, wait, [swap, propose]);
     } catch (error) {
-      if (!isDenied(error)) throw error;
+      // An unknown outcome can also have a denial as its cause, and must not be retried.
+      if (!isConclaveError(error, 'AUTH') || !isDenied(error)) throw error;
     }
     // A role may be restricted to the number's own key.
     this.#proposals = 0;

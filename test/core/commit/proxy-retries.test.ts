@@ -1,8 +1,10 @@
+import { once } from 'node:events';
 import { describe, expect, it } from 'vitest';
 import { toText } from '../../../src/base/bytes.js';
 import {
   atomically,
   type Conclave,
+  type ConclaveError,
   compare,
   get,
   prefix,
@@ -156,16 +158,58 @@ describe('behind a proxy that may resend writes', () => {
     expect((await world.store.get(prefix('conclave/lock/'))).count).toBe(1);
   });
 
-  it('an addition is applied once if its proposals are denied between the duplicates', async () => {
+  it('a counter works for a role that may not read its proposals', async () => {
     await using world = await World.open();
     const { client, resend } = await proxied(world);
-    await client.mutex('opens the session').acquire();
-    resend(() => world.deny(client, 'conclave/counter/n/'));
+    world.deny(client, 'conclave/counter/n/');
+    resend();
 
-    expect(await world.run(client.counter('n').add(5n))).toBe(5n);
-
-    expect((await client.counter('n').get()).value).toBe(5n);
+    expect(await world.run(client.counter('n').add(5n), { limitMs: 0 })).toBe(5n);
     world.mend();
+  });
+
+  describe('if the proposals of a counter are denied between the duplicates', () => {
+    /** Adds 5, and returns the result or the code of the error, and the stored value. */
+    async function add(between: (world: World, lost: AbortSignal) => unknown): Promise<unknown[]> {
+      await using world = await World.open();
+      const { client, resend } = await proxied(world);
+      const { signal } = await client.mutex('opens the session').acquire();
+      let isFirst = true;
+      resend(async () => {
+        if (!isFirst) return;
+        isFirst = false;
+        world.deny(client, 'conclave/counter/n/');
+        await between(world, signal);
+      });
+      const adding = client.counter('n').add(5n);
+      const result = await world.run(adding.catch((error: unknown) => (error as ConclaveError).code));
+      world.mend();
+      return [result, (await client.counter('n').get()).value];
+    }
+
+    it('an addition is applied once', async () => {
+      expect(await add(() => {})).toEqual([5n, 5n]);
+    });
+
+    it('an addition is applied once, even if the end of the session has deleted its receipt', async () => {
+      expect(await add(revokeLeases)).toEqual([5n, 5n]);
+    });
+
+    it('an addition is applied once, even if the client has noticed the end of its session', async () => {
+      const loseSession = async (world: World, lost: AbortSignal): Promise<void> => {
+        await revokeLeases(world);
+        if (!lost.aborted) await once(lost, 'abort');
+      };
+      expect(await add(loseSession)).toEqual([5n, 5n]);
+    });
+
+    it('an addition is not repeated if its receipt is lost to compaction', async () => {
+      const compact = async (world: World): Promise<void> => {
+        await revokeLeases(world);
+        await world.store.compact(world.revision);
+      };
+      expect(await add(compact)).toEqual(['OUTCOME_UNKNOWN', 5n]);
+    });
   });
 
   it('a commit after a revocation is fenced out', async () => {
