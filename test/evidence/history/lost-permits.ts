@@ -6,13 +6,16 @@ import type { Change } from './record.js';
  * A job's permit and its claim can be on different leases of one session, which do not expire at the same time. The
  * process has lost all of them before the first expires, so the claim that remains no longer counts as running.
  *
- * @returns a function that gives the revision at which a lease's session lost a lease with a permit, or Infinity
+ * @param prefix of the queue's keys
+ * @returns a function that gives the revision at which a lease's session lost a permit of the queue, or Infinity
  */
-export function permitLossesIn(changes: readonly Change[]): (lease: string) => number {
+export function permitLossesIn(changes: readonly Change[], prefix: string): (lease: string) => number {
   const sessionOf = new Map<string, string>();
   const lostAt = new Map<string, number>();
   for (const [revision, transaction] of grouped(changes, (change) => change.revision)) {
-    const deletesPermit = transaction.some(({ type, key }) => type === 'delete' && key.includes('/permits/'));
+    const deletesPermit = transaction.some(
+      ({ type, key }) => type === 'delete' && key.startsWith(`${prefix}permits/`),
+    );
     for (const { type, key, value } of transaction) {
       const lease = /\/session\/([\da-f]+)$/.exec(key)?.[1];
       if (lease === undefined) continue;

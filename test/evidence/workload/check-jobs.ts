@@ -267,8 +267,8 @@ function* cancels({ jobs, operations, lagMs = 0 }: JobsEvidence): Generator<stri
 /**
  * Checks that at most `maxRunning` jobs run at a time, and that no job is claimed while the queue is paused.
  */
-function* running({ jobs, pauses, maxRunning, changes }: JobsEvidence): Generator<string> {
-  const lostAt = permitLossesIn(changes);
+function* running({ jobs, pauses, maxRunning, changes, namespace, queue }: JobsEvidence): Generator<string> {
+  const lostAt = permitLossesIn(changes, new QueueLayout(namespace, queue).prefix);
   const runsAt = (claim: Lifetime, at: number): boolean => existsAt(claim, at) && at < lostAt(claim.lease);
   const claims = jobs.flatMap(({ tag, claims: own }) => own.map(({ lifetime }) => ({ tag, lifetime })));
   for (const { tag, lifetime } of claims) {

@@ -116,7 +116,7 @@ function claimsIn(history: JobHistory): Claim[] {
   const under = (start: string): typeof changes =>
     changes.filter(({ key }) => key.startsWith(prefix + start));
   const [active, dead, limits] = [under('active/'), under('dead/'), under('limits/')];
-  const lostAt = permitLossesIn(changes);
+  const lostAt = permitLossesIn(changes, prefix);
   return timeline.transitions
     .filter(({ before, after }) => before.state !== 'running' && after.state === 'running')
     .map((claim) => {
