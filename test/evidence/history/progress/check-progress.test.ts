@@ -190,6 +190,18 @@ describe('checkProgress', () => {
       expect(rulesIfLate(1_650, close, ...tickets)).toEqual(['progress']);
     });
 
+    it('restarts the wait for a ticket only if the process that observed it has left', () => {
+      const waiting = putOf('rate/2-1', { holder: { name: 'observer' } }, 3);
+      const deletion: Change = { ...waiting, type: 'delete', at: 31_000, revision: 4 };
+      const changes = [job, ticketOf('gone', 4), waiting, deletion];
+      const close: ProgressEvent = { at: 30_999, client: 'observer', what: 'close' };
+      const rulesIfStartedAt = (at: number, ...events: readonly ProgressEvent[]): string[] =>
+        checkMinute(changes, [crash, { ...working, at: 30_000 }, ...events, startAt(at)], limits);
+      expect(rulesIfStartedAt(33_080, close)).toEqual([]);
+      expect(rulesIfStartedAt(33_150, close)).toEqual(['progress']);
+      expect(rulesIfStartedAt(32_150)).toEqual(['progress']);
+    });
+
     it('has the usual bound again once the ticket is deleted', () => {
       const ticket = ticketOf('gone', 4);
       const deletion: Change = { ...ticket, type: 'delete', at: 30_500, revision: 3 };

@@ -298,7 +298,9 @@ class ProgressChecker {
     for (const { keepsJobsMs } of this.#workersOf(job)) yield ['claimed in advance', keepsJobsMs];
     const limits = this.#limits.of(undefined);
     const owner = this.#rateTickets.blockingOwner(limits);
-    if (owner) yield [`tokens of ${owner} processes`, lateTokensMs(limits.rate, owner)];
+    const observer = owner === 'running' ? 0 : this.#rateTickets.lostObservers;
+    if (owner)
+      yield [`tokens of ${owner} processes for observer ${observer}`, lateTokensMs(limits.rate, owner)];
   }
 
   /** The workers of a process that runs a suspect are not free. */

@@ -15,6 +15,8 @@ interface RateTicket {
 
 /** The tickets of a queue's rate. If its owner cannot remove a ticket, another process must first observe it. */
 export class RateTickets {
+  /** How often the first waiting process has left. The next one may not have observed the tickets yet. */
+  lostObservers = 0;
   readonly #tickets = new Map<string, RateTicket>();
   readonly #leavers = new Set<string>();
   readonly #isAbsent: (client: string) => boolean;
@@ -26,7 +28,11 @@ export class RateTickets {
   /** @param change has a key without the queue's prefix */
   apply({ type, key, value }: Change): void {
     if (!key.startsWith('rate/')) return;
-    if (type === 'delete') return void this.#tickets.delete(key);
+    if (type === 'delete') {
+      const [firstKey, first] = [...this.#tickets].find(([, { isGranted }]) => !isGranted) ?? [];
+      if (first && firstKey === key && this.#leavers.has(first.owner)) this.lostObservers++;
+      return void this.#tickets.delete(key);
+    }
     const stored = JSON.parse(value) as { holder: { name: string }; weight?: number; keepMs?: number };
     const { holder, weight = 1, keepMs } = stored;
     const previous = this.#tickets.get(key);
