@@ -51,6 +51,13 @@ export interface ResyncIntervals {
   readonly whileEmptyMs: number;
 }
 
+interface WatchOptions {
+  readonly startRevision?: bigint;
+  readonly exclude?: readonly StoreEvent['type'][];
+  /** Called if `startRevision` had passed when etcd created the watch. */
+  readonly onBehind?: () => void;
+}
+
 interface Mirror extends ResyncIntervals {
   readonly prefix: string;
   readonly modRevisions: Map<string, bigint>;
@@ -205,7 +212,7 @@ export class TaskLoop {
    */
   watch(
     start: string,
-    options: { readonly startRevision?: bigint; readonly exclude?: readonly StoreEvent['type'][] },
+    { onBehind, ...options }: WatchOptions,
     onEvents: (events: readonly StoreEvent[], revision: bigint, isCaughtUp: boolean) => void,
   ): () => void {
     if (this.#hasEnded) return () => {};
@@ -215,6 +222,7 @@ export class TaskLoop {
       created: (revision) => {
         createdAt = revision;
         if (options.startRevision === undefined) onEvents([], revision, true);
+        else if (options.startRevision <= revision) onBehind?.();
       },
       events: (revision, events) => {
         this.#reported = this.#reported.then(async () => {

@@ -5,6 +5,7 @@ import { compare, get, prefix, put, remove } from '../../store/model/operations.
 import type { KeyValue } from '../../store/model/results.js';
 import { ReadPacer } from '../../store/read/read-pacer.js';
 import { scan } from '../../store/read/scan.js';
+import { maxBatchOps } from '../../store/request/txn-limit.js';
 import { combineMoves, type Move } from '../model/batch.js';
 import { isFinished } from '../model/dependencies.js';
 import { ifReadable } from '../model/if-readable.js';
@@ -29,6 +30,7 @@ import {
   withBodies,
 } from './move-jobs.js';
 import type { TaskLoop, MaintenanceContext, TaskPass } from './reconcile.js';
+import { watchDeletions } from './watch-deletions.js';
 import { WriteOrder } from './write-order.js';
 
 /** The dependencies that etcd's 128 operations let a release compare: in a full batch, and alone. */
@@ -47,7 +49,8 @@ export async function resolveDependencies(loop: TaskLoop): Promise<TaskPass> {
   const { context } = loop;
   const { client, layout, signal } = context;
   const graph = new DependencyGraph(layout);
-  let deletionWatches: readonly (() => void)[] = [];
+  let unwatchDeletions: (() => void) | undefined;
+  let areDeletionsLate = false;
   /** The numbers of jobs and dead letters at the last resync, unless there has been an event since. */
   let idleCounts: string | undefined;
   let sweptAt = 0n;
@@ -55,12 +58,6 @@ export async function resolveDependencies(loop: TaskLoop): Promise<TaskPass> {
   let mirroredAt = 0n;
   graph.mayHaveTombstones = context.keepDeadMs !== Infinity;
 
-  const watchDeletions = (start: string, startRevision: bigint): (() => void) =>
-    loop.watch(start, { startRevision, exclude: ['put'] }, (events, revision) => {
-      idleCounts = undefined;
-      const deletion = { revision, wasDead: start === layout.dead };
-      for (const { kv } of events) if (graph.applyDeletion(idIn(toText(kv.key)), deletion)) loop.wakeAt(0);
-    });
   const readCounts = async (): Promise<string> => {
     const { results } = await readById(client.store, [layout.jobs, layout.dead], { countOnly: true, signal });
     return results.map(({ count }) => count).join();
@@ -68,11 +65,24 @@ export async function resolveDependencies(loop: TaskLoop): Promise<TaskPass> {
 
   const updateWatches = (): void => {
     if (graph.isEmpty) {
-      for (const cancel of deletionWatches) cancel();
-      deletionWatches = [];
-    } else if (deletionWatches.length === 0) {
-      deletionWatches = [layout.jobs, layout.dead].map((start) => watchDeletions(start, mirroredAt + 1n));
+      unwatchDeletions?.();
+      unwatchDeletions = undefined;
+      return;
     }
+    unwatchDeletions ??= watchDeletions(loop, mirroredAt + 1n, {
+      onDeletion: (id, deletion) => {
+        idleCounts = undefined;
+        if (graph.applyDeletion(id, deletion)) loop.wakeAt(0);
+      },
+      onDelay: () => {
+        areDeletionsLate = true;
+        loop.wakeAt(0);
+      },
+    });
+  };
+  const findFinished = async (ids: readonly string[]): Promise<void> => {
+    const queued = await whereFound(context, ids, (id) => get(layout.job(id), { keysOnly: true }));
+    for (const id of ids) if (!queued.has(id)) graph.checkDependentsOf(id);
   };
 
   await loop.mirror(layout.held, { everyMs: 60_000, whileEmptyMs: 600_000 }, (changes, revision) => {
@@ -97,9 +107,12 @@ export async function resolveDependencies(loop: TaskLoop): Promise<TaskPass> {
         get(layout.deadOf(location.id), { keysOnly: true }),
       );
       for (const job of dead) if (!kept.has(job)) graph.removeDead(job);
-      const queued = await whereFound(context, ids, (id) => get(layout.job(id), { keysOnly: true }));
-      for (const id of ids) if (!queued.has(id)) graph.checkDependentsOf(id);
+      await findFinished(ids);
       graph.checkSkipped();
+    }
+    if (areDeletionsLate) {
+      areDeletionsLate = false;
+      await findFinished(graph.blockers(maxBatchOps));
     }
     await resolveLeftovers(context, graph);
     updateWatches();
