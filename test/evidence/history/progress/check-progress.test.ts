@@ -191,8 +191,8 @@ describe('checkProgress', () => {
     });
 
     it('restarts the wait for a ticket only if the process that observed it has left', () => {
-      const waiting = putOf('rate/2-1', { holder: { name: 'observer' } }, 3);
-      const deletion: Change = { ...waiting, type: 'delete', at: 31_000, revision: 4 };
+      const waiting = { ...putOf('rate/2-1', { holder: { name: 'observer' } }, 3), at: 30_000 };
+      const deletion: Change = { ...waiting, type: 'delete', at: 31_000, revision: 5 };
       const changes = [job, ticketOf('gone', 4), waiting, deletion];
       const close: ProgressEvent = { at: 30_999, client: 'observer', what: 'close' };
       const rulesIfStartedAt = (at: number, ...events: readonly ProgressEvent[]): string[] =>
@@ -200,6 +200,10 @@ describe('checkProgress', () => {
       expect(rulesIfStartedAt(33_080, close)).toEqual([]);
       expect(rulesIfStartedAt(33_150, close)).toEqual(['progress']);
       expect(rulesIfStartedAt(32_150)).toEqual(['progress']);
+
+      changes.push({ ...putOf('rate/3-1', { holder: { name: 'next' } }, 4), at: 30_300 });
+      expect(rulesIfStartedAt(32_380, close)).toEqual([]);
+      expect(rulesIfStartedAt(32_450, close)).toEqual(['progress']);
     });
 
     it('has the usual bound again once the ticket is deleted', () => {

@@ -298,9 +298,8 @@ class ProgressChecker {
     for (const { keepsJobsMs } of this.#workersOf(job)) yield ['claimed in advance', keepsJobsMs];
     const limits = this.#limits.of(undefined);
     const owner = this.#rateTickets.blockingOwner(limits);
-    const observer = owner === 'running' ? 0 : this.#rateTickets.lostObservers;
-    if (owner)
-      yield [`tokens of ${owner} processes for observer ${observer}`, lateTokensMs(limits.rate, owner)];
+    const lostMs = owner === 'running' ? 0 : this.#rateTickets.lostMs;
+    if (owner) yield [`tokens of ${owner} processes`, lateTokensMs(limits.rate, owner) + lostMs];
   }
 
   /** The workers of a process that runs a suspect are not free. */

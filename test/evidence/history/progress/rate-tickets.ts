@@ -9,14 +9,15 @@ interface RateTicket {
   readonly isGranted: boolean;
   /** Whether its owner wrote it while closing, which takes a live session. */
   readonly isLeftByClose: boolean;
+  readonly writtenAt: number;
+  /** How much later than its first observer, who has left, the current one started to observe it. */
+  lostMs: number;
   /** When each process first wanted a job while the ticket existed. */
   readonly observedAt: Map<string, number>;
 }
 
 /** The tickets of a queue's rate. If its owner cannot remove a ticket, another process must first observe it. */
 export class RateTickets {
-  /** How often the first waiting process has left. The next one may not have observed the tickets yet. */
-  lostObservers = 0;
   readonly #tickets = new Map<string, RateTicket>();
   readonly #leavers = new Set<string>();
   readonly #isAbsent: (client: string) => boolean;
@@ -26,13 +27,9 @@ export class RateTickets {
   }
 
   /** @param change has a key without the queue's prefix */
-  apply({ type, key, value }: Change): void {
+  apply({ type, key, value, at }: Change): void {
     if (!key.startsWith('rate/')) return;
-    if (type === 'delete') {
-      const [firstKey, first] = [...this.#tickets].find(([, { isGranted }]) => !isGranted) ?? [];
-      if (first && firstKey === key && this.#leavers.has(first.owner)) this.lostObservers++;
-      return void this.#tickets.delete(key);
-    }
+    if (type === 'delete') return this.#remove(key, at);
     const stored = JSON.parse(value) as { holder: { name: string }; weight?: number; keepMs?: number };
     const { holder, weight = 1, keepMs } = stored;
     const previous = this.#tickets.get(key);
@@ -41,8 +38,15 @@ export class RateTickets {
       weight,
       isGranted: keepMs !== undefined,
       isLeftByClose: previous?.isGranted === true && this.#leavers.has(holder.name),
+      writtenAt: at,
+      lostMs: previous?.lostMs ?? 0,
       observedAt: previous?.observedAt ?? new Map<string, number>(),
     });
+  }
+
+  /** The most time for which a process that has left had observed a ticket before the next one did. */
+  get lostMs(): number {
+    return Math.max(0, ...[...this.#tickets.values()].map(({ lostMs }) => lostMs));
   }
 
   /** Records that a process no longer removes the tickets of its used tokens. */
@@ -80,6 +84,16 @@ export class RateTickets {
     if (!rate || withheld === 0) return false;
     const windowStart = wallNow - rate.perMs - lateTokensMs(rate, 'running');
     return withheld + starts.filter((at) => at > windowStart).length >= rate.max;
+  }
+
+  #remove(key: string, at: number): void {
+    const [first, next] = [...this.#tickets.values()].filter(({ isGranted }) => !isGranted);
+    const isLostObserver = first && first === this.#tickets.get(key) && this.#leavers.has(first.owner);
+    this.#tickets.delete(key);
+    if (!isLostObserver) return;
+    for (const ticket of this.#tickets.values())
+      if (this.#ownerOf(ticket) !== 'running')
+        ticket.lostMs += Math.max(0, (next?.writtenAt ?? at) - Math.max(first.writtenAt, ticket.writtenAt));
   }
 
   #ownerOf({ owner, isLeftByClose }: RateTicket): TokenOwner {
