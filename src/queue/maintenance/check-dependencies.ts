@@ -20,27 +20,38 @@ export interface DependencyFailure {
   readonly keepDeadMs?: number | undefined;
 }
 
+/** What a pass knows about the outcomes that are not retained. */
+export interface Evidence {
+  /** @default the caller does not watch them */
+  readonly deletions?: ReadonlyMap<string, Deletion>;
+  /** Whether deletions are still to arrive, so that only retained outcomes can be trusted. @default false */
+  readonly isEarly?: boolean;
+}
+
 /** The most characters that a dependent quotes from an error, which would otherwise grow along a chain. */
 const maxQuoted = 2_000;
 
 /** Evaluates dependencies during one pass. It reads each job once, however many jobs depend on it. */
 export class DependencyCheck {
   readonly failed: Map<DependentJob, DependencyFailure> = new Map();
+  /** The jobs that an early check cannot release, because an outcome is not retained. */
+  readonly deferred: Set<DependentJob> = new Set();
   /** The tombstones of jobs that have completed since. */
   readonly obsolete: Set<KeyValue> = new Set();
   /** Whether the queue was seen to use `keepDeadMs`. */
   mayHaveExpired = false;
   readonly #context: MaintenanceContext;
   readonly #deletions: ReadonlyMap<string, Deletion> | undefined;
+  readonly #isEarly: boolean;
   readonly #statuses = new Map<string, DependencyStatus>();
   readonly #histories = new Map<string, Promise<State | undefined>>();
   readonly #errors = new Map<string, Promise<string>>();
   readonly #keepDeadMs = new Map<string, number | undefined>();
 
-  /** @param deletions undefined if the caller does not watch them */
-  constructor(context: MaintenanceContext, deletions: ReadonlyMap<string, Deletion> | undefined) {
+  constructor(context: MaintenanceContext, { deletions, isEarly = false }: Evidence) {
     this.#context = context;
     this.#deletions = deletions;
+    this.#isEarly = isEarly;
   }
 
   /** Updates `failed`, and `satisfied` in each job, for these dependencies. */
@@ -89,6 +100,10 @@ export class DependencyCheck {
         failsAfter === undefined ? ifFailed === 'fail' : failsAfter !== String(outcome.modRevision);
       if (!fails || job.atDeath) return false;
       return `failed permanently: ${await cached(this.#errors, id, () => this.#errorOf(id, status.revision))}`;
+    }
+    if (outcome.state === 'absent' && this.#isEarly) {
+      this.deferred.add(job);
+      return job.satisfied.has(id);
     }
     // Notes and history may be about an earlier run than the one that left the tombstone.
     const since = this.#deletions?.get(id)?.revision ?? job.createRevision;

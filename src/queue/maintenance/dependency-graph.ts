@@ -76,6 +76,10 @@ export class DependencyGraph {
     return this.#dependentsOf.has(id);
   }
 
+  dependentsOf(id: string): Iterable<DependentJob> {
+    return this.#dependentsOf.get(id) ?? [];
+  }
+
   takePending(): Pending {
     const pending = this.#pending;
     this.#pending = { edges: new Map(), deletions: new Map() };
@@ -168,7 +172,7 @@ export class DependencyGraph {
   }
 
   checkDependentsOf(id: string): void {
-    for (const job of this.#dependentsOf.get(id) ?? []) this.check(job, [id]);
+    for (const job of this.dependentsOf(id)) this.check(job, [id]);
   }
 
   #add(job: DependentJob): void {

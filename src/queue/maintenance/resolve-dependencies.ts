@@ -5,7 +5,6 @@ import { compare, get, prefix, put, remove } from '../../store/model/operations.
 import type { KeyValue } from '../../store/model/results.js';
 import { ReadPacer } from '../../store/read/read-pacer.js';
 import { scan } from '../../store/read/scan.js';
-import { maxBatchOps } from '../../store/request/txn-limit.js';
 import { combineMoves, type Move } from '../model/batch.js';
 import { isFinished } from '../model/dependencies.js';
 import { ifReadable } from '../model/if-readable.js';
@@ -16,7 +15,7 @@ import { maxRecordBytes } from '../model/recent-list.js';
 import type { HeldRecord } from '../model/records.js';
 import { whenDue } from '../model/target.js';
 import { transition } from '../model/transition.js';
-import { DependencyCheck, type DependencyFailure } from './check-dependencies.js';
+import { DependencyCheck, type DependencyFailure, type Evidence } from './check-dependencies.js';
 import { deadPerPass, DependencyGraph, type DependentJob, type Pending } from './dependency-graph.js';
 import { readById } from './read-by-id.js';
 import {
@@ -39,6 +38,8 @@ const maxGuarded = 60;
 const notesPerMove = 80;
 /** The number of dependencies that a resync reads, in rotation, while the queue does not change. */
 const checksWhileIdle = 100;
+/** The number of dependencies that are read because their deletions may be late. More would outlast the delay. */
+const checksWhileBehind = 100;
 
 /**
  * Releases held jobs whose dependencies have finished, dead-letters those that can never run, and starts
@@ -50,7 +51,8 @@ export async function resolveDependencies(loop: TaskLoop): Promise<TaskPass> {
   const { client, layout, signal } = context;
   const graph = new DependencyGraph(layout);
   let unwatchDeletions: (() => void) | undefined;
-  let areDeletionsLate = false;
+  /** The dependencies that may have finished, although no deletion was reported yet. */
+  const hints = new Set<string>();
   /** The numbers of jobs and dead letters at the last resync, unless there has been an event since. */
   let idleCounts: string | undefined;
   let sweptAt = 0n;
@@ -74,15 +76,12 @@ export async function resolveDependencies(loop: TaskLoop): Promise<TaskPass> {
         idleCounts = undefined;
         if (graph.applyDeletion(id, deletion)) loop.wakeAt(0);
       },
-      onDelay: () => {
-        areDeletionsLate = true;
-        loop.wakeAt(0);
+      onHint: (ids) => {
+        for (const id of ids.length > 0 ? ids : graph.blockers(checksWhileBehind))
+          if (graph.hasDependents(id)) hints.add(id);
+        if (hints.size > 0) loop.wakeAt(0);
       },
     });
-  };
-  const findFinished = async (ids: readonly string[]): Promise<void> => {
-    const queued = await whereFound(context, ids, (id) => get(layout.job(id), { keysOnly: true }));
-    for (const id of ids) if (!queued.has(id)) graph.checkDependentsOf(id);
   };
 
   await loop.mirror(layout.held, { everyMs: 60_000, whileEmptyMs: 600_000 }, (changes, revision) => {
@@ -107,12 +106,9 @@ export async function resolveDependencies(loop: TaskLoop): Promise<TaskPass> {
         get(layout.deadOf(location.id), { keysOnly: true }),
       );
       for (const job of dead) if (!kept.has(job)) graph.removeDead(job);
-      await findFinished(ids);
+      const queued = await whereFound(context, ids, (id) => get(layout.job(id), { keysOnly: true }));
+      for (const id of ids) if (!queued.has(id)) graph.checkDependentsOf(id);
       graph.checkSkipped();
-    }
-    if (areDeletionsLate) {
-      areDeletionsLate = false;
-      await findFinished(graph.blockers(maxBatchOps));
     }
     await resolveLeftovers(context, graph);
     updateWatches();
@@ -120,6 +116,7 @@ export async function resolveDependencies(loop: TaskLoop): Promise<TaskPass> {
       graph.check(job);
       loop.retry();
     }
+    if (hints.size > 0) await resolveEarly(context, graph, hints);
     if (graph.leftovers.size > 0) {
       loop.wakeAt(0);
       return; // They may need tombstones, so the sweep waits.
@@ -184,17 +181,33 @@ async function resolveLeftovers(context: MaintenanceContext, graph: DependencyGr
   }
 }
 
+/** Empties `hints`, and resolves their dependents. What this leaves undone follows when the deletions arrive. */
+async function resolveEarly(
+  context: MaintenanceContext,
+  graph: DependencyGraph,
+  hints: Set<string>,
+): Promise<void> {
+  const edges: Pending['edges'] = new Map();
+  const ids = [...hints];
+  hints.clear();
+  for (const id of ids)
+    await mapInTurns(context.client.runtime, graph.dependentsOf(id), (job) =>
+      edges.set(job, (edges.get(job) ?? new Set<string>()).add(id)),
+    );
+  await resolve(context, graph, { edges, isEarly: true });
+}
+
 /** @returns the jobs whose move failed a comparison, and the jobs that can never run */
 async function resolve(
   context: MaintenanceContext,
   graph: DependencyGraph,
-  { edges, deletions }: Pick<Pending, 'edges'> & Partial<Pending>,
+  { edges, ...evidence }: Pick<Pending, 'edges'> & Evidence,
 ): Promise<{ readonly conflicts: readonly DependentJob[]; readonly failed: Iterable<DependentJob> }> {
   const { runtime } = context.client;
-  const check = new DependencyCheck(context, deletions);
+  const check = new DependencyCheck(context, evidence);
   const { failed } = check;
   const isReady = (job: DependentJob): boolean =>
-    !job.atDeath && job.satisfied.size === job.after.size && !failed.has(job);
+    !job.atDeath && job.satisfied.size === job.after.size && !failed.has(job) && !check.deferred.has(job);
   await check.run(edges);
   // A dependency that was satisfied earlier may have been enqueued again.
   const candidates: Pending['edges'] = new Map();

@@ -5,48 +5,46 @@ import type { Deletion } from './dependency-graph.js';
 import type { TaskLoop } from './reconcile.js';
 
 interface DeletionListener {
-  /** May be called twice for a deletion. The last call for each deletion is in revision order. */
   readonly onDeletion: (id: string, deletion: Deletion) => void;
-  /** Called if the jobs that have finished so far may be reported late, so that reading them is faster. */
-  readonly onDelay: () => void;
+  /** Called with jobs whose deletion will be reported late, or with none if that may be true of any job so far. */
+  readonly onHint: (ids: readonly string[]) => void;
 }
 
 /**
  * Reports the deletions of job bodies and dead letters from a revision on. If that revision has passed, etcd
- * delays the watch by up to 100 ms, so a second watch reports the finished jobs until the first has caught up.
+ * delays the watch by up to 100 ms, so a second watch provides hints until the first delivers a new event.
  *
  * @returns a function that cancels the watches
  */
 export function watchDeletions(
   loop: TaskLoop,
   startRevision: bigint,
-  { onDeletion, onDelay }: DeletionListener,
+  { onDeletion, onHint }: DeletionListener,
 ): () => void {
   const { jobs, dead } = loop.context.layout;
   const exclude = ['put'] as const;
-  const report = (events: readonly StoreEvent[], deletion: Deletion): void => {
-    for (const { kv } of events) onDeletion(idIn(toText(kv.key)), deletion);
-  };
-  let cancelSecond: (() => void) | undefined;
+  let cancelHints: (() => void) | undefined;
   const onBehind = (): void => {
-    cancelSecond = loop.watch(jobs, { exclude }, (events, revision) =>
-      events.length > 0 ? report(events, { revision, wasDead: false }) : onDelay(),
-    );
+    cancelHints = loop.watch(jobs, { exclude }, (events) => onHint(idsIn(events)));
   };
   const cancelJobs = loop.watch(
     jobs,
     { startRevision, exclude, onBehind },
     (events, revision, isCaughtUp) => {
-      if (isCaughtUp) cancelSecond?.();
-      report(events, { revision, wasDead: false });
+      if (isCaughtUp) cancelHints?.();
+      for (const id of idsIn(events)) onDeletion(id, { revision, wasDead: false });
     },
   );
-  const cancelDead = loop.watch(dead, { startRevision, exclude }, (events, revision) =>
-    report(events, { revision, wasDead: true }),
-  );
+  const cancelDead = loop.watch(dead, { startRevision, exclude }, (events, revision) => {
+    for (const id of idsIn(events)) onDeletion(id, { revision, wasDead: true });
+  });
   return () => {
-    cancelSecond?.();
+    cancelHints?.();
     cancelJobs();
     cancelDead();
   };
+}
+
+function idsIn(events: readonly StoreEvent[]): readonly string[] {
+  return events.map(({ kv }) => idIn(toText(kv.key)));
 }

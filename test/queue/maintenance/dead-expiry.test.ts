@@ -498,7 +498,7 @@ describe('a dependent', () => {
     graph.apply({ key, kv: (await world.store.get(key)).kvs[0] });
     graph.applyDeletion('a', { revision, wasDead: false });
     const { edges, deletions } = graph.takePending();
-    const check = new DependencyCheck(context, deletions);
+    const check = new DependencyCheck(context, { deletions });
     await check.run(new Map([...edges.keys()].map((job) => [job, new Set(['a'])])));
 
     expect([...check.failed.values()]).toMatchObject([{ cause: 'a' }]);
