@@ -64,3 +64,4 @@ export const isForgetting = (request: Txn): boolean => removes(request, '/floor/
 function hasToken({ then }: Txn): boolean {
   return keysOf('remove', then).some((key) => /\/active\/[^/]+\//.test(key));
 }
+export const isPermitRelease = (request: Txn): boolean => removes(request, '/permits/t/');

@@ -1,9 +1,11 @@
 import { abortOn, Cancellation, untilAborted, whenAborted } from '../../base/cancellation.js';
+import { weakMemo } from '../../base/collections.js';
 import { isConclaveError } from '../../base/errors.js';
 import { invariant } from '../../base/invariant.js';
 import { LinkedList } from '../../base/linked-list.js';
 import { sleep } from '../../base/runtime.js';
 import type { Wait } from '../../base/wait.js';
+import type { ClientContext } from '../../core/context/client-context.js';
 import { isTransient } from '../../core/context/is-transient.js';
 import { Acquirer } from '../../core/hold/acquirer.js';
 import { Hold } from '../../core/hold/hold.js';
@@ -15,6 +17,9 @@ import { QueueLimits } from '../limits/queue-limits.js';
 import type { QueueContext } from '../model/context.js';
 import { noteRetry, type ReceiveCall } from './receive-call.js';
 import { type ProfileOptions, workerTicketSpec } from './worker-stats.js';
+
+/** The releases of permits that a client has in flight, each with the prefix of its queue. */
+const releasesOf = weakMemo((_: ClientContext) => new Map<Promise<void>, string>());
 
 /**
  * Limits the number of running jobs across all processes: each call needs a permit before it claims a job.
@@ -121,10 +126,24 @@ export class Permits {
     this.#keptByJobs.add(permit);
   }
 
-  /** Releases the permit of a call that got no job, once no job is claimed with it. Never rejects. */
-  async releaseUnused(permit: Hold): Promise<void> {
-    await this.#uses.get(permit);
-    if (!this.#keptByJobs.has(permit)) await permit[Symbol.asyncDispose]();
+  /** Releases a permit in the background. */
+  release(permit: Hold): void {
+    this.#track(permit[Symbol.asyncDispose]());
+  }
+
+  /** Releases the permit of a call that got no job, once no job is claimed with it. */
+  releaseUnused(permit: Hold): void {
+    const release = async (): Promise<void> => {
+      await this.#uses.get(permit);
+      if (!this.#keptByJobs.has(permit)) await permit[Symbol.asyncDispose]();
+    };
+    this.#track(release());
+  }
+
+  #track(releasing: Promise<void>): void {
+    const releases = releasesOf(this.#context.client);
+    releases.set(releasing, this.#context.layout.prefix);
+    void releasing.then(() => releases.delete(releasing));
   }
 
   #resumeWaiting(): void {
@@ -149,10 +168,25 @@ export class Permits {
     }
   }
 
-  async #tryAcquire({ wait }: ReceiveCall): Promise<Hold> {
+  async #tryAcquire({ wait, outdated }: ReceiveCall): Promise<Hold> {
+    const { client, layout } = this.#context;
     const { signal } = wait;
-    const spec = this.#spec();
-    const permit = spec && (await this.#acquirer.tryAcquire(spec, { signal }, (grant) => new Hold(grant)));
+    const attempt = async (): Promise<Hold | undefined> => {
+      const spec = this.#spec();
+      return spec && this.#acquirer.tryAcquire(spec, { signal }, (grant) => new Hold(grant));
+    };
+    // The attempt can overtake the release of this client's previous permit.
+    const releases = [...releasesOf(client)].flatMap(([each, prefix]) =>
+      prefix === layout.prefix ? [each] : [],
+    );
+    let permit = await attempt();
+    if (!permit && releases.length > 0) {
+      wait.setReason('the release of the previous permit has not finished');
+      await wait.race(Promise.all(releases));
+      wait.clearReason();
+      outdated.throwIfAborted();
+      permit = await attempt();
+    }
     if (permit) return permit;
     const limits = QueueLimits.of(this.#context);
     await limits.untilKnown(wait); // a stored limit may be higher

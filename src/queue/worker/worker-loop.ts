@@ -342,7 +342,7 @@ export class Consumer {
         if (permit === 'limits changed') return permit;
         const waiting = this.#wait(call, permit);
         // If a claim is using the permit, this first waits for its `#deliver`. See `keepUntil` in `#sendAndDeliver`.
-        const release = (): void => void this.#permits.releaseUnused(permit);
+        const release = (): void => this.#permits.releaseUnused(permit);
         waiting.then((result) => {
           if (!(result instanceof Delivery)) release();
         }, release);
@@ -718,14 +718,14 @@ export class Consumer {
       profile: this.#claimer.profileFor(permit),
       permit,
       onEnd: ({ groupToFill }) => {
-        void permit?.release().catch(() => {});
+        if (permit) this.#permits.release(permit);
         onGroup(groupToFill);
         uncount();
       },
     });
     if (permit !== recipient?.permit) {
       if (permit) this.#permits.leaveToJob(permit); // the aborted call would release it as unused
-      void recipient?.permit?.[Symbol.asyncDispose](); // one job needs only one permit
+      if (recipient?.permit) this.#permits.release(recipient.permit); // one job needs only one permit
     }
     return delivery;
   }

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { type Conclave, type Queue, type QueueOptions, WaitTimeoutError } from '../../../src/index.js';
 import { World } from '../../../src/testing/index.js';
-import { isPromotion } from '../requests.js';
+import { isPermitRelease, isPromotion } from '../requests.js';
 
 /** Completes jobs until a poll finds none, and returns their values. A job with the value `fail` fails. */
 async function drain(queue: Queue): Promise<unknown[]> {
@@ -238,4 +238,33 @@ it('a poll does not wait for its process to stop enqueuing jobs of a full group'
 
   expect(world.now() - startedAt).toBeLessThan(200);
   await world.run(Promise.all(enqueues));
+});
+
+// guarantees.md: no-false-empty
+describe('a poll does not time out because of a permit that its own process is releasing', () => {
+  async function withSlowRelease(world: World): Promise<Conclave> {
+    const script = await scriptIn(world);
+    world.delayRequest(script, { method: 'txn', where: isPermitRelease, isSilent: true, ms: 100 });
+    return script;
+  }
+
+  it('after a search that maintenance had not caught up with', async () => {
+    await using world = await World.open();
+    await (await world.client()).queue('q').enqueue(1, { delayMs: 500 });
+    await world.advance(1_000);
+    const script = await withSlowRelease(world);
+
+    expect(await world.run(drain(script.queue('q', { maxRunning: 1 })))).toEqual([1]);
+  });
+
+  it.each(['the same', 'another'])('after a job of %s Queue object', async (which) => {
+    await using world = await World.open();
+    await (await world.client()).queue('q').enqueueAll([{ value: 1 }, { value: 2 }]);
+    const script = await withSlowRelease(world);
+    const queue = script.queue('q', { maxRunning: 1 });
+    const next = which === 'another' ? script.queue('q', { maxRunning: 1, attempts: 2 }) : queue;
+    await world.run((await world.run(queue.receive({ timeoutMs: 0 }))).ack());
+
+    expect(await world.run(drain(next))).toEqual([2]);
+  });
 });
