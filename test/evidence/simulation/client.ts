@@ -263,11 +263,14 @@ export class SimulatedClient {
       compute: (ms) => this.#compute(ms),
       call: (call, on, input, ...rest) => {
         this.#termBefore = this.#parts.world.engine.raftTerm;
-        if (releasingCalls.has(call)) {
+        const markEnding = (): void => {
           for (const hold of [...this.#claims.values(), ...this.#gone.keys()])
             if (Number(hold.fencingToken) === input['token']) this.#ending.add(hold);
-        }
-        return writer.call(call, on, input, ...rest);
+        };
+        if (releasingCalls.has(call)) markEnding();
+        const calling = writer.call(call, on, input, ...rest);
+        if (call === 'transfer') calling.then(markEnding, () => {}); // it resigns only if it succeeds
+        return calling;
       },
       note: (...args) => writer.note(...args),
       claim: (on, hold) => {
