@@ -1,4 +1,5 @@
 import { expect, it } from 'vitest';
+import type { Queue } from '../../src/index.js';
 import { World } from '../../src/testing/index.js';
 import { fullAfter } from '../lock/wait-queues.js';
 import { isCancelled } from './requests.js';
@@ -57,4 +58,24 @@ it('a cancel that takes etcd over quota still reports success', async () => {
   expect(await queue.cancel('a')).toBe('waiting');
 
   expect(await queue.inspect()).toMatchObject({ ready: 0 });
+});
+
+// failures.md: queue-quota
+it.each<[string, (queue: Queue) => Promise<unknown>]>([
+  ['delayed job', (queue) => queue.enqueue('x', { delayMs: 1_000 })],
+  ['schedule', (queue) => queue.schedule('s', { everyMs: 60_000 }, 'x')],
+])('a %s starts within a second after there is space again', async (_, add) => {
+  await using world = await World.open();
+  const queue = (await world.client()).queue('q');
+  await add(queue);
+  let startedAt = Infinity;
+  const receiving = queue.receive().finally(() => (startedAt = world.now()));
+  await world.advance(100);
+  world.engine.noSpace = true;
+  await world.advance(130_000);
+  world.engine.noSpace = false;
+  const freedAt = world.now();
+  await (await world.run(receiving)).ack();
+
+  expect(startedAt - freedAt).toBeLessThanOrEqual(1_000);
 });

@@ -84,10 +84,13 @@ export async function fireSchedules(loop: TaskLoop): Promise<TaskPass> {
     changed = new Map();
     for (const [key, kv] of changes) await update(key, kv);
     const due = dueTimes.takeUntil(now);
+    const startedAt = runtime.now();
+    let failure: unknown;
     for (const batch of inBatches(due, now)) {
       const fired = await fireOrSplit(context, batch).catch((error: unknown) => {
         reportRetry(context, 'schedules', error);
         context.onError(error);
+        failure = error;
       });
       for (const kv of fired ?? []) await update(toText(kv.key), kv);
     }
@@ -95,7 +98,7 @@ export async function fireSchedules(loop: TaskLoop): Promise<TaskPass> {
     // A schedule that was not replaced has failed. Its backoff does not delay the other schedules.
     const failed = due.filter((schedule) => schedules.get(schedule.key) === schedule);
     await mapInTurns(runtime, failed, (schedule) => dueTimes.set(schedule, schedule.next));
-    if (failed.length > 0) loop.retry();
+    if (failed.length > 0) loop.retry(failure, runtime.now() - startedAt);
   };
 }
 

@@ -6,7 +6,14 @@ import { sleep, type Timer } from '../../base/runtime.js';
 import { prefix } from '../../store/model/operations.js';
 import type { KeyValue, StoreEvent } from '../../store/model/results.js';
 import { scan } from '../../store/read/scan.js';
-import { backoffMs, type BackoffPolicy, restartBackoff, restartDelayMs } from '../../store/request/retry.js';
+import { isSpaceExceeded } from '../../store/request/outcome.js';
+import {
+  backoffMs,
+  type BackoffPolicy,
+  defaultBackoff,
+  restartBackoff,
+  restartDelayMs,
+} from '../../store/request/retry.js';
 import type { QueueContext } from '../model/context.js';
 import type { GroupPromotion } from './promote-grouped.js';
 
@@ -105,13 +112,23 @@ export async function reconcile(
       return error;
     });
     if (runtime.now() - startedAt > retryBackoff.maxMs) failures = 0;
-    const delayMs = restartDelayMs(runtime, failures, failure, retryBackoff);
+    const tookMs = (loop.firstPassEndedAt ?? runtime.now()) - startedAt;
+    const delayMs = restartDelayMs(runtime, failures, failure, backoffAfter(failure, tookMs));
     failures++;
     if (failure !== undefined) monitorOf(context).retrying(failure, delayMs);
     await sleep(runtime, delayMs, { signal, background: true }).catch(() => {});
   }
   monitorOf(context).recovered();
   loops.delete(task);
+}
+
+/**
+ * Space can be freed at any moment, so over quota, maintenance retries as often as the workers do. An attempt can
+ * read a large queue, so the backoff may still grow to ten times its duration.
+ */
+function backoffAfter(error: unknown, tookMs: number): BackoffPolicy {
+  const maxMs = isSpaceExceeded(error) ? Math.max(defaultBackoff.maxMs, 10 * tookMs) : Infinity;
+  return { ...retryBackoff, maxMs: Math.min(maxMs, retryBackoff.maxMs) };
 }
 
 /** Publishes an error after which maintenance continues. @throws the signal's reason if it has aborted */
@@ -133,6 +150,8 @@ export function reportRetry(
 /** The watches and the timer of a task, from one start to the next. */
 export class TaskLoop {
   readonly context: MaintenanceContext;
+  /** By the monotonic clock. A restart repeats the work up to this time. */
+  firstPassEndedAt: number | undefined;
   readonly #watches = new Set<() => void>();
   #mirror: Mirror | undefined;
   /** Resolves when the watches have reported the events that they have received so far. */
@@ -197,11 +216,11 @@ export class TaskLoop {
     this.#resyncAt = Math.min(this.#resyncAt, this.context.client.runtime.now() + ms);
   }
 
-  /** Requests a pass after a backoff, because a comparison failed. */
-  retry(): void {
+  /** Requests a pass after a backoff, because a comparison failed or because of an error after `tookMs`. */
+  retry(error?: unknown, tookMs = 0): void {
     const { runtime } = this.context.client;
     this.#hasConflict = true;
-    this.wakeAt(runtime.wallNow() + backoffMs(runtime, this.#conflicts, retryBackoff));
+    this.wakeAt(runtime.wallNow() + backoffMs(runtime, this.#conflicts, backoffAfter(error, tookMs)));
   }
 
   /**
@@ -282,6 +301,7 @@ export class TaskLoop {
         const startedAt = client.runtime.wallNow();
         this.#wakeAt = Infinity;
         await pass(isResync);
+        this.firstPassEndedAt ??= client.runtime.now();
         this.#conflicts = this.#hasConflict ? this.#conflicts + 1 : 0;
         this.#hasConflict = false;
         if (this.#mirror && this.#conflicts === conflictsUntilResync) this.resyncWithin(0);
