@@ -777,6 +777,7 @@ export class Queue<T = unknown, Result = unknown> {
    * await queue.clearFinished({ olderThanMs: 86_400_000 });
    * @returns the number of outcomes that this call deleted, without the records
    * @throws ConflictError if a newer version of Conclave wrote a key that it has to read
+   * @throws OutcomeUnknownError, after which it is safe to call again
    * @throws the same errors as `clear`
    */
   async clearFinished(options: ClearFinishedOptions = {}): Promise<number> {
