@@ -40,6 +40,7 @@ export class Deduplicator {
   /** Implements `Store.deduplicatedTxn`. If etcd rejects the receipt, it sends the transaction without it. */
   async txn<Then extends readonly Op[], Else extends readonly Op[]>(
     parts: TxnParts<Then, Else>,
+    areKeysAllowed = false,
   ): Promise<WithHeader<TxnResult<Then, Else>> | undefined> {
     const store = this.#store;
     if (!store.mayDuplicate || this.#isDenied) return store.txn(parts);
@@ -48,12 +49,24 @@ export class Deduplicator {
     try {
       return (await this.#withReceipt(op)) as WithHeader<TxnResult<Then, Else>> | undefined;
     } catch (error) {
+      // Only a denial that recurs after this check is about the receipt, and not one that has just ended.
+      if (isDenied(error) && !areKeysAllowed) {
+        await this.#checkPermissions(op);
+        return this.txn(parts, true);
+      }
       if (!onlyReceiptNeedsSpace(op, error) && !isDenied(error) && !isConclaveError(error, 'INVALID_REQUEST'))
         throw error;
       const response = await store.txn(parts);
       if (isDenied(error)) this.#disable();
       return response;
     }
+  }
+
+  /** etcd also checks the branch that it does not run. @throws AuthError if it denies a key of `op` */
+  async #checkPermissions(op: TxnOp): Promise<void> {
+    await this.#store.txn({ then: [], else: [op] }).catch((error: unknown) => {
+      if (isDenied(error)) throw error;
+    });
   }
 
   async #withReceipt(op: TxnOp): Promise<WithHeader<TxnResult> | undefined> {

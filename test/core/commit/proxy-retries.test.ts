@@ -94,6 +94,29 @@ describe('behind a proxy that may resend writes', () => {
     await expect(hold.commit([put('n', '')])).rejects.toMatchObject({ code: 'OUTCOME_UNKNOWN' });
   });
 
+  it.each([1, 2])('a denial that ends after %i requests does not disable the receipts', async (denials) => {
+    await using world = await World.open();
+    const { client, warnings, resend } = await proxied(world);
+    await using hold = await client.mutex('m').acquire();
+    await hold.commit([put('n', '1')]);
+    const transport: Transport = world['peers'].at(-1)!.transport;
+    const send = transport.unary.bind(transport);
+    let left = denials;
+    transport.unary = (...args) =>
+      left-- > 0
+        ? Promise.reject(new TransportError('permission-denied', 'etcdserver: permission denied'))
+        : send(...args);
+    const outcome = await hold.commit([put('n', '2')]).then(
+      () => 'applied',
+      ({ code }: ConclaveError) => code,
+    );
+    expect([outcome, await stored(world)]).toEqual(denials === 1 ? ['applied', ['2']] : ['AUTH', ['1']]);
+    resend();
+
+    await expect(hold.commit([put('n', '3')])).rejects.toMatchObject({ code: 'OUTCOME_UNKNOWN' });
+    expect(warnings).toEqual([]);
+  });
+
   it('a commit that leaves no room for a receipt is applied', async () => {
     await using world = await World.open();
     const { client } = await proxied(world);
