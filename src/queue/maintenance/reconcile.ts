@@ -3,10 +3,10 @@ import { whenAborted } from '../../base/cancellation.js';
 import { weakMemo } from '../../base/collections.js';
 import { mapInTurns } from '../../base/in-turns.js';
 import { sleep, type Timer } from '../../base/runtime.js';
+import { isTransient } from '../../core/context/is-transient.js';
 import { prefix } from '../../store/model/operations.js';
 import type { KeyValue, StoreEvent } from '../../store/model/results.js';
 import { scan } from '../../store/read/scan.js';
-import { isSpaceExceeded } from '../../store/request/outcome.js';
 import {
   backoffMs,
   type BackoffPolicy,
@@ -101,6 +101,8 @@ export async function reconcile(
   const { signal } = context;
   const { runtime } = context.client;
   let failures = 0;
+  /** The failures that have doubled the backoff. Those at a low maximum must not lengthen a later backoff. */
+  let steps = 0;
   while (!signal.aborted) {
     const startedAt = runtime.now();
     const loop = new TaskLoop(context);
@@ -111,10 +113,12 @@ export async function reconcile(
       context.onError(error);
       return error;
     });
-    if (runtime.now() - startedAt > retryBackoff.maxMs) failures = 0;
+    if (runtime.now() - startedAt > retryBackoff.maxMs) [failures, steps] = [0, 0];
     const tookMs = (loop.firstPassEndedAt ?? runtime.now()) - startedAt;
-    const delayMs = restartDelayMs(runtime, failures, failure, backoffAfter(failure, tookMs));
+    const backoff = backoffAfter(context, failure, tookMs);
+    const delayMs = restartDelayMs(runtime, steps, failure, backoff);
     failures++;
+    if (backoff.minMs * 2 ** steps < backoff.maxMs) steps++;
     if (failure !== undefined) monitorOf(context).retrying(failure, delayMs);
     await sleep(runtime, delayMs, { signal, background: true }).catch(() => {});
   }
@@ -123,11 +127,11 @@ export async function reconcile(
 }
 
 /**
- * Space can be freed at any moment, so over quota, maintenance retries as often as the workers do. An attempt can
+ * etcd can recover or get space at any moment, so maintenance then retries as often as the workers do. An attempt can
  * read a large queue, so the backoff may still grow to ten times its duration.
  */
-function backoffAfter(error: unknown, tookMs: number): BackoffPolicy {
-  const maxMs = isSpaceExceeded(error) ? Math.max(defaultBackoff.maxMs, 10 * tookMs) : Infinity;
+function backoffAfter({ client }: MaintenanceContext, error: unknown, tookMs: number): BackoffPolicy {
+  const maxMs = isTransient(client, error) ? Math.max(defaultBackoff.maxMs, 10 * tookMs) : Infinity;
   return { ...retryBackoff, maxMs: Math.min(maxMs, retryBackoff.maxMs) };
 }
 
@@ -220,7 +224,9 @@ export class TaskLoop {
   retry(error?: unknown, tookMs = 0): void {
     const { runtime } = this.context.client;
     this.#hasConflict = true;
-    this.wakeAt(runtime.wallNow() + backoffMs(runtime, this.#conflicts, backoffAfter(error, tookMs)));
+    this.wakeAt(
+      runtime.wallNow() + backoffMs(runtime, this.#conflicts, backoffAfter(this.context, error, tookMs)),
+    );
   }
 
   /**

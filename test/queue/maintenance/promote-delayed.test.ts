@@ -293,3 +293,17 @@ it('a due job is promoted on time if its floor is missing', async () => {
 
   expect(await world.run(queue.receive({ timeoutMs: 1_010 }))).toMatchObject({ value: 'x' });
 });
+
+// guarantees.md: queue-progress
+it('a delayed job is at most a second late after many failed promotions', async () => {
+  await using world = await World.open();
+  const client = await world.client();
+  const queue = client.queue('q');
+  for (let round = 0; round < 12; round++) {
+    world.dropRequest(client, { method: 'txn', where: isPromotion });
+    await queue.enqueue(round, { delayMs: 100 });
+    const dueAt = world.now() + 100;
+    await (await world.run(queue.receive())).ack();
+    expect(world.now() - dueAt).toBeLessThanOrEqual(1_000);
+  }
+});
