@@ -113,7 +113,10 @@ export async function reconcile(
       context.onError(error);
       return error;
     });
-    if (runtime.now() - startedAt > retryBackoff.maxMs) [failures, steps] = [0, 0];
+    if (runtime.now() - startedAt > retryBackoff.maxMs) {
+      failures = 0;
+      steps = 0;
+    }
     const tookMs = (loop.firstPassEndedAt ?? runtime.now()) - startedAt;
     const backoff = backoffAfter(context, failure, tookMs);
     const delayMs = restartDelayMs(runtime, steps, failure, backoff);

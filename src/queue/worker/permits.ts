@@ -19,7 +19,7 @@ import { noteRetry, type ReceiveCall } from './receive-call.js';
 import { type ProfileOptions, workerTicketSpec } from './worker-stats.js';
 
 /** The releases of permits that a client has in flight, each with the prefix of its queue. */
-const releasesOf = weakMemo((_: ClientContext) => new Map<Promise<void>, string>());
+const releasesOf = weakMemo<ClientContext, Map<Promise<void>, string>>(() => new Map());
 
 /**
  * Limits the number of running jobs across all processes: each call needs a permit before it claims a job.

@@ -108,7 +108,7 @@ describe('behind a proxy that may resend writes', () => {
         : send(...args);
     const outcome = await hold.commit([put('n', '2')]).then(
       () => 'applied',
-      ({ code }: ConclaveError) => code,
+      (error: unknown) => (error as ConclaveError).code,
     );
     expect([outcome, await stored(world)]).toEqual(denials === 1 ? ['applied', ['2']] : ['AUTH', ['1']]);
     resend();
