@@ -12,6 +12,7 @@ import {
 } from '../../store/model/operations.js';
 import { type WithHeader, kvsOf, type TxnResult } from '../../store/model/results.js';
 import { unthrottled } from '../../store/request/caller.js';
+import { permissionProbes } from '../../store/request/nested-permissions.js';
 import { isSpaceExceeded } from '../../store/request/outcome.js';
 import { isDenied } from '../../store/request/rejections.js';
 import { firstPut } from '../../store/request/txn-limit.js';
@@ -20,6 +21,9 @@ import { isUnchanged, provesApplied, type Receipt, Receipts, staleReceipt } from
 
 /** The lease is used for half of its TTL and never renewed, so a receipt outlasts its request by a minute. */
 const ttlMs = 120_000;
+const receiptDenied = new Error('etcd denied access to the receipt');
+
+type Sent = { isDone: boolean; revision: bigint; response?: WithHeader<TxnResult> } | typeof staleReceipt;
 
 /**
  * Adds a receipt to a transaction if a proxy may resend it. Nothing else distinguishes the writes of an
@@ -40,7 +44,6 @@ export class Deduplicator {
   /** Implements `Store.deduplicatedTxn`. If etcd rejects the receipt, it sends the transaction without it. */
   async txn<Then extends readonly Op[], Else extends readonly Op[]>(
     parts: TxnParts<Then, Else>,
-    areKeysAllowed = false,
   ): Promise<WithHeader<TxnResult<Then, Else>> | undefined> {
     const store = this.#store;
     if (!store.mayDuplicate || this.#isDenied) return store.txn(parts);
@@ -49,24 +52,12 @@ export class Deduplicator {
     try {
       return (await this.#withReceipt(op)) as WithHeader<TxnResult<Then, Else>> | undefined;
     } catch (error) {
-      // Only a denial that recurs after this check is about the receipt, and not one that has just ended.
-      if (isDenied(error) && !areKeysAllowed) {
-        await this.#checkPermissions(op);
-        return this.txn(parts, true);
-      }
-      if (!onlyReceiptNeedsSpace(op, error) && !isDenied(error) && !isConclaveError(error, 'INVALID_REQUEST'))
-        throw error;
+      const isRejected = onlyReceiptNeedsSpace(op, error) || isConclaveError(error, 'INVALID_REQUEST');
+      if (!isRejected && error !== receiptDenied) throw error;
       const response = await store.txn(parts);
-      if (isDenied(error)) this.#disable();
+      if (error === receiptDenied) this.#disable();
       return response;
     }
-  }
-
-  /** etcd also checks the branch that it does not run. @throws AuthError if it denies a key of `op` */
-  async #checkPermissions(op: TxnOp): Promise<void> {
-    await this.#store.txn({ then: [], else: [op] }).catch((error: unknown) => {
-      if (isDenied(error)) throw error;
-    });
   }
 
   async #withReceipt(op: TxnOp): Promise<WithHeader<TxnResult> | undefined> {
@@ -84,14 +75,30 @@ export class Deduplicator {
       if (!isConclaveError(cause, 'OUTCOME_UNKNOWN')) throw cause;
       throw new UnavailableError(`failed to grant a lease for receipts: ${cause.message}`, { cause });
     });
-    return (await receipts.with((receipt) => this.#send(op, receipt, id))).response;
+    return (await receipts.with((receipt) => this.#sendUnlessDenied(op, receipt, id))).response;
   }
 
-  async #send(
-    op: TxnOp,
-    receipt: Receipt,
-    lease: bigint,
-  ): Promise<{ isDone: boolean; revision: bigint; response?: WithHeader<TxnResult> } | typeof staleReceipt> {
+  /**
+   * A denial is about the receipt only if it recurs after etcd has allowed the caller's keys. Otherwise it may have
+   * just ended. The second request has the same receipt, because a proxy's first request may have been applied.
+   *
+   * @throws `receiptDenied`
+   */
+  async #sendUnlessDenied(op: TxnOp, receipt: Receipt, lease: bigint): Promise<Sent> {
+    try {
+      return await this.#send(op, receipt, lease);
+    } catch (error) {
+      if (!isDenied(error)) throw error;
+    }
+    const nested = [...op.then, ...op.else].filter(({ kind }) => kind === 'txn');
+    const probes = [...permissionProbes(op), ...nested.map((each) => txn({ else: [each] }))];
+    await Promise.all(probes.map((probe) => this.#store.txn({ if: probe.if, then: [], else: probe.else })));
+    return this.#send(op, receipt, lease).catch((error: unknown) => {
+      throw isDenied(error) ? receiptDenied : error;
+    });
+  }
+
+  async #send(op: TxnOp, receipt: Receipt, lease: bigint): Promise<Sent> {
     const { key, value, modRevision } = receipt;
     const response = await this.#store
       .txn({

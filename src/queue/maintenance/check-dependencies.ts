@@ -24,7 +24,12 @@ export interface DependencyFailure {
 export interface Evidence {
   /** @default the caller does not watch them */
   readonly deletions?: ReadonlyMap<string, Deletion>;
-  /** Whether deletions are still to arrive, so that only retained outcomes can be trusted. @default false */
+  /**
+   * Whether deletions are still to arrive. Only retained outcomes count then, and no job fails, because its dead letter
+   * would record the wrong dependencies as satisfied.
+   *
+   * @default false
+   */
   readonly isEarly?: boolean;
 }
 
@@ -74,7 +79,7 @@ export class DependencyCheck {
         const verdict = await this.#evaluate(job, id).catch(skip);
         if (verdict === true) job.satisfied.add(id);
         else job.satisfied.delete(id);
-        if (typeof verdict === 'string' && !job.atDeath)
+        if (typeof verdict === 'string' && !job.atDeath && !this.#isEarly)
           this.failed.set(job, {
             cause: id,
             error: `the job depends on ${JSON.stringify(id)}, which ${verdict}`,

@@ -101,7 +101,6 @@ export async function reconcile(
   const { signal } = context;
   const { runtime } = context.client;
   let failures = 0;
-  /** The failures that have doubled the backoff. Those at a low maximum must not lengthen a later backoff. */
   let steps = 0;
   while (!signal.aborted) {
     const startedAt = runtime.now();
@@ -121,7 +120,7 @@ export async function reconcile(
     const backoff = backoffAfter(context, failure, tookMs);
     const delayMs = restartDelayMs(runtime, steps, failure, backoff);
     failures++;
-    if (backoff.minMs * 2 ** steps < backoff.maxMs) steps++;
+    steps = stepsAfter(steps, backoff);
     if (failure !== undefined) monitorOf(context).retrying(failure, delayMs);
     await sleep(runtime, delayMs, { signal, background: true }).catch(() => {});
   }
@@ -136,6 +135,11 @@ export async function reconcile(
 function backoffAfter({ client }: MaintenanceContext, error: unknown, tookMs: number): BackoffPolicy {
   const maxMs = isTransient(client, error) ? Math.max(defaultBackoff.maxMs, 10 * tookMs) : Infinity;
   return { ...retryBackoff, maxMs: Math.min(maxMs, retryBackoff.maxMs) };
+}
+
+/** Counts the failures that double a backoff. Those at a low maximum must not lengthen a later backoff. */
+function stepsAfter(steps: number, { minMs, maxMs }: BackoffPolicy): number {
+  return minMs * 2 ** steps < maxMs ? steps + 1 : steps;
 }
 
 /** Publishes an error after which maintenance continues. @throws the signal's reason if it has aborted */
@@ -166,7 +170,10 @@ export class TaskLoop {
   #hasEnded = false;
   /** The number of consecutive passes, before the current one, that called `retry`. */
   #conflicts = 0;
-  #hasConflict = false;
+  /** How often those passes have doubled the backoff. */
+  #steps = 0;
+  /** Set if the current pass has called `retry`. */
+  #backoff: BackoffPolicy | undefined;
   /** By the wall clock. */
   #wakeAt = Infinity;
   /** By the monotonic clock. */
@@ -226,10 +233,8 @@ export class TaskLoop {
   /** Requests a pass after a backoff, because a comparison failed or because of an error after `tookMs`. */
   retry(error?: unknown, tookMs = 0): void {
     const { runtime } = this.context.client;
-    this.#hasConflict = true;
-    this.wakeAt(
-      runtime.wallNow() + backoffMs(runtime, this.#conflicts, backoffAfter(this.context, error, tookMs)),
-    );
+    this.#backoff = backoffAfter(this.context, error, tookMs);
+    this.wakeAt(runtime.wallNow() + backoffMs(runtime, this.#steps, this.#backoff));
   }
 
   /**
@@ -311,8 +316,9 @@ export class TaskLoop {
         this.#wakeAt = Infinity;
         await pass(isResync);
         this.firstPassEndedAt ??= client.runtime.now();
-        this.#conflicts = this.#hasConflict ? this.#conflicts + 1 : 0;
-        this.#hasConflict = false;
+        this.#conflicts = this.#backoff ? this.#conflicts + 1 : 0;
+        this.#steps = this.#backoff ? stepsAfter(this.#steps, this.#backoff) : 0;
+        this.#backoff = undefined;
         if (this.#mirror && this.#conflicts === conflictsUntilResync) this.resyncWithin(0);
         for (const resume of this.#afterPass.splice(0)) resume();
         await this.#sleep(startedAt);

@@ -128,22 +128,16 @@ export class Permits {
 
   /** Releases a permit in the background. */
   release(permit: Hold): void {
-    this.#track(permit[Symbol.asyncDispose]());
-  }
-
-  /** Releases the permit of a call that got no job, once no job is claimed with it. */
-  releaseUnused(permit: Hold): void {
-    const release = async (): Promise<void> => {
-      await this.#uses.get(permit);
-      if (!this.#keptByJobs.has(permit)) await permit[Symbol.asyncDispose]();
-    };
-    this.#track(release());
-  }
-
-  #track(releasing: Promise<void>): void {
     const releases = releasesOf(this.#context.client);
+    const releasing = permit[Symbol.asyncDispose]();
     releases.set(releasing, this.#context.layout.prefix);
     void releasing.then(() => releases.delete(releasing));
+  }
+
+  /** Releases the permit of a call that got no job, once no job is claimed with it. Never rejects. */
+  async releaseUnused(permit: Hold): Promise<void> {
+    await this.#uses.get(permit);
+    if (!this.#keptByJobs.has(permit)) this.release(permit);
   }
 
   #resumeWaiting(): void {

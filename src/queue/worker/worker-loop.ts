@@ -342,7 +342,7 @@ export class Consumer {
         if (permit === 'limits changed') return permit;
         const waiting = this.#wait(call, permit);
         // If a claim is using the permit, this first waits for its `#deliver`. See `keepUntil` in `#sendAndDeliver`.
-        const release = (): void => this.#permits.releaseUnused(permit);
+        const release = (): void => void this.#permits.releaseUnused(permit);
         waiting.then((result) => {
           if (!(result instanceof Delivery)) release();
         }, release);

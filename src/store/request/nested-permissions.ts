@@ -28,18 +28,12 @@ export class NestedPermissions {
   }
 
   /**
-   * Has etcd check the permissions for a transaction that is about to be nested, without running it. The
-   * operations are sent in short, flat transactions, in a branch that never runs.
+   * Has etcd check the permissions for a transaction that is about to be nested, without running it.
    *
    * @throws TransportError with `neverSent`, because the transaction itself has not been sent
    */
   async authorize(endpoint: string, op: TxnOp, options: UnaryOptions): Promise<void> {
-    const probes = [
-      ...chunks(op.if, opsPerProbe).map((compares) => txn({ if: compares })),
-      ...[op.then, op.else].flatMap((branch) =>
-        chunks(branch.flatMap(toProbe), opsPerProbe).map((ops) => txn({ else: ops })),
-      ),
-    ];
+    const probes = permissionProbes(op);
     try {
       await Promise.all(probes.map((probe) => this.#transport.unary(endpoint, 'txn', probe, options)));
     } catch (error) {
@@ -80,6 +74,16 @@ export class NestedPermissions {
       return true;
     }
   }
+}
+
+/** Returns short, flat transactions that need the permissions of `op`, for a branch that never runs. */
+export function permissionProbes(op: TxnOp): readonly TxnOp[] {
+  return [
+    ...chunks(op.if, opsPerProbe).map((compares) => txn({ if: compares })),
+    ...[op.then, op.else].flatMap((branch) =>
+      chunks(branch.flatMap(toProbe), opsPerProbe).map((ops) => txn({ else: ops })),
+    ),
+  ];
 }
 
 /**

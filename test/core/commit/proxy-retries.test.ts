@@ -117,6 +117,21 @@ describe('behind a proxy that may resend writes', () => {
     expect(warnings).toEqual([]);
   });
 
+  it('a transaction is applied once if etcd denies only its duplicate', async () => {
+    await using world = await World.open();
+    const { client, warnings } = await proxied(world);
+    await atomically(client.store, addTen);
+    onNextWrite(world, async (send) => {
+      await send();
+      throw new TransportError('permission-denied', 'etcdserver: permission denied');
+    });
+
+    await atomically(client.store, addTen);
+
+    expect(await stored(world)).toEqual(['120']);
+    expect(warnings).toEqual([]);
+  });
+
   it('a commit that leaves no room for a receipt is applied', async () => {
     await using world = await World.open();
     const { client } = await proxied(world);

@@ -49,6 +49,30 @@ it.each([0, 1, 2, 3, 4, 5, 6, 8, 50])(
   },
 );
 
+it('a dependent that dies while the watch is behind remembers a completion that is not retained', async () => {
+  await using world = await openWorld();
+  await startMaintainer(world);
+  const client = await world.client();
+  const queue = client.queue('q', { keepDeadMs: 60_000 });
+  await queue.enqueueFlow([
+    { id: 'charge', value: '' },
+    { id: 'pack', value: '', dependentsIfFailed: 'fail' },
+    { id: 'ship', value: '', after: ['charge', 'pack'] },
+  ]);
+  const [charge, pack] = [await client.queue('q', { keepMs: 0 }).receive(), await queue.receive()];
+  await world.advance(20);
+  await charge.ack();
+  await pack.fail('no box');
+  await world.advance(200);
+  await world.store.compact(world.revision);
+
+  await queue.deadLetters.retryAll();
+  await (await world.run(queue.receive())).ack();
+
+  await using ship = await world.run(queue.receive({ timeoutMs: 1_000 }));
+  expect(ship.id).toBe('ship');
+});
+
 // guarantees.md: job-dependencies
 it('a completion does not overtake the cancellation of another dependency that is not retained', async () => {
   await using world = await openWorld();
