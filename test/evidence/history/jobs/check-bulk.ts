@@ -84,7 +84,12 @@ function checkCount(history: JobHistory, { change, call }: BulkCall): Violation[
       !change.appliesTo(after) &&
       !change.isResult(after),
   );
-  if (certain.length <= count && count <= possible.length + (isInDoubt ? departures.length : 0)) return [];
+  // Over quota it has no receipt, so it sees only the response to a proxy's duplicate (failures.md).
+  const period = { from: call.invokedAt, to: call.returnedAt };
+  const mayMiss =
+    change === clear && history.faults.mayBeOverQuota(period) && history.faults.mayHaveResent(period);
+  if ((mayMiss || certain.length <= count) && count <= possible.length + (isInDoubt ? departures.length : 0))
+    return [];
   const what = `${call.id} (${change.name}) returned ${count}, but changed ${certain.length} to ${possible.length} jobs`;
   return [{ rule: 'bulk', what }];
 }
