@@ -275,7 +275,10 @@ class Clearing {
   async #locateRemoval(id: string, isNextRun: boolean): Promise<Removal | undefined> {
     const also = get(this.#context.layout.job(id), { keysOnly: true });
     const { location, also: body } = await locate(this.#context, id, { also });
-    if (!isNextRun || !location.nextRun) return this.#jobRemoval(location, body);
+    if (!isNextRun) return this.#jobRemoval(location, body);
+    // The next run has either become the job, or is gone and has left an earlier run, which counts separately.
+    if (!location.nextRun)
+      return body && body.createRevision > this.#scan.start ? this.#jobRemoval(location, body) : undefined;
     return location.nextRun.modRevision > this.#scan.start ? undefined : this.#removal(location, true);
   }
 

@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { World } from '../../../src/testing/index.js';
 import { idsOf } from '../listed-ids.js';
+import { isRead } from '../requests.js';
 
 describe('queue.clear', () => {
   // guarantees.md: no-job-lost
@@ -43,4 +44,19 @@ describe('queue.clear', () => {
     expect(await queue.clear({ olderThanMs: 30_000 })).toBe(1);
     expect(await idsOf(queue, 'ready')).toEqual(['new']);
   });
+});
+
+it('counts both a job and its pending next run if the response to the first removal is lost', async () => {
+  await using world = await World.open();
+  const client = await world.client();
+  const queue = client.queue('q', { backoff: { minMs: 60_000, maxMs: 60_000 } });
+  await queue.enqueue('first', { id: 'j' });
+  const delivery = await queue.receive();
+  await queue.enqueue('next', { id: 'j', replace: true });
+  await delivery.retry();
+  await world.settle();
+  world.dropReply(client, { method: 'txn', where: (request) => !isRead(request) });
+
+  expect(await world.run(queue.clear())).toBe(2);
+  expect(await queue.get('j')).toBeUndefined();
 });
