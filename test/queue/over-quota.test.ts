@@ -79,3 +79,28 @@ it.each<[string, (queue: Queue) => Promise<unknown>]>([
 
   expect(startedAt - freedAt).toBeLessThanOrEqual(1_000);
 });
+
+// failures.md: queue-quota
+it('maintenance that could not start over quota starts within a second after there is space again', async () => {
+  await using world = await World.open();
+  await (await world.client()).queue('q').enqueue('x', { delayMs: 1_000 });
+  const client = await world.client();
+  // The first queue opens the leases, so that only the ticket of the second is rejected.
+  await client
+    .queue('first')
+    .receive({ timeoutMs: 0 })
+    .catch(() => {});
+  await world.advance(100);
+  world.engine.noSpace = true;
+  let startedAt = Infinity;
+  const receiving = client
+    .queue('q')
+    .receive()
+    .finally(() => (startedAt = world.now()));
+  await world.advance(130_000);
+  world.engine.noSpace = false;
+  const freedAt = world.now();
+  await (await world.run(receiving)).ack();
+
+  expect(startedAt - freedAt).toBeLessThanOrEqual(1_000);
+});

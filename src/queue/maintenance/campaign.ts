@@ -11,7 +11,8 @@ import type { Ticket, TicketSpec } from '../../core/wait-queue/ticket.js';
 import { WaitQueue } from '../../core/wait-queue/wait-queue.js';
 import { backgroundStore } from '../../store/traffic-classes.js';
 import { prefix as keysUnder } from '../../store/model/operations.js';
-import { restartBackoff, restartDelayMs } from '../../store/request/retry.js';
+import { restartBackoff } from '../../store/request/retry.js';
+import { MaintenanceBackoff } from './backoff.js';
 
 /** Work that one process does for all. It must be safe for two processes to do it concurrently. */
 export interface Role {
@@ -59,7 +60,8 @@ export class Campaign {
   async run(): Promise<void> {
     const { closing, runtime, isForOneSession } = this.#client;
     const monitor = this.#client.failures.monitor(this.#role.title);
-    for (let failures = 0; !closing.aborted && !this.#stop.aborted; failures++) {
+    const backoff = new MaintenanceBackoff(this.#client, restartBackoff.minMs);
+    while (!closing.aborted && !this.#stop.aborted) {
       const startedAt = runtime.now();
       const error = await this.#useOneTicket();
       if (isConclaveError(error, 'SESSION_LOST') && isForOneSession) break;
@@ -68,10 +70,10 @@ export class Campaign {
       if (isWorking || isConclaveError(error, 'CONFLICT')) await this.#workIfVacant().catch(() => {});
       // With a partial permission, a process gets a ticket each time, and is rejected afterward.
       const isRejected = isConclaveError(error, 'AUTH');
-      if (isRejected ? runtime.now() - startedAt > restartBackoff.maxMs : this.#hadTicket) failures = 0;
+      if (isRejected ? runtime.now() - startedAt > restartBackoff.maxMs : this.#hadTicket) backoff.reset();
       const signal = AbortSignal.any([closing, this.#stop]);
       if (signal.aborted) break;
-      const delayMs = restartDelayMs(runtime, failures, error);
+      const delayMs = backoff.nextMs(error);
       if (isRejected && this.#term) monitor.retrying(error, delayMs);
       await sleep(runtime, delayMs, { signal, background: true }).catch(() => {});
     }

@@ -3,18 +3,12 @@ import { whenAborted } from '../../base/cancellation.js';
 import { weakMemo } from '../../base/collections.js';
 import { mapInTurns } from '../../base/in-turns.js';
 import { sleep, type Timer } from '../../base/runtime.js';
-import { isTransient } from '../../core/context/is-transient.js';
 import { prefix } from '../../store/model/operations.js';
 import type { KeyValue, StoreEvent } from '../../store/model/results.js';
 import { scan } from '../../store/read/scan.js';
-import {
-  backoffMs,
-  type BackoffPolicy,
-  defaultBackoff,
-  restartBackoff,
-  restartDelayMs,
-} from '../../store/request/retry.js';
+import { restartBackoff } from '../../store/request/retry.js';
 import type { QueueContext } from '../model/context.js';
+import { MaintenanceBackoff } from './backoff.js';
 import type { GroupPromotion } from './promote-grouped.js';
 
 /** What all tasks of one queue share. */
@@ -74,7 +68,6 @@ interface Mirror extends ResyncIntervals {
   mayBeRolledBack?: boolean;
 }
 
-const retryBackoff: BackoffPolicy = { ...restartBackoff, minMs: 50 };
 /** The longest sleep, after which the wall clock is checked for a jump. */
 const maxSleepMs = 10_000;
 /** How soon a resync follows a reconnect. It is the interval of a queue in use, which then sends no further request. */
@@ -100,46 +93,24 @@ export async function reconcile(
 ): Promise<void> {
   const { signal } = context;
   const { runtime } = context.client;
-  let failures = 0;
-  let steps = 0;
+  const backoff = new MaintenanceBackoff(context.client);
   while (!signal.aborted) {
     const startedAt = runtime.now();
     const loop = new TaskLoop(context);
     loops.set(task, loop);
     const failure = await loop.run(task).catch((error: unknown) => {
       if (signal.aborted) return undefined;
-      reportRetry(context, 'the queue', error, failures + 1);
+      reportRetry(context, 'the queue', error, backoff.failures + 1);
       context.onError(error);
       return error;
     });
-    if (runtime.now() - startedAt > retryBackoff.maxMs) {
-      failures = 0;
-      steps = 0;
-    }
-    const tookMs = (loop.firstPassEndedAt ?? runtime.now()) - startedAt;
-    const backoff = backoffAfter(context, failure, tookMs);
-    const delayMs = restartDelayMs(runtime, steps, failure, backoff);
-    failures++;
-    steps = stepsAfter(steps, backoff);
+    if (runtime.now() - startedAt > restartBackoff.maxMs) backoff.reset();
+    const delayMs = backoff.nextMs(failure, (loop.firstPassEndedAt ?? runtime.now()) - startedAt);
     if (failure !== undefined) monitorOf(context).retrying(failure, delayMs);
     await sleep(runtime, delayMs, { signal, background: true }).catch(() => {});
   }
   monitorOf(context).recovered();
   loops.delete(task);
-}
-
-/**
- * etcd can recover or get space at any moment, so maintenance then retries as often as the workers do. An attempt can
- * read a large queue, so the backoff may still grow to ten times its duration.
- */
-function backoffAfter({ client }: MaintenanceContext, error: unknown, tookMs: number): BackoffPolicy {
-  const maxMs = isTransient(client, error) ? Math.max(defaultBackoff.maxMs, 10 * tookMs) : Infinity;
-  return { ...retryBackoff, maxMs: Math.min(maxMs, retryBackoff.maxMs) };
-}
-
-/** Counts the failures that double a backoff. Those at a low maximum must not lengthen a later backoff. */
-function stepsAfter(steps: number, { minMs, maxMs }: BackoffPolicy): number {
-  return minMs * 2 ** steps < maxMs ? steps + 1 : steps;
 }
 
 /** Publishes an error after which maintenance continues. @throws the signal's reason if it has aborted */
@@ -168,12 +139,10 @@ export class TaskLoop {
   /** Resolves when the watches have reported the events that they have received so far. */
   #reported = Promise.resolve();
   #hasEnded = false;
-  /** The number of consecutive passes, before the current one, that called `retry`. */
-  #conflicts = 0;
-  /** How often those passes have doubled the backoff. */
-  #steps = 0;
-  /** Set if the current pass has called `retry`. */
-  #backoff: BackoffPolicy | undefined;
+  /** Counts the consecutive passes that called `retry`. */
+  readonly #backoff: MaintenanceBackoff;
+  /** Whether the current pass has called `retry`. */
+  #isRetrying = false;
   /** By the wall clock. */
   #wakeAt = Infinity;
   /** By the monotonic clock. */
@@ -185,6 +154,7 @@ export class TaskLoop {
 
   constructor(context: MaintenanceContext) {
     this.context = context;
+    this.#backoff = new MaintenanceBackoff(context.client);
   }
 
   /** Runs the first pass of a task, without its watches. */
@@ -202,7 +172,7 @@ export class TaskLoop {
 
   /** False if the latest pass failed or left work to retry. */
   get isHealthy(): boolean {
-    return !this.#hasEnded && this.#conflicts === 0;
+    return !this.#hasEnded && this.#backoff.failures === 0;
   }
 
   /** A revision up to which the mirror has reported every key. */
@@ -232,9 +202,9 @@ export class TaskLoop {
 
   /** Requests a pass after a backoff, because a comparison failed or because of an error after `tookMs`. */
   retry(error?: unknown, tookMs = 0): void {
-    const { runtime } = this.context.client;
-    this.#backoff = backoffAfter(this.context, error, tookMs);
-    this.wakeAt(runtime.wallNow() + backoffMs(runtime, this.#steps, this.#backoff));
+    if (this.#isRetrying) return;
+    this.#isRetrying = true;
+    this.wakeAt(this.context.client.runtime.wallNow() + this.#backoff.nextMs(error, tookMs));
   }
 
   /**
@@ -316,10 +286,9 @@ export class TaskLoop {
         this.#wakeAt = Infinity;
         await pass(isResync);
         this.firstPassEndedAt ??= client.runtime.now();
-        this.#conflicts = this.#backoff ? this.#conflicts + 1 : 0;
-        this.#steps = this.#backoff ? stepsAfter(this.#steps, this.#backoff) : 0;
-        this.#backoff = undefined;
-        if (this.#mirror && this.#conflicts === conflictsUntilResync) this.resyncWithin(0);
+        if (!this.#isRetrying) this.#backoff.reset();
+        this.#isRetrying = false;
+        if (this.#mirror && this.#backoff.failures === conflictsUntilResync) this.resyncWithin(0);
         for (const resume of this.#afterPass.splice(0)) resume();
         await this.#sleep(startedAt);
       }
