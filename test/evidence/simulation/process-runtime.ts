@@ -82,10 +82,11 @@ export class ProcessRuntime implements Runtime {
 
 /**
  * Switches off the periodic resyncs, which all sleep in the background for about 10 s or more. The delays of
- * the workload and the interval of its lease renewals must be below 5 s, and a run must end within a minute.
+ * the workload and the interval of its lease renewals must be below 6 s, and a run must end within a minute.
+ * A shorter timer has to fire, because a loop whose wake-up is overdue sets no timer for a later one.
  */
 export class RuntimeWithoutResyncs extends ProcessRuntime {
   override setTimer(delayMs: number, callback: () => void, options?: TimerOptions): Timer {
-    return options?.background && delayMs >= 5_000 ? { cancel: () => {} } : super.setTimer(delayMs, callback);
+    return options?.background && delayMs >= 6_000 ? { cancel: () => {} } : super.setTimer(delayMs, callback);
   }
 }
