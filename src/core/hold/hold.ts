@@ -117,6 +117,7 @@ export class Hold implements AsyncDisposable {
   /** The callbacks that run under this hold or acquired it. `close` does not release it while they run. */
   #owners: readonly Task[];
   #defersRelease = false;
+  #isReleasedByClose = true;
   #stopSignals: StopSignals | undefined;
   #stopping: Cancellation | undefined;
   #ended: Cancellation | undefined;
@@ -324,6 +325,11 @@ export class Hold implements AsyncDisposable {
   /** Keeps `close` from releasing the hold while the calling callback runs. @internal */
   assignToCallback(): void {
     this.#owners = enclosingCallbacks();
+  }
+
+  /** Makes `close` leave the release to the owner, or else to the end of the session. @internal */
+  keepOnClose(): void {
+    this.#isReleasedByClose = false;
   }
 
   /** Sets the activity in which the callback runs. The activity ends with the hold. @internal */
@@ -563,7 +569,7 @@ export class Hold implements AsyncDisposable {
     if (!this.#stopSignals?.outlastsClose) this.requestStop(reason);
     if (this.#body) await this.#body.catch(() => {});
     else await Promise.race([this.session.options.tasks?.untilUnused(this.#owners), this.#untilReleased()]);
-    await this.#latest()[Symbol.asyncDispose]();
+    if (this.#isReleasedByClose) await this.#latest()[Symbol.asyncDispose]();
   }
 
   /** Stays pending if the hold is lost, because the code under it may still be running. */

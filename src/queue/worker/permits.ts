@@ -118,6 +118,7 @@ export class Permits {
 
   /** Records that a claim uses the permit, up to the delivery or return of its job. */
   keepUntil(permit: Hold, delivered: Promise<void>): void {
+    permit.keepOnClose(); // `close` would release it while the claim or the settlement is still in flight
     this.#uses.set(permit, delivered);
   }
 
@@ -130,6 +131,7 @@ export class Permits {
   release(permit: Hold): void {
     const releases = releasesOf(this.#context.client);
     const releasing = permit[Symbol.asyncDispose]();
+    permit.session.runInBackground(releasing);
     releases.set(releasing, this.#context.layout.prefix);
     void releasing.then(() => releases.delete(releasing));
   }

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { WaitTimeoutError } from '../../../src/base/errors.js';
 import { World } from '../../../src/testing/index.js';
 import { errorMatching } from '../../support/error-matching.js';
-import { isClaim } from '../requests.js';
+import { isClaim, isSettlement } from '../requests.js';
 
 const atMaxRunning = errorMatching(WaitTimeoutError, /\b1 (running )?jobs?\b/);
 
@@ -42,6 +42,46 @@ describe('with maxRunning', () => {
     expect(await other.queue('q').inspect()).toMatchObject({ running: [{ id: next.id }] });
     await next.ack();
     await (await world.run(other.queue('q').receive())).ack();
+  });
+
+  // guarantees.md: limits-at-claim
+  describe.each(['claim', 'return', 'ack'])('a job whose %s is in flight at close', (step) => {
+    async function startClosing(world: World, options = {}) {
+      const [closing, other] = [await world.client(), await world.client()];
+      const queue = other.queue('q', { maxRunning: 1 });
+      await queue.enqueueAll([{ value: 1 }, { value: 2 }]);
+      if (step === 'claim') world.dropReply(closing, { method: 'txn', where: isClaim, isSilent: true });
+      else world.dropRequest(closing, { method: 'txn', where: isSettlement, isSilent: true });
+      closing
+        .queue('q', { maxRunning: 1 })
+        .receive()
+        .then(async (delivery) => (step === 'ack' ? delivery.ack() : undefined))
+        .catch(() => {});
+      await world.advance(100);
+      return { queue, closed: closing.close(options) };
+    }
+
+    it('keeps its permit', async () => {
+      await using world = await World.open();
+      const { queue, closed } = await startClosing(world);
+
+      await using next = await world.run(queue.receive());
+
+      expect(await queue.inspect()).toMatchObject({ running: [{ id: next.id }] });
+      expect(next.value).toBe(step === 'ack' ? 2 : 1);
+      await world.run(closed);
+    });
+
+    it('loses its permit with its claim if close times out', async () => {
+      await using world = await World.open();
+      const { queue, closed } = await startClosing(world, { drainTimeoutMs: 200 });
+      await world.run(closed);
+
+      // A pending settlement makes `close` leave the session to expire.
+      await using next = await world.run(queue.receive({ timeoutMs: step === 'claim' ? 100 : 15_000 }));
+
+      expect(await queue.inspect()).toMatchObject({ running: [{ id: next.id }] });
+    });
   });
 
   it('a receive keeps waiting while etcd is unavailable', async () => {
