@@ -36,6 +36,8 @@ export interface BarrierChange {
    * because withdrawals are not counted then.
    */
   readonly withdrawals: number;
+  /** The deleted tickets that were withdrawn. A snapshot shows that only for the latest withdrawal. */
+  readonly withdrawn: ReadonlySet<StoredKey>;
 }
 
 /**
@@ -101,16 +103,21 @@ export class BarrierState {
   apply(revision: bigint, events: readonly StoreEvent[]): BarrierChange {
     const { decidedUpTo: decidedBefore, withdrawal } = this;
     const deleted: StoredKey[] = [];
+    const withdrawn = new Set<StoredKey>();
     for (const { type, kv } of events) {
       const key = toText(kv.key);
       const old = this.#stored.get(key);
       if (old) this.#delete(old);
       if (type === 'put') this.#add({ key, createRevision: kv.createRevision, kv });
       if (old && (type === 'delete' || old.createRevision !== kv.createRevision)) deleted.push(old);
+      if (type !== 'put' || key !== this.#keys.withdrawal) continue;
+      const ticketKey = this.#keys.arrivals + toText(kv.value);
+      const ticket = deleted.findLast((each) => each.key === ticketKey); // names are reused
+      if (ticket) withdrawn.add(ticket);
     }
     for (const inside of this.#inside.values()) for (const { key } of deleted) inside.delete(key);
     this.#revision = revision;
-    return { deleted, decidedBefore, withdrawals: writesBetween(withdrawal, this.withdrawal) };
+    return { deleted, decidedBefore, withdrawn, withdrawals: writesBetween(withdrawal, this.withdrawal) };
   }
 
   hasTicket(ticket: TicketId): boolean {

@@ -330,7 +330,8 @@ class ArrivalDecision implements Decision<ArrivalResult> {
     return `${Math.min(parties, state.waitingFor(parties).count)} of ${parties} have arrived`;
   }
 
-  #deathsIn({ deleted, decidedBefore, withdrawals }: BarrierChange, now: BarrierState): readonly StoredKey[] {
+  #deathsIn(change: BarrierChange, now: BarrierState): readonly StoredKey[] {
+    const { deleted, decidedBefore, withdrawals, withdrawn } = change;
     const { keys, parties } = this.#barrier;
     const vanished = deleted.filter(
       ({ key, createRevision, kv }) =>
@@ -341,9 +342,7 @@ class ArrivalDecision implements Decision<ArrivalResult> {
     );
     // A change may span several revisions. If more tickets vanished than were withdrawn, a party died.
     if (vanished.length <= withdrawals) return [];
-    const withdrawn = now.withdrawal && toText(now.withdrawal.value); // names only the latest ticket
-    const died = vanished.filter(({ key }) => ticketNameIn(key) !== withdrawn);
-    return died.length > 0 ? died : vanished;
+    return vanished.filter((ticket) => !withdrawn.has(ticket));
   }
 
   #propose(state: BarrierState, proposer: TicketId, outcome: () => PutOp): OutcomeProposal {

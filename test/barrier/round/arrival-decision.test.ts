@@ -168,6 +168,26 @@ describe('a round', () => {
     await expectClean(world, [a, c, d, e]);
   });
 
+  // guarantees.md: member-crash
+  it('names the crashed party if it observes the crash together with several withdrawals', async () => {
+    await using world = await World.open();
+    const [a, b, c, d] = await meeting(world, 5, 4);
+    const waiting = a.wait();
+    await world.settle();
+    // Like a real process, it handles all messages that have arrived at once.
+    const { runtime } = world.peerOf(a.client);
+    Object.assign(runtime, { afterArrivals: (callback: () => void) => runtime.setTimer(0, callback) });
+    world.pause(a.client);
+    for (const each of [b, c]) await world.run(each.wait({ timeoutMs: 10 }));
+    void d.wait();
+    await world.settle();
+    await world.expireSession(d.client);
+
+    world.resume(a.client);
+
+    expect(await world.run(waiting)).toMatchObject({ code: 'BROKEN_BARRIER', party: 'client-4' });
+  });
+
   // guarantees.md: barrier-agreement
   it('trips even if the last party crashes before it proposes the outcome', async () => {
     await using world = await World.open();
