@@ -84,6 +84,24 @@ describe('with maxRunning', () => {
     });
   });
 
+  it('close releases the permit of a returned job, even if it leaves the session to expire', async () => {
+    await using world = await World.open();
+    const [closing, other] = [await world.client(), await world.client()];
+    await other.queue('q').enqueue(1);
+    await closing.queue('q', { maxRunning: 1 }).receive();
+    let finish = () => {};
+    const running = closing.mutex('m').run(() => new Promise<void>((resolve) => (finish = resolve)));
+    await world.settle();
+    world.latency(closing, { requestMs: 5, replyMs: 5 });
+
+    await world.run(closing.close({ drainTimeoutMs: 200 }));
+
+    await (await world.run(other.queue('q', { maxRunning: 1 }).receive({ timeoutMs: 0 }))).ack();
+    finish();
+    await world.run(running.catch(() => {}));
+    await world.advance(15_000);
+  });
+
   it('a receive keeps waiting while etcd is unavailable', async () => {
     await using world = await World.open();
     const [producer, worker] = [await world.client(), await world.client()];
