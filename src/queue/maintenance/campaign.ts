@@ -73,7 +73,7 @@ export class Campaign {
       if (isRejected ? runtime.now() - startedAt > restartBackoff.maxMs : this.#hadTicket) backoff.reset();
       const signal = AbortSignal.any([closing, this.#stop]);
       if (signal.aborted) break;
-      const delayMs = backoff.nextMs(error);
+      const delayMs = backoff.nextMs(error, runtime.now() - startedAt);
       if (isRejected && this.#term) monitor.retrying(error, delayMs);
       await sleep(runtime, delayMs, { signal, background: true }).catch(() => {});
     }
