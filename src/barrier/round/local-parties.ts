@@ -189,8 +189,11 @@ export class LocalParties {
     if (seen.revision <= before) return;
     const { revision, changes } = seen;
     const change =
-      changes?.since === before
-        ? state.apply(revision, changes.events)
+      changes && changes.since <= before
+        ? state.apply(
+            revision,
+            changes.events.filter(({ kv }) => kv.modRevision > before),
+          )
         : state.replace(revision, [...seen.tickets, ...seen.settings]);
     this.#settle(before, change);
     const isWitnessed = this.#parties.countUpTo(before) > 0;

@@ -340,9 +340,9 @@ class ArrivalDecision implements Decision<ArrivalResult> {
         key.startsWith(keys.arrivals) &&
         contentOf(kv)?.parties === parties,
     );
-    // A change may span several revisions. If more tickets vanished than were withdrawn, a party died.
-    if (vanished.length <= withdrawals) return [];
-    return vanished.filter((ticket) => !withdrawn.has(ticket));
+    // A snapshot does not name every withdrawn ticket. If more vanished than the others explain, a party died.
+    const unexplained = vanished.filter((ticket) => !withdrawn.has(ticket));
+    return unexplained.length <= withdrawals - withdrawn.size ? [] : unexplained;
   }
 
   #propose(state: BarrierState, proposer: TicketId, outcome: () => PutOp): OutcomeProposal {

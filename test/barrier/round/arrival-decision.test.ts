@@ -169,9 +169,13 @@ describe('a round', () => {
   });
 
   // guarantees.md: member-crash
-  it('names the crashed party if it observes the crash together with several withdrawals', async () => {
+  it.each([
+    ['parties that give up', 5],
+    ['parties of another round size', 6],
+  ])('names a party whose crash it observes together with the withdrawals of %s', async (_, parties) => {
     await using world = await World.open();
-    const [a, b, c, d] = await meeting(world, 5, 4);
+    const [a, d] = await two(world, 5);
+    const [b, c] = await two(world, parties);
     const waiting = a.wait();
     await world.settle();
     // Like a real process, it handles all messages that have arrived at once.
@@ -185,7 +189,7 @@ describe('a round', () => {
 
     world.resume(a.client);
 
-    expect(await world.run(waiting)).toMatchObject({ code: 'BROKEN_BARRIER', party: 'client-4' });
+    expect(await world.run(waiting)).toMatchObject({ code: 'BROKEN_BARRIER', party: 'client-2' });
   });
 
   // guarantees.md: barrier-agreement

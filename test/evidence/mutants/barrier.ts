@@ -30,8 +30,8 @@ export const barrierMutants: readonly Mutant[] = [
   {
     name: 'barrier: a party that withdrew is treated as crashed',
     file: 'src/barrier/round/round.ts',
-    find: 'vanished.length <= withdrawals',
-    replace: 'vanished.length === 0',
+    find: 'unexplained.length <= withdrawals - withdrawn.size ? [] : unexplained',
+    replace: 'vanished',
     test: 'barrier-8',
     simulation: { workload: 'barrier', size: 'micro', rule: 'I6' },
   },
