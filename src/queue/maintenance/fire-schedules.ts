@@ -20,7 +20,13 @@ import {
 } from '../schedule/schedule.js';
 import { DueTimes } from './due-times.js';
 import { skipBadJob } from './move-jobs.js';
-import { type TaskLoop, type MaintenanceContext, type TaskPass, reportRetry } from './reconcile.js';
+import {
+  fillIfUnknown,
+  type TaskLoop,
+  type MaintenanceContext,
+  type TaskPass,
+  reportRetry,
+} from './reconcile.js';
 
 /** The limits on the occurrences that one transaction enqueues. */
 const jobsPerTransaction = 25;
@@ -90,6 +96,7 @@ export async function fireSchedules(loop: TaskLoop): Promise<TaskPass> {
       const fired = await fireOrSplit(context, batch).catch((error: unknown) => {
         reportRetry(context, 'schedules', error);
         context.onError(error);
+        loop.fillAfterRecovery(error);
         failure = error;
       });
       for (const kv of fired ?? []) await update(toText(kv.key), kv);
@@ -239,6 +246,11 @@ async function fire(
       { signal },
     )
     .catch((error: unknown) => {
+      fillIfUnknown(
+        context,
+        error,
+        jobs.map(({ body }) => body.group),
+      );
       if (isConclaveError(error, 'OUTCOME_UNKNOWN')) onMaybeApplied();
       throw error;
     });

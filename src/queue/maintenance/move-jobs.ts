@@ -16,7 +16,7 @@ import { type RunningLocation, type WaitingLocation, withBody } from '../model/l
 import type { Routing } from '../model/records.js';
 import type { DeadExpiry } from '../model/target.js';
 import { transition } from '../model/transition.js';
-import { type MaintenanceContext, reportRetry } from './reconcile.js';
+import { fillIfUnknown, type MaintenanceContext, reportRetry } from './reconcile.js';
 
 /** A move that is built once its batch is known. */
 export interface PlannedMove extends Sized {
@@ -110,9 +110,8 @@ async function commit(
     .commitAlone({ if: floors.if, then: [...floors.then, ...ops] }, { signal })
     .catch((error: unknown) => {
       if (isConclaveError(error, 'NOT_FOUND')) for (const retention of retentions) retention?.forget();
-      // If the moves were applied, the restarted task will not find these jobs.
-      if (isConclaveError(error, 'OUTCOME_UNKNOWN'))
-        for (const { routing } of batch) context.groups.promote(routing?.group);
+      const groups = batch.map(({ routing }) => routing?.group);
+      fillIfUnknown(context, error, groups);
       throw error;
     });
   if (!succeeded) pinFloors(client, floors.if);

@@ -1,6 +1,7 @@
 import { toText } from '../../base/bytes.js';
 import { whenAborted } from '../../base/cancellation.js';
 import { weakMemo } from '../../base/collections.js';
+import { isConclaveError } from '../../base/errors.js';
 import { mapInTurns } from '../../base/in-turns.js';
 import { sleep, type Timer } from '../../base/runtime.js';
 import { prefix } from '../../store/model/operations.js';
@@ -80,6 +81,9 @@ const monitorOf = weakMemo(({ client, layout }: MaintenanceContext) =>
   client.failures.monitor(`${layout.title}: maintenance`),
 );
 
+/** The groups to which a failed write may still add jobs, by its error. */
+const uncertainGroups = new WeakMap<object, readonly string[]>();
+
 /**
  * Runs a task until the signal aborts. If a pass fails, or a watch ends or loses an event, the task restarts
  * without its state. Never rejects.
@@ -94,14 +98,16 @@ export async function reconcile(
   const { signal } = context;
   const { runtime } = context.client;
   const backoff = new MaintenanceBackoff(context.client);
+  const groupsToFill = new Set<string>();
   while (!signal.aborted) {
     const startedAt = runtime.now();
-    const loop = new TaskLoop(context);
+    const loop = new TaskLoop(context, groupsToFill);
     loops.set(task, loop);
     const failure = await loop.run(task).catch((error: unknown) => {
       if (signal.aborted) return undefined;
       reportRetry(context, 'the queue', error, backoff.failures + 1);
       context.onError(error);
+      loop.fillAfterRecovery(error);
       return error;
     });
     if (runtime.now() - startedAt > restartBackoff.maxMs) backoff.reset();
@@ -111,6 +117,18 @@ export async function reconcile(
   }
   monitorOf(context).recovered();
   loops.delete(task);
+}
+
+/** Fills the groups of a write that may have been applied, because its task would then not find the jobs again. */
+export function fillIfUnknown(
+  context: MaintenanceContext,
+  error: unknown,
+  groups: readonly (string | undefined)[],
+): void {
+  if (!isConclaveError(error, 'OUTCOME_UNKNOWN')) return;
+  const named = groups.filter((group) => group !== undefined);
+  uncertainGroups.set(error, named);
+  for (const group of named) context.groups.promote(group);
 }
 
 /** Publishes an error after which maintenance continues. @throws the signal's reason if it has aborted */
@@ -143,6 +161,8 @@ export class TaskLoop {
   readonly #backoff: MaintenanceBackoff;
   /** Whether the current pass has called `retry`. */
   #isRetrying = false;
+  /** Outlasts a restart of the task. See `fillAfterRecovery`. */
+  readonly #groupsToFill: Set<string>;
   /** By the wall clock. */
   #wakeAt = Infinity;
   /** By the monotonic clock. */
@@ -152,8 +172,9 @@ export class TaskLoop {
   /** Called when the current or next pass has finished or failed. */
   readonly #afterPass: (() => void)[] = [];
 
-  constructor(context: MaintenanceContext) {
+  constructor(context: MaintenanceContext, groupsToFill: Set<string> = new Set()) {
     this.context = context;
+    this.#groupsToFill = groupsToFill;
     this.#backoff = new MaintenanceBackoff(context.client);
   }
 
@@ -205,6 +226,15 @@ export class TaskLoop {
     if (this.#isRetrying) return;
     this.#isRetrying = true;
     this.wakeAt(this.context.client.runtime.wallNow() + this.#backoff.nextMs(error, tookMs));
+  }
+
+  /**
+   * Repeats the `fillIfUnknown` of this error after the next pass that leaves nothing to retry. Until that pass has
+   * moved the jobs or found them gone, etcd can still apply the failed write.
+   */
+  fillAfterRecovery(error: unknown): void {
+    if (!isConclaveError(error)) return;
+    for (const group of uncertainGroups.get(error) ?? []) this.#groupsToFill.add(group);
   }
 
   /**
@@ -286,7 +316,7 @@ export class TaskLoop {
         this.#wakeAt = Infinity;
         await pass(isResync);
         this.firstPassEndedAt ??= client.runtime.now();
-        if (!this.#isRetrying) this.#backoff.reset();
+        if (!this.#isRetrying) this.#recovered();
         this.#isRetrying = false;
         if (this.#mirror && this.#backoff.failures === conflictsUntilResync) this.resyncWithin(0);
         for (const resume of this.#afterPass.splice(0)) resume();
@@ -298,6 +328,12 @@ export class TaskLoop {
       stopListening();
       for (const cancel of this.#watches) cancel();
     }
+  }
+
+  #recovered(): void {
+    this.#backoff.reset();
+    for (const group of this.#groupsToFill) this.context.groups.promote(group);
+    this.#groupsToFill.clear();
   }
 
   /**

@@ -87,12 +87,15 @@ it('close does not wait for a fill while etcd is over quota', async () => {
   expect(world.now() - startedAt).toBeLessThan(2_000);
 });
 
-describe('maintenance fills a slot immediately if it loses the response', () => {
+describe.each([
+  ['it loses the response', 0],
+  ['etcd applies its request after the error', 20],
+])('maintenance fills a slot immediately if %s', (_fault, ms) => {
   const group = 'g';
 
   it.each<[string, typeof isFill, (queue: Queue) => Promise<unknown>]>([
     ['promoting a delayed job', isPromotion, (queue) => queue.enqueue(0, { group, delayMs: 1_000 })],
-    ['firing a schedule', isEnqueue, (queue) => queue.schedule('t', { everyMs: 5_000 }, 0, { group })],
+    ['firing a schedule', isEnqueue, (queue) => queue.schedule('t', { everyMs: 20_000 }, 0, { group })],
     [
       'releasing a held job',
       isRelease,
@@ -109,12 +112,14 @@ describe('maintenance fills a slot immediately if it loses the response', () => 
     await using world = await World.open({ trace: false });
     const [maintainer, other] = [await startMaintainer(world), await world.client()];
     world.latency(maintainer, { requestMs: 5 });
-    const lost = world.dropReply(maintainer, { method: 'txn', where });
+    const filter = { method: 'txn', where } as const;
+    const lost =
+      ms > 0 ? world.delayRequest(maintainer, { ...filter, ms }) : world.dropReply(maintainer, filter);
     await world.run(prepare(other.queue('q', { maxCrashes: 1 })));
     world.crash(other);
 
     while (!lost.hasFired) await world.advance(50);
-    await world.advance(200);
+    await world.advance(ms + 200);
 
     expect(await world.run(maintainer.queue('q').inspect())).toMatchObject({ ready: 1, grouped: 0 });
   });
