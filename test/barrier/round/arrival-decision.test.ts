@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import type { Conclave, WaitOptions } from '../../../src/index.js';
+import { Conclave, type WaitOptions } from '../../../src/index.js';
 import { World } from '../../../src/testing/index.js';
 import { networkFaults, opened, watched } from '../../lock/wait-queues.js';
 import { outcome } from '../../lock/observe.js';
@@ -179,7 +179,7 @@ describe('a round', () => {
     const waiting = a.wait();
     await world.settle();
     // Like a real process, it handles all messages that have arrived at once.
-    const { runtime } = world.peerOf(a.client);
+    const { runtime } = Conclave.contextOf(a.client);
     Object.assign(runtime, { afterArrivals: (callback: () => void) => runtime.setTimer(0, callback) });
     world.pause(a.client);
     for (const each of [b, c]) await world.run(each.wait({ timeoutMs: 10 }));
