@@ -27,3 +27,23 @@ it.each([
     expect({ attempts, errors }).toEqual({ attempts: [2], errors: [] });
   },
 );
+
+it('an idle worker keeps waiting if its claim was force-released before it learned of that claim', async () => {
+  await using world = await World.open();
+  const [worker, other] = [await world.client(), await world.client()];
+  const queue = other.queue('q');
+  const receiving = worker.queue('q').receive();
+  receiving.catch(() => {});
+  await world.advance(100);
+  world.dropReply(worker, { method: 'txn', where: isClaim, isSilent: true });
+  await queue.enqueue(1, { id: 'first' });
+  await world.advance(100);
+  await queue.forceRelease('first');
+  await (await world.run(queue.receive())).ack();
+  await world.advance(10_000);
+
+  await queue.enqueue(2);
+
+  await using delivery = await world.run(receiving);
+  expect(delivery.value).toBe(2);
+});
