@@ -571,7 +571,7 @@ export class Consumer {
     const { claimed, readAhead } = result;
     const delayMs = this.#claimer.record(plan, result);
     if (claimed.length === 0) {
-      if (!result.hasResponse) this.#idleWorker.leave(); // the claim may have removed the ticket
+      if (result.mayBeApplied) this.#idleWorker.markMayHaveLeft();
       if (delayMs > 0) return { name: 'backing off', ms: delayMs };
       // Under congestion, retries would slow down etcd, which would make even more claims fail.
       return found.position || this.#claimer.isCongested ? idle : { name: 'searching', readAhead };

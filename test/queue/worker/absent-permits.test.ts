@@ -1,6 +1,7 @@
 import { expect, it } from 'vitest';
 import { Conclave, prefix } from '../../../src/index.js';
 import { World } from '../../../src/testing/index.js';
+import { isClaim } from '../requests.js';
 
 const sessionTtlMs = 3_000;
 const takeoverMs = sessionTtlMs + 500;
@@ -80,6 +81,29 @@ it.each(['arrives', 'is lost'])(
     world.mend();
   },
 );
+
+it('a stalled worker gives up the permit of a claim that was force-released before its response was lost', async () => {
+  await using world = await World.open({ trace: false });
+  const { busy, free, queueOf, permits } = await setUp(world, 2);
+  const queue = queueOf(free);
+  queueOf(busy)
+    .receive()
+    .catch(() => {});
+  await world.advance(100);
+  world.dropReply(busy, { method: 'txn', where: isClaim, isSilent: true });
+  await queue.enqueue(1, { id: 'first' });
+  await world.advance(100);
+  await queue.forceRelease('first');
+  await (await world.run(queue.receive())).ack();
+  await world.advance(10_000);
+  expect(await permits()).toHaveLength(1);
+
+  world.stall(busy);
+  await world.advance(takeoverMs);
+
+  expect(await permits()).toEqual([]);
+  world.mend();
+});
 
 it('the job of an aborted call takes its permit along to the next call #permit-inherited', async () => {
   await using world = await World.open({ trace: false });

@@ -1,5 +1,6 @@
 import { expect, it } from 'vitest';
 import { World } from '../../../src/testing/index.js';
+import { resendWrites } from '../../support/resending-proxy.js';
 import { isClaim } from '../requests.js';
 
 it.each([
@@ -41,6 +42,27 @@ it('an idle worker keeps waiting if its claim was force-released before it learn
   await queue.forceRelease('first');
   await (await world.run(queue.receive())).ack();
   await world.advance(10_000);
+
+  await queue.enqueue(2);
+
+  await using delivery = await world.run(receiving);
+  expect(delivery.value).toBe(2);
+});
+
+it('an idle worker keeps waiting if its claim was force-released before a proxy resent it', async () => {
+  await using world = await World.open();
+  const queue = (await world.client()).queue('q');
+  const worker = await world.client();
+  const receiving = worker.queue('q').receive();
+  receiving.catch(() => {});
+  await world.advance(100);
+  resendWrites(world['peers'].at(-1)!.transport, async () => {
+    if ((await queue.get('first'))?.state !== 'running') return;
+    await queue.forceRelease('first');
+    await (await queue.receive()).ack();
+  });
+  await queue.enqueue(1, { id: 'first' });
+  await world.advance(1_000);
 
   await queue.enqueue(2);
 

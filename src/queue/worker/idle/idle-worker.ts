@@ -1,4 +1,5 @@
 import { abortOn } from '../../../base/cancellation.js';
+import { isConclaveError } from '../../../base/errors.js';
 import { withLeaseCapacity } from '../../../core/session/lease-pool.js';
 import type { Session } from '../../../core/session/session.js';
 import { createTicket, type CreateTicketOptions } from '../../../core/wait-queue/create-ticket.js';
@@ -24,6 +25,8 @@ export class IdleWorker {
   #ticket: Ticket | undefined;
   /** The position at which the ticket was created, until its first wait. */
   #joined: IdlePosition | undefined;
+  /** A ticket that this worker's own claim may have removed. */
+  #mayBeRemoved: Ticket | undefined;
 
   constructor(context: QueueContext, search: Search, options: ProfileOptions) {
     const { workers, waiting, title } = context.layout;
@@ -88,11 +91,15 @@ export class IdleWorker {
     const unsubscribe = abortOn(stop, [signal, ticket.session.signal]);
     try {
       return await wait.run(this.#joined, stop.signal);
+    } catch (error) {
+      if (ticket !== this.#mayBeRemoved || !isConclaveError(error, 'CONFLICT')) throw error;
     } finally {
       unsubscribe();
       wait.close(workerStop);
       this.#joined = undefined;
     }
+    this.leave();
+    return this.waitForJobs(session, signal, workerStop);
   }
 
   /** Returns the move with which a claim leaves the wait queue. It never removes a newer ticket of the same name. */
@@ -106,6 +113,12 @@ export class IdleWorker {
   markLeft(): void {
     this.#ticket?.recordRemoval({ isSettled: true });
     this.#ticket = undefined;
+    this.#joined = undefined;
+  }
+
+  /** Records that a claim may have removed the ticket. The worker keeps its position, and rejoins if that is gone. */
+  markMayHaveLeft(): void {
+    this.#mayBeRemoved = this.#ticket;
     this.#joined = undefined;
   }
 
