@@ -1,6 +1,6 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { nemesis } from '../history/injected-faults.js';
-import type { Facts, Json, Violation } from '../history/record.js';
+import { type Facts, type Json, operationsOf, type Violation } from '../history/record.js';
 import { Random } from '../../../src/testing/random.js';
 import type { Evidence, Workload } from '../workload/workload.js';
 import { Archive, evidenceOf, type InjectedFault } from './archive.js';
@@ -150,12 +150,13 @@ export class Testbed implements FaultContext, AsyncDisposable {
     return this.recorder.liveKeys.some(({ value, lease }) => lease !== '0' && slotOf(value) === slot);
   }
 
-  /** Resolves when a client of the workload `register` next starts to use its lock. */
-  async nextGrant(): Promise<void> {
-    const grants = (): number => this.children.reduce((sum, each) => sum + each.passed('use.begin'), 0);
-    const before = grants();
-    for (const child of this.children) child.arm({ probe: 'use.begin', nth: 1, act: 'report' });
-    await until('a client acquires its lock', () => grants() > before);
+  /** Resolves once the history has an `acquire` that succeeded after this monotonic time. */
+  async untilGrantSince(time: number): Promise<void> {
+    await until('a client acquires its lock', () =>
+      operationsOf(this.archive.entries()).some(
+        ({ call, outcome, returnedAt }) => call === 'acquire' && outcome === 'ok' && returnedAt >= time,
+      ),
+    );
   }
 
   /**

@@ -8,7 +8,7 @@ export interface KeyVersion {
   readonly to: number;
 }
 
-/** The lifetime of a key, from creation to deletion. A ticket has only one; other keys may have several. */
+/** The lifetime of a key, from creation to deletion. A key may have several. */
 export interface Lifetime {
   readonly key: string;
   /** The lease that the key was created with. */

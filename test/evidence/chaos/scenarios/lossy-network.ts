@@ -35,7 +35,8 @@ export const lossyNetwork: Scenario = {
       const quality = { loss, delayMs: 40, jitterMs: 10, duplicates: 0.02 };
       const undo = await rig.links.degrade(from(all, all), quality);
       const startedAt = monotonicMs();
-      await Promise.all([delay(repetitions * 1_000), loss === losses[0] && testbed.nextGrant()]);
+      await delay(repetitions * 1_000);
+      if (loss === losses[0]) await testbed.untilGrantSince(startedAt);
       spans.push({ loss, from: startedAt, to: monotonicMs() });
       await undo();
     }

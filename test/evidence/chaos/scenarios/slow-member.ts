@@ -28,7 +28,8 @@ export const slowMember: Scenario = {
     const during = async (name: string, inject: () => Promise<() => Promise<void>>): Promise<void> => {
       const undo = await inject();
       const from = monotonicMs();
-      await Promise.all([delay(repetitions * 1_000), testbed.nextGrant()]);
+      await delay(repetitions * 1_000);
+      await testbed.untilGrantSince(from);
       spans.push([name, from, monotonicMs()]);
       await undo();
     };

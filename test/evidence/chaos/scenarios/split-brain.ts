@@ -14,6 +14,8 @@ import { until } from './until.js';
 const ttlMs = 3_000;
 /** The minimum duration of a partition. An election may extend it. */
 const partitionMs = 8_000;
+/** An election of up to 3 s, after which a lease has its TTL plus 1 s, and 5 s for a waiter to leave an isolated member. */
+const takeoverLimitMs = 3_000 + ttlMs + 1_000 + 5_000;
 /** The maximum number of extra partitions if none has isolated an active holder. */
 const extraAttempts = 3;
 
@@ -67,6 +69,8 @@ export const splitBrain: Scenario = {
       await until('the majority side writes', () => other.passed('use.write') > before);
       await undo();
       partitions.push({ from, to: monotonicMs(), holder: child.name });
+      // Until the isolated member has reconnected to its peers, the next partition would leave no quorum.
+      await testbed.rig.cluster.healthy();
       const rounds = testbed.children.map((each) => each.rounds);
       await until('all clients make progress', () =>
         testbed.children.every((each, i) => each.rounds > (rounds[i] ?? 0)),
@@ -87,10 +91,10 @@ export const splitBrain: Scenario = {
       );
       report.expect(next !== undefined, `no client took over during the partition`);
       if (next) takeovers.push(next.returnedAt - from);
-      const key = heldWhenCutOff(evidence, partition);
-      if (!next || key === undefined) continue;
+      const token = heldWhenCutOff(evidence, partition);
+      if (!next || token === undefined) continue;
       checked++;
-      const lost = losses.find(({ client, facts }) => client === holder && facts['key'] === key);
+      const lost = losses.find(({ client, facts }) => client === holder && facts['token'] === token);
       // A holder cannot notice its loss while the machine stalls.
       report.expect(
         lost !== undefined && lost.at < next.returnedAt + testbed.recorder.stallMs,
@@ -100,6 +104,8 @@ export const splitBrain: Scenario = {
     report.figure('holders that were cut off while they held', `${checked} of ${partitions.length}`);
     report.expect(checked > 0, 'inconclusive: no holder was cut off');
     report.spread('time from the partition to the takeover', takeovers);
+    const longestMs = Math.round(Math.max(...takeovers));
+    report.expect(longestMs < takeoverLimitMs + testbed.recorder.stallMs, `a takeover took ${longestMs} ms`);
     testbed.conclude(evidence, report.violations);
   },
 };
@@ -108,14 +114,17 @@ const grantsIn = ({ entries }: Evidence): Operation[] =>
   operationsOf(entries).filter(({ call, outcome }) => call === 'acquire' && outcome === 'ok');
 
 /**
- * Returns the holder's ticket key, or undefined if it released the lock just before the partition or as it
- * started.
+ * Returns the holder's fencing token, or undefined if it released the lock just before the partition or as it
+ * started. A key would be ambiguous, because a session reuses the names of its tickets.
  */
-function heldWhenCutOff(evidence: Evidence, { from, holder }: Partition): string | undefined {
+function heldWhenCutOff(evidence: Evidence, { from, holder }: Partition): number | undefined {
   const own = grantsIn(evidence).findLast(({ client, returnedAt }) => client === holder && returnedAt < from);
-  const ticket = lifetimesOf(evidence.changes).find(({ key }) => key === own?.output['key']);
-  const isReleased = operationsOf(evidence.entries).some(
-    ({ call, outcome, input }) => call === 'release' && outcome === 'ok' && input['key'] === ticket?.key,
+  const ticket = lifetimesOf(evidence.changes).find(
+    ({ key, createRevision }) => key === own?.output['key'] && createRevision === own.output['token'],
   );
-  return ticket && ticket.deletedAt > from + ttlMs / 2 && !isReleased ? ticket.key : undefined;
+  const isReleased = operationsOf(evidence.entries).some(
+    ({ call, outcome, input }) =>
+      call === 'release' && outcome === 'ok' && input['token'] === ticket?.createRevision,
+  );
+  return ticket && ticket.deletedAt > from + ttlMs / 2 && !isReleased ? ticket.createRevision : undefined;
 }

@@ -153,7 +153,7 @@ export const firstChecks: Scenario = {
     // A hold that is being released does not count as lost.
     const releases = operationsOf(entries).filter(({ call }) => call === 'release');
     const wasLost = ({ facts, at }: Note): boolean =>
-      !releases.some(({ input, invokedAt }) => input['key'] === facts['key'] && invokedAt < at);
+      !releases.some(({ input, invokedAt }) => input['token'] === facts['token'] && invokedAt < at);
     const losses = checks.filter(wasLost).map((check) => ({ check, lostAt: lostAt(notes, check) }));
     report.spread(
       'lost signal after SIGCONT',
