@@ -10,8 +10,9 @@ import { FrameReader, frameTypes, preface } from './frames.js';
 import { renewed } from './renewals.js';
 
 const password = 'idle';
-/** The size limit for a request. The largest is the periodic count of a queue's four retained ranges. */
 const smallBytes = 350;
+/** Within ten minutes, the queue reads its outcomes and its claims once each, in 120 slices. */
+const slicedReads = { count: 2, bytes: 10_000 };
 
 /** Runs every kind of watcher on one connection to an etcd that has no activity. */
 export function idleOn(version: EtcdVersion): EnduranceTest {
@@ -117,7 +118,11 @@ class Requests {
     report.figure('largest, bytes', largest);
     report.expect(most <= seconds + 1, `${most} messages on one stream in ${seconds} s`);
     report.expect(streams.length - longLived.length <= seconds, 'more than one call per second');
-    report.expect(largest <= smallBytes, `a message of ${largest} bytes`);
+    const large = streams.flat().filter((bytes) => bytes > smallBytes);
+    report.expect(
+      large.length <= slicedReads.count && largest <= slicedReads.bytes,
+      `messages of ${large.join(', ')} bytes`,
+    );
   }
 
   #count(connection: number, bytes: Buffer): void {
