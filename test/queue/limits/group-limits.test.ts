@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { isClaim, isFill, isRead, isYield } from '../requests.js';
+import { isClaim, isFill, isRead, isWakeUp, isYield } from '../requests.js';
 import { perHour, perSecond, Tenants, upTo } from './tenants.js';
 
 // guarantees.md: limits-at-claim
@@ -259,6 +259,19 @@ it('an idle worker ends the first pause of a queue on time', async () => {
   await t.enqueue(1, 'a');
   await t.world.advance(550);
   expect(t.values).toEqual([0]);
+});
+
+it('the first pause ends on time if its process closes after a failed wake-up of the idle workers', async () => {
+  await using t = await Tenants.open();
+  await t.worker();
+  const command = await t.world.client();
+  t.world.dropRequest(command, { method: 'txn', where: isWakeUp });
+  await command.queue('q').pause({ group: 'a', forMs: 500 });
+  const closing = command.close();
+  await t.enqueue(1, 'a');
+  await t.world.advance(550);
+  expect(t.values).toEqual([0]);
+  await closing;
 });
 
 it('the keeper fills a group whose resuming process is lost', async () => {

@@ -43,7 +43,8 @@ export async function wakeAll({ client, layout }: QueueContext, revision: bigint
 
 /**
  * Wakes the workers that have been idle since before the queue had limits, so that they campaign to be the limit
- * keeper. It runs in the background. After a failure, they find the limits at their next job or resync.
+ * keeper. It runs in the background, and `close` waits for its retries, because a command closes right after its call.
+ * After a permanent failure, the workers find the limits at their next job or resync.
  */
 export function announceLimits(context: QueueContext): void {
   const { client, layout } = context;
@@ -51,10 +52,9 @@ export function announceLimits(context: QueueContext): void {
     const [limits] = (await backgroundStore(client.store).get(layout.limits, { keysOnly: true })).kvs;
     if (limits) await wakeAll(context, limits.createRevision);
   };
-  const shouldRetry = (error: unknown): boolean => isUnreachableOrUnknown(error) && !client.closing.aborted;
   const announcing = retry(client.runtime, announce, {
     signal: client.closed,
-    shouldRetry,
+    shouldRetry: isUnreachableOrUnknown,
     isBackground: true,
   });
   void client.track(announcing.catch(() => {}));
