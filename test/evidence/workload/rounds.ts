@@ -1,7 +1,8 @@
 import { numberOf, textOf } from '../history/facts.js';
+import { InjectedFaults } from '../history/injected-faults.js';
 import { checkUnexpectedErrors } from '../history/invariants/reasons.js';
 import { barrierCalls, barrierModel } from '../history/models/barrier.js';
-import { type Change, type Entry, operationsOf, type Operation, type Violation } from '../history/record.js';
+import { type Change, operationsOf, type Operation, type Violation } from '../history/record.js';
 import { checkLinearizable } from '../history/wgl.js';
 import { grouped } from './grouped.js';
 import { type Close, closesIn } from './sometimes-closing.js';
@@ -56,7 +57,7 @@ export function checkRounds(evidence: Evidence, options: RoundsOptions): Violati
   const problems = [
     ...store.problems,
     ...disagreements(operations, store, lagMs),
-    ...disagreementsAtClose(closedCalls(operations, entries, closes), store, options.size),
+    ...disagreementsAtClose(closedCalls(operations, evidence, closes), store, options.size),
     ...(kind === 'double' ? earlyLeaves(operations, store, closes) : []),
   ];
   return [
@@ -229,9 +230,10 @@ type ClosedCall = Operation & { readonly lease: string; readonly closedAt: numbe
 /** Returns the calls that rejected with `ClosedError` while their session was alive and etcd responded in time. */
 function closedCalls(
   operations: readonly Operation[],
-  entries: readonly Entry[],
+  { entries, changes }: Evidence,
   closes: ReadonlyMap<string, Close>,
 ): ClosedCall[] {
+  const faults = new InjectedFaults(entries);
   const returns = new Map(
     entries.flatMap((entry) => (entry.kind === 'return' ? [[entry.id, entry.at]] : [])),
   );
@@ -239,8 +241,15 @@ function closedCalls(
     if (operation.error !== 'CLOSED' || operation.input['lease'] === undefined) return [];
     const lease = textOf(operation.input, 'lease');
     const close = closes.get(lease);
-    const isCertain = close && (returns.get(operation.id) ?? Infinity) < close.certainUntil;
-    return isCertain ? [{ ...operation, lease, closedAt: close.at }] : [];
+    const returnedAt = returns.get(operation.id) ?? Infinity;
+    if (!close || returnedAt >= close.certainUntil) return [];
+    // The client may not have noticed a revocation yet.
+    const wasRevoked =
+      faults.mayHaveRevoked({ from: operation.invokedAt, to: returnedAt }, operation.client) &&
+      changes.some(
+        ({ type, key, at }) => type === 'delete' && key.endsWith(`/session/${lease}`) && at <= returnedAt,
+      );
+    return wasRevoked ? [] : [{ ...operation, lease, closedAt: close.at }];
   });
 }
 
