@@ -24,10 +24,13 @@ export const flowQueue: Workload = {
   },
 
   async finish(context) {
-    for (let rounds = 0; rounds < 30; rounds++) {
+    // A round retries one dead letter, and a held job can become one.
+    let maxRounds: number | undefined;
+    for (let rounds = 0; rounds < (maxRounds ?? 1); rounds++) {
       await jobs.drain(context);
       const { dead, held } = await jobs.queue(context).inspect();
       if (dead + held === 0) return;
+      maxRounds ??= dead + held + 30;
       await jobs.respawn(context);
       await context.pause(500); // gives the queue's maintenance time to release held jobs
     }
