@@ -300,6 +300,9 @@ class ProgressChecker {
     const owner = this.#rateTickets.blockingOwner(limits);
     const lostMs = owner === 'running' ? 0 : this.#rateTickets.lostMs;
     if (owner) yield [`tokens of ${owner} processes`, lateTokensMs(limits.rate, owner) + lostMs];
+    // A worker measures the new period from when it first sees such a ticket.
+    if (this.#rateTickets.isBlockedByEarlierRate(limits))
+      yield ['tokens of an earlier rate', limits.rate?.perMs ?? 0];
   }
 
   /** The workers of a process that runs a suspect are not free. */

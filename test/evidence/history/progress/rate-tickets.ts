@@ -2,6 +2,14 @@ import type { Change } from '../record.js';
 import { lateTokensMs, type TokenOwner } from './bounds.js';
 import type { ScopeView } from './may-start.js';
 
+interface StoredTicket {
+  readonly holder: { readonly name: string };
+  readonly weight?: number;
+  readonly keepMs?: number;
+  readonly rate?: { readonly perMs: number };
+  readonly outsideMs?: number;
+}
+
 interface RateTicket {
   readonly owner: string;
   readonly weight: number;
@@ -9,6 +17,8 @@ interface RateTicket {
   readonly isGranted: boolean;
   /** Whether its owner wrote it while closing, which takes a live session. */
   readonly isLeftByClose: boolean;
+  /** The period of its owner's rate, or 0 once a process has discounted it. */
+  readonly perMs: number;
   readonly writtenAt: number;
   /** How much later than its first observer, who has left, the current one started to observe it. */
   lostMs: number;
@@ -30,14 +40,14 @@ export class RateTickets {
   apply({ type, key, value, at }: Change): void {
     if (!key.startsWith('rate/')) return;
     if (type === 'delete') return this.#remove(key, at);
-    const stored = JSON.parse(value) as { holder: { name: string }; weight?: number; keepMs?: number };
-    const { holder, weight = 1, keepMs } = stored;
+    const { holder, weight = 1, keepMs, rate, outsideMs } = JSON.parse(value) as StoredTicket;
     const previous = this.#tickets.get(key);
     this.#tickets.set(key, {
       owner: holder.name,
       weight,
       isGranted: keepMs !== undefined,
       isLeftByClose: previous?.isGranted === true && this.#leavers.has(holder.name),
+      perMs: outsideMs === undefined ? (rate?.perMs ?? 0) : 0,
       writtenAt: at,
       lostMs: previous?.lostMs ?? 0,
       observedAt: previous?.observedAt ?? new Map<string, number>(),
@@ -65,6 +75,14 @@ export class RateTickets {
       if (withheld >= rate.max) return owner;
     }
     return undefined;
+  }
+
+  /** Checks whether the rate is exhausted, in part by tickets with a longer period that no process has discounted. */
+  isBlockedByEarlierRate({ rate }: ScopeView): boolean {
+    if (!rate) return false;
+    const counted = [...this.#tickets.values()].filter(({ isGranted, perMs }) => isGranted && perMs > 0);
+    const withheld = counted.reduce((sum, { weight }) => sum + weight, 0);
+    return withheld >= rate.max && counted.some(({ perMs }) => perMs > rate.perMs);
   }
 
   /**
