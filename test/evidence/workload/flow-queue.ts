@@ -24,15 +24,17 @@ export const flowQueue: Workload = {
   },
 
   async finish(context) {
-    // A round retries one dead letter, and a held job can become one.
-    let maxRounds: number | undefined;
-    for (let rounds = 0; rounds < (maxRounds ?? 1); rounds++) {
+    const drain = async (): Promise<number> => {
       await jobs.drain(context);
       const { dead, held } = await jobs.queue(context).inspect();
-      if (dead + held === 0) return;
-      maxRounds ??= dead + held + 30;
+      return dead + held;
+    };
+    let left = await drain();
+    // A round retries one dead letter, and a held job can become one.
+    for (let rounds = left + 30; left > 0 && rounds > 0; rounds--) {
       await jobs.respawn(context);
       await context.pause(500); // gives the queue's maintenance time to release held jobs
+      left = await drain();
     }
   },
 

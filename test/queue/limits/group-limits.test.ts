@@ -274,6 +274,17 @@ it('the first pause ends on time if its process closes after a failed wake-up of
   await closing;
 });
 
+it('a close in an outage stops retrying that wake-up after one more request timeout', async () => {
+  await using t = await Tenants.open();
+  const command = await t.world.client();
+  await command.queue('q').pause({ group: 'a', forMs: 500 });
+  t.world.partition(command);
+  const start = t.world.now();
+  await t.world.run(command.close());
+  expect(t.world.now() - start).toBe(10_000);
+  t.world.mend();
+});
+
 it('the keeper fills a group whose resuming process is lost', async () => {
   await using t = await Tenants.open();
   await t.queue.pause({ group: 'a' });

@@ -1,6 +1,7 @@
 import { expect, it } from 'vitest';
 import { Conclave, prefix } from '../../../src/index.js';
 import { World } from '../../../src/testing/index.js';
+import { resendWrites } from '../../support/resending-proxy.js';
 import { isClaim } from '../requests.js';
 
 const sessionTtlMs = 3_000;
@@ -95,6 +96,30 @@ it('a stalled worker gives up the permit of a claim that was force-released befo
   await world.advance(100);
   await queue.forceRelease('first');
   await (await world.run(queue.receive())).ack();
+  await world.advance(10_000);
+  expect(await permits()).toHaveLength(1);
+
+  world.stall(busy);
+  await world.advance(takeoverMs);
+
+  expect(await permits()).toEqual([]);
+  world.mend();
+});
+
+it('a stalled worker gives up the permit of a claim that was force-released before a proxy resent it', async () => {
+  await using world = await World.open({ trace: false });
+  const { busy, free, queueOf, permits } = await setUp(world, 2);
+  const queue = queueOf(free);
+  queueOf(busy)
+    .receive()
+    .catch(() => {});
+  await world.advance(100);
+  resendWrites(world['peers'][0]!.transport, async () => {
+    if ((await queue.get('first'))?.state !== 'running') return;
+    await queue.forceRelease('first');
+    await (await queue.receive()).ack();
+  });
+  await queue.enqueue(1, { id: 'first' });
   await world.advance(10_000);
   expect(await permits()).toHaveLength(1);
 

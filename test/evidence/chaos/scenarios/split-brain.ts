@@ -14,7 +14,7 @@ import { until } from './until.js';
 const ttlMs = 3_000;
 /** The minimum duration of a partition. An election may extend it. */
 const partitionMs = 8_000;
-/** An election of up to 3 s, after which a lease has its TTL plus 1 s, and 5 s for a waiter to leave an isolated member. */
+/** Up to 3 s for an election, then the TTL plus 1 s for the lease, and 5 s to leave an isolated member. */
 const takeoverLimitMs = 3_000 + ttlMs + 1_000 + 5_000;
 /** The maximum number of extra partitions if none has isolated an active holder. */
 const extraAttempts = 3;
