@@ -51,7 +51,7 @@ export class DependencyCheck {
   readonly #statuses = new Map<string, DependencyStatus>();
   readonly #histories = new Map<string, Promise<State | undefined>>();
   readonly #errors = new Map<string, Promise<string>>();
-  readonly #keepDeadMs = new Map<string, number | undefined>();
+  readonly #keepDeadMs = new Map<string, number>();
 
   constructor(context: MaintenanceContext, { deletions, isEarly = false }: Evidence) {
     this.#context = context;
@@ -146,12 +146,17 @@ export class DependencyCheck {
     const past = await (wasDead === false
       ? finishedAt(context, id, revision, context.signal)
       : finishedWithin(context, id, { from: revision, to: status.revision }, context.signal));
-    if (past?.state === 'dead') this.#keepDeadMs.set(id, past.letter?.keepDeadMs);
-    else if (status.mayHaveExpired && wasDead && !past)
-      this.#keepDeadMs.set(id, (await this.#letterAt(id, revision - 1n))?.keepDeadMs);
+    if (past?.state === 'dead') this.#inherit(id, past.letter);
+    else if (wasDead && !past)
+      this.#inherit(id, status.mayHaveExpired ? await this.#letterAt(id, revision - 1n) : {});
     // A lagging watch can report a run from before this dependent, for which no tombstone is kept.
     if (status.mayHaveExpired && revision < job.createRevision) return undefined;
     return past?.state ?? (wasDead ? 'dead' : undefined);
+  }
+
+  /** A dead letter without `keepDeadMs` stays forever, whereas the setting of a missing one is unknown. */
+  #inherit(id: string, letter: Pick<DeadRecord, 'keepDeadMs'> | undefined): void {
+    if (letter) this.#keepDeadMs.set(id, letter.keepDeadMs ?? Infinity);
   }
 
   /** Reads the current dead letter instead if the revision is compacted. */
@@ -164,8 +169,8 @@ export class DependencyCheck {
 
   async #errorOf(id: string, revision: bigint): Promise<string> {
     const letter = await this.#letterAt(id, revision);
-    this.#keepDeadMs.set(id, letter?.keepDeadMs ?? Infinity);
-    const error = letter?.record.error ?? letter?.reason ?? 'unreadable';
+    this.#inherit(id, letter);
+    const error = letter?.record.error ?? letter?.reason ?? 'its dead letter is gone or unreadable';
     return error.length > maxQuoted ? `...${error.slice(-maxQuoted)}` : error; // The root cause comes last.
   }
 }

@@ -5,7 +5,7 @@ import { DependencyCheck } from '../../../src/queue/maintenance/check-dependenci
 import { DependencyGraph } from '../../../src/queue/maintenance/dependency-graph.js';
 import type { MaintenanceContext } from '../../../src/queue/maintenance/reconcile.js';
 import { Queue } from '../../../src/queue/queue.js';
-import { World } from '../../../src/testing/index.js';
+import { type RequestTo, World } from '../../../src/testing/index.js';
 import { jobsOf, named } from '../crashes.js';
 import { collectEventsUntil, expectNothing } from '../pair.js';
 
@@ -525,6 +525,38 @@ describe('a dependent', () => {
       expect((await keys(world, 'dead/')).join(' ')).toBe(dead);
     }
     expect(await keys(world, 'job/')).toEqual([]);
+  });
+
+  it('is kept forever like a dependency that an operator drops #keep-dead-inherit', async () => {
+    await using world = await World.open();
+    await maintain(world, { keepDeadMs });
+    const [queue] = await open(world);
+    await queue.enqueueFlow(flow);
+    await failNext(world, queue);
+    await queue.deadLetters.drop('a');
+    await world.advance(minute);
+    expect(await keys(world, 'dead/')).toEqual(['c']);
+  });
+
+  it('has the setting of maintenance if a drop and a compaction erase that of its dependency #keep-dead-unknown', async () => {
+    await using world = await World.open();
+    const [, leader] = await maintain(world, { keepDeadMs });
+    const [queue] = await open(world, { keepDeadMs });
+    await queue.enqueueFlow([{ id: 'a', value: 0, dependentsIfFailed: 'fail' }, ...flow.slice(1)]);
+    const job = await world.run(queue.receive());
+    const readsPastLetter = ({ then: [op] }: RequestTo<'txn'>): boolean =>
+      op?.kind === 'get' && op.revision > 0n && toText(op.range.key) === `${start}dead/a`;
+    world.delayRequest(leader, { method: 'txn', where: readsPastLetter, ms: 1_000, isSilent: true });
+    await job.fail('no');
+    await world.advance(500);
+    await queue.deadLetters.drop('a');
+    world.compact();
+    await world.advance(1_000);
+    const letter = await queue.deadLetters.get('c');
+    await world.advance(expiryMs);
+
+    expect(await keys(world, 'dead/')).toEqual([]);
+    expect(letter?.error).toContain('its dead letter is gone');
   });
 
   it('that was enqueued after the death does not start after an unwatched expiry', async () => {
