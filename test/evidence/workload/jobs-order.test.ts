@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { InjectedFaults } from '../history/injected-faults.js';
+import { InjectedFaults, nemesis } from '../history/injected-faults.js';
 import type { Lifetime } from '../history/lifetimes.js';
 import type { Entry, Operation } from '../history/record.js';
 import type { JobsEvidence } from './check-jobs.js';
@@ -70,6 +70,12 @@ it('allows for the clock drift since the start of the run', () => {
 
 it('detects a delayed job that is still not ready long after its due time', () => {
   expect(checkOrder(delayedFor(20_000, 0)).map(({ rule }) => rule)).toEqual(['I9']);
+});
+
+it('accepts a punctual job after a clock jump of unknown size', () => {
+  const jump: Entry = { kind: 'note', at: startedAt, client: nemesis, what: 'jumpWall', on: '', facts: {} };
+  const faults = new InjectedFaults([jump]);
+  expect(checkOrder({ ...delayedFor(1_000, 0), faults })).toEqual([]);
 });
 
 it('detects a worker that waits while a job is ready, but ignores a crashed worker', () => {

@@ -232,6 +232,7 @@ function tooLate({
       const due = dueIn(lifetime.key) - wallAhead;
       const end = lifetime.deletedAt < Infinity ? lifetime.deletedAt : stoppedAt;
       const skewed = due + skewMs(faults, end);
+      if (skewed === Infinity) return []; // a real cluster does not record the size of a jump
       return end <= Math.max(recoveredAt, skewed + (skewed - startedAt) * clockDrift) + wakeUpMs + lagMs
         ? []
         : [`${tag} was due at ${due}, and was ready at ${lifetime.deletedAt}`];
