@@ -4,7 +4,7 @@ import { mapInTurns } from '../../base/in-turns.js';
 import { get } from '../../store/model/operations.js';
 import type { KeyValue } from '../../store/model/results.js';
 import { maxStatusReads, type DependencyStatus, readStatuses } from '../model/dependencies.js';
-import { finishedAt, finishedWithin, readHistory } from '../model/history.js';
+import { finishedAt, finishedWithin, type PastRun, readHistory } from '../model/history.js';
 import { deadIn, type DeadRecord } from '../model/records.js';
 import type { State } from '../model/state.js';
 import type { Deletion, DependentJob, Pending } from './dependency-graph.js';
@@ -50,6 +50,8 @@ export class DependencyCheck {
   readonly #isEarly: boolean;
   readonly #statuses = new Map<string, DependencyStatus>();
   readonly #histories = new Map<string, Promise<State | undefined>>();
+  /** The latest run of each job that was found in the history. */
+  readonly #runs = new Map<string, PastRun>();
   readonly #errors = new Map<string, Promise<string>>();
   readonly #keepDeadMs = new Map<string, number>();
 
@@ -104,7 +106,8 @@ export class DependencyCheck {
       const fails =
         failsAfter === undefined ? ifFailed === 'fail' : failsAfter !== String(outcome.modRevision);
       if (!fails || job.atDeath) return false;
-      return `failed permanently: ${await cached(this.#errors, id, () => this.#errorOf(id, status.revision))}`;
+      if (tombstone?.modRevision === outcome.modRevision) this.#keepDeadMs.set(id, keepDeadMsIn(tombstone));
+      return `failed permanently: ${await cached(this.#errors, id, () => this.#errorOf(id, status))}`;
     }
     if (outcome.state === 'absent' && this.#isEarly) {
       this.deferred.add(job);
@@ -113,14 +116,14 @@ export class DependencyCheck {
     // Notes and history may be about an earlier run than the one that left the tombstone.
     const since = this.#deletions?.get(id)?.revision ?? job.createRevision;
     if (outcome.state === 'absent' && tombstone && tombstone.modRevision >= since) {
-      this.#keepDeadMs.set(id, Number(toText(tombstone.value)));
+      this.#keepDeadMs.set(id, keepDeadMsIn(tombstone));
       return this.#deletions ? 'failed permanently and was dropped' : false;
     }
     // An outcome that is no longer retained does not undo a note, unless the job has finished again since.
     if (outcome.state === 'absent' && job.satisfied.has(id) && !this.#deletions?.has(id)) return true;
     // An older worker leaves no tombstone of a later run unless a job is held, so unwatched history proves nothing.
     if (outcome.state === 'absent' && job.atDeath && !this.#deletions?.has(id)) return false;
-    const question = `${id}/${since < job.createRevision}`; // `#pastState` ignores a run from before the job
+    const question = `${id}/${since}/${since < job.createRevision}`; // `#pastState` ignores a run from before the job
     const state =
       outcome.state === 'absent'
         ? await cached(this.#histories, question, () => this.#pastState(job, id, status))
@@ -141,22 +144,30 @@ export class DependencyCheck {
 
   /** Returns how a job finished, according to etcd's history. */
   async #pastState(job: DependentJob, id: string, status: DependencyStatus): Promise<State | undefined> {
-    const context = this.#context;
     const { revision = job.createRevision, wasDead } = this.#deletions?.get(id) ?? {};
     const past = await (wasDead === false
-      ? finishedAt(context, id, revision, context.signal)
-      : finishedWithin(context, id, { from: revision, to: status.revision }, context.signal));
-    if (past?.state === 'dead') this.#inherit(id, past.letter);
+      ? finishedAt(this.#context, id, revision, this.#context.signal)
+      : this.#runAt(id, revision, status));
+    if (past?.state === 'dead') this.#inherit(id, status, past.letter);
     else if (wasDead && !past)
-      this.#inherit(id, status.mayHaveExpired ? await this.#letterAt(id, revision - 1n) : {});
+      this.#inherit(id, status, status.mayHaveExpired ? await this.#letterAt(id, revision - 1n) : undefined);
     // A lagging watch can report a run from before this dependent, for which no tombstone is kept.
     if (status.mayHaveExpired && revision < job.createRevision) return undefined;
     return past?.state ?? (wasDead ? 'dead' : undefined);
   }
 
-  /** A dead letter without `keepDeadMs` stays forever, whereas the setting of a missing one is unknown. */
-  #inherit(id: string, letter: Pick<DeadRecord, 'keepDeadMs'> | undefined): void {
-    if (letter) this.#keepDeadMs.set(id, letter.keepDeadMs ?? Infinity);
+  /** Returns how the run that was queued at a revision finished. Dependents of the same run share its reads. */
+  async #runAt(id: string, from: bigint, { revision: to }: DependencyStatus): Promise<PastRun | undefined> {
+    const known = this.#runs.get(id);
+    if (known && known.createRevision <= from && from < known.deleteRevision) return known;
+    const run = await finishedWithin(this.#context, id, { from, to }, this.#context.signal);
+    if (run) this.#runs.set(id, run);
+    return run;
+  }
+
+  /** Records a dependency's setting. That of a missing dead letter is unknown, unless no job has died with one. */
+  #inherit(id: string, { mayHaveExpired }: DependencyStatus, letter: DeadRecord | undefined): void {
+    if (letter || !mayHaveExpired) this.#keepDeadMs.set(id, letter?.keepDeadMs ?? Infinity);
   }
 
   /** Reads the current dead letter instead if the revision is compacted. */
@@ -167,12 +178,16 @@ export class DependencyCheck {
     return kv && deadIn(kv);
   }
 
-  async #errorOf(id: string, revision: bigint): Promise<string> {
-    const letter = await this.#letterAt(id, revision);
-    this.#inherit(id, letter);
+  async #errorOf(id: string, status: DependencyStatus): Promise<string> {
+    const letter = await this.#letterAt(id, status.revision);
+    this.#inherit(id, status, letter);
     const error = letter?.record.error ?? letter?.reason ?? 'its dead letter is gone or unreadable';
     return error.length > maxQuoted ? `...${error.slice(-maxQuoted)}` : error; // The root cause comes last.
   }
+}
+
+function keepDeadMsIn(tombstone: KeyValue): number {
+  return Number(toText(tombstone.value));
 }
 
 function cached<T>(cache: Map<string, T>, id: string, compute: () => T): T {

@@ -8,6 +8,9 @@ import { isUnreachable, retry } from '../../store/request/retry.js';
 import type { QueueContext } from './context.js';
 import { deadAt, type FinishedLocation, nextRunIn, outcomeAt } from './location.js';
 
+/** How one run of a job finished, with the revisions that created and deleted its body. */
+export type PastRun = FinishedLocation & { readonly createRevision: bigint; readonly deleteRevision: bigint };
+
 /** Finds the revision at which a key was deleted. A key that was created again counts as deleted. */
 export async function deletionOf(
   context: QueueContext,
@@ -32,7 +35,7 @@ export async function finishedWithin(
   id: string,
   span: RevisionRange,
   signal: AbortSignal,
-): Promise<FinishedLocation | undefined> {
+): Promise<PastRun | undefined> {
   const key = context.layout.job(id);
   const past = await readHistory(context, [get(key, { revision: span.from, keysOnly: true })], signal);
   if (!past || past[0].kvs.length === 0) return undefined;
@@ -43,15 +46,15 @@ export async function finishedWithin(
  * Returns how a job finished, given the revision at which its body was deleted. If no outcome was stored, the
  * previous revision decides: the job completed if it was running and not marked as canceled.
  *
- * @returns with the create revision of that body. Undefined if the history is compacted, if a restore has undone the
- *   deletion, or if another application deleted the body of a running job.
+ * @returns undefined if the history is compacted, if a restore has undone the deletion, or if another application
+ *   deleted the body of a running job
  */
 export async function finishedAt(
   context: QueueContext,
   id: string,
   revision: bigint,
   signal: AbortSignal,
-): Promise<(FinishedLocation & { readonly createRevision: bigint }) | undefined> {
+): Promise<PastRun | undefined> {
   const { layout } = context;
   const before = revision - 1n;
   const reads = [
@@ -67,7 +70,7 @@ export async function finishedAt(
   const body = past && deletedIn(past);
   if (!body) return undefined;
   const [result, dead, held, stillActive, wasActive, wasCancelled] = past.slice(2).map(({ kvs }) => kvs[0]);
-  const run = { nextRun: nextRunIn(held), createRevision: body.createRevision };
+  const run = { nextRun: nextRunIn(held), createRevision: body.createRevision, deleteRevision: revision };
   if (result) return { ...outcomeAt(result), ...run };
   if (dead) return { ...deadAt(dead), ...run };
   if (stillActive) return undefined;

@@ -137,16 +137,23 @@ export const queueMutants: readonly Mutant[] = [
   {
     name: 'queue: a dependent expires by the setting of maintenance',
     file: 'src/queue/maintenance/check-dependencies.ts',
-    find: 'letter.keepDeadMs ?? Infinity',
-    replace: 'letter.keepDeadMs',
+    find: 'letter?.keepDeadMs ?? Infinity',
+    replace: 'letter?.keepDeadMs',
     test: 'keep-dead-inherit',
   },
   {
     name: 'queue: the dependent of a missing dead letter never expires',
     file: 'src/queue/maintenance/check-dependencies.ts',
-    find: 'if (letter) this.#keepDeadMs.set(id, letter.keepDeadMs',
-    replace: 'this.#keepDeadMs.set(id, letter?.keepDeadMs',
-    test: 'keep-dead-unknown',
+    find: 'letter || !mayHaveExpired',
+    replace: 'true',
+    test: 'keep-dead-erased',
+  },
+  {
+    name: 'queue: a dependent follows the run of another dependent',
+    file: 'src/queue/maintenance/check-dependencies.ts',
+    find: 'known.createRevision <= from && from < known.deleteRevision',
+    replace: 'true',
+    test: 'dependency-run',
   },
   {
     name: 'queue: the note of an earlier run outlasts a dead letter',

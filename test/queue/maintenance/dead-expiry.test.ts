@@ -538,26 +538,32 @@ describe('a dependent', () => {
     expect(await keys(world, 'dead/')).toEqual(['c']);
   });
 
-  it('has the setting of maintenance if a drop and a compaction erase that of its dependency #keep-dead-unknown', async () => {
-    await using world = await World.open();
-    const [, leader] = await maintain(world, { keepDeadMs });
-    const [queue] = await open(world, { keepDeadMs });
-    await queue.enqueueFlow([{ id: 'a', value: 0, dependentsIfFailed: 'fail' }, ...flow.slice(1)]);
-    const job = await world.run(queue.receive());
-    const readsPastLetter = ({ then: [op] }: RequestTo<'txn'>): boolean =>
-      op?.kind === 'get' && op.revision > 0n && toText(op.range.key) === `${start}dead/a`;
-    world.delayRequest(leader, { method: 'txn', where: readsPastLetter, ms: 1_000, isSilent: true });
-    await job.fail('no');
-    await world.advance(500);
-    await queue.deadLetters.drop('a');
-    world.compact();
-    await world.advance(1_000);
-    const letter = await queue.deadLetters.get('c');
-    await world.advance(expiryMs);
+  it.each([
+    [keepDeadMs, Infinity, []],
+    [Infinity, keepDeadMs, ['c']],
+  ])(
+    'inherits %d, not %d, if a drop and a compaction erase the dead letter during its check #keep-dead-erased',
+    async (ms, maintenanceMs, dead) => {
+      await using world = await World.open();
+      const [, leader] = await maintain(world, { keepDeadMs: maintenanceMs });
+      const [queue] = await open(world, { keepDeadMs: ms });
+      await queue.enqueueFlow([{ id: 'a', value: 0, dependentsIfFailed: 'fail' }, ...flow.slice(1)]);
+      const job = await world.run(queue.receive());
+      const readsPastLetter = ({ then: [op] }: RequestTo<'txn'>): boolean =>
+        op?.kind === 'get' && op.revision > 0n && toText(op.range.key) === `${start}dead/a`;
+      world.delayRequest(leader, { method: 'txn', where: readsPastLetter, ms: 1_000, isSilent: true });
+      await job.fail('no');
+      await world.advance(500);
+      await queue.deadLetters.drop('a');
+      world.compact();
+      await world.advance(1_000);
+      const letter = await queue.deadLetters.get('c');
+      await world.advance(expiryMs);
 
-    expect(await keys(world, 'dead/')).toEqual([]);
-    expect(letter?.error).toContain('its dead letter is gone');
-  });
+      expect(await keys(world, 'dead/')).toEqual(dead);
+      expect(letter?.error).toContain('its dead letter is gone');
+    },
+  );
 
   it('that was enqueued after the death does not start after an unwatched expiry', async () => {
     await using world = await World.open();

@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest';
+import type { Conclave, Queue } from '../../../src/index.js';
 import { World } from '../../../src/testing/index.js';
 import { isRelease } from '../requests.js';
 
@@ -68,6 +69,72 @@ describe('a dependency from before its flow completes over quota', () => {
 
     expect(await queue.enqueue(0, { id: 'ship', reuseId: true })).toMatchObject({ created: true });
     expect((await world.run(queue.receive())).id).toBe('ship');
+  });
+});
+
+// guarantees.md: job-dependencies
+describe('dependents of a job that finished unwatched, and whose outcome has expired', () => {
+  const sessionTtlMs = 60_000;
+
+  /** Returns a queue whose maintenance resumes only after the TTL. */
+  async function unmaintained(world: World): Promise<[Queue, Conclave]> {
+    const leader = await world.client({ sessionTtlMs });
+    await world.run(leader.queue('q').schedule('never', { everyMs: 1e12 }, null));
+    await world.advance(500);
+    world.crash(leader);
+    const client = await world.client();
+    return [client.queue('q', { keepMs: 1_000 }), client];
+  }
+
+  async function statesAfterTakeover(world: World, queue: Queue): Promise<unknown[]> {
+    await world.advance(2 * sessionTtlMs);
+    return [(await queue.get('first'))?.state, (await queue.get('second'))?.state];
+  }
+
+  const enqueueAfterCharge = (queue: Queue, id: string): Promise<unknown> =>
+    queue.enqueueFlow([
+      { id: 'charge', value: 0 },
+      { id, value: 0, after: ['charge'] },
+    ]);
+
+  it('each follow the run that they were enqueued with #dependency-run', async () => {
+    await using world = await World.open();
+    const [queue] = await unmaintained(world);
+    await enqueueAfterCharge(queue, 'first');
+    await (await queue.receive()).ack();
+    await world.advance(10_000);
+    await enqueueAfterCharge(queue, 'second');
+    await (await queue.receive()).fail('declined');
+    await queue.deadLetters.drop('charge');
+
+    expect(await statesAfterTakeover(world, queue)).toEqual(['ready', 'dead']);
+  });
+
+  it('start if they are newer than a compaction, unlike older ones', async () => {
+    await using world = await World.open();
+    const [queue] = await unmaintained(world);
+    await enqueueAfterCharge(queue, 'first');
+    const charge = await queue.receive();
+    world.compact();
+    await enqueueAfterCharge(queue, 'second');
+    await charge.ack();
+
+    expect(await statesAfterTakeover(world, queue)).toEqual(['dead', 'ready']);
+  });
+
+  it('share the reads of its history', async () => {
+    async function requests(dependents: number): Promise<number> {
+      await using world = await World.open();
+      const [queue, client] = await unmaintained(world);
+      for (let i = 0; i < dependents; i++) await enqueueAfterCharge(queue, `dependent-${i}`);
+      await (await queue.receive()).ack();
+      const before = world.calls(client).length;
+      await world.advance(2 * sessionTtlMs);
+      expect(await queue.inspect()).toMatchObject({ ready: dependents, held: 0 });
+      return world.calls(client).length - before;
+    }
+
+    expect(await requests(50)).toBeLessThan((await requests(1)) + 10);
   });
 });
 
