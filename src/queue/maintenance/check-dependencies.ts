@@ -50,8 +50,7 @@ export class DependencyCheck {
   readonly #isEarly: boolean;
   readonly #statuses = new Map<string, DependencyStatus>();
   readonly #histories = new Map<string, Promise<State | undefined>>();
-  /** The latest run of each job that was found in the history. */
-  readonly #runs = new Map<string, PastRun>();
+  readonly #runs = new Map<string, PastRun[]>();
   readonly #errors = new Map<string, Promise<string>>();
   readonly #keepDeadMs = new Map<string, number>();
 
@@ -156,12 +155,13 @@ export class DependencyCheck {
     return past?.state ?? (wasDead ? 'dead' : undefined);
   }
 
-  /** Returns how the run that was queued at a revision finished. Dependents of the same run share its reads. */
+  /** Returns how the latest run at a revision finished. Dependents of the same run share its reads. */
   async #runAt(id: string, from: bigint, { revision: to }: DependencyStatus): Promise<PastRun | undefined> {
-    const known = this.#runs.get(id);
-    if (known && known.createRevision <= from && from < known.deleteRevision) return known;
+    const runs = cached(this.#runs, id, () => []);
+    const known = runs.find((run) => run.createRevision <= from && from < run.deleteRevision);
+    if (known) return known;
     const run = await finishedWithin(this.#context, id, { from, to }, this.#context.signal);
-    if (run) this.#runs.set(id, run);
+    if (run) runs.push(run);
     return run;
   }
 

@@ -8,7 +8,7 @@ import { isUnreachable, retry } from '../../store/request/retry.js';
 import type { QueueContext } from './context.js';
 import { deadAt, type FinishedLocation, nextRunIn, outcomeAt } from './location.js';
 
-/** How one run of a job finished, with the revisions that created and deleted its body. */
+/** How a run of a job finished, with the revisions that created and deleted its body or its result. */
 export type PastRun = FinishedLocation & { readonly createRevision: bigint; readonly deleteRevision: bigint };
 
 /** Finds the revision at which a key was deleted. A key that was created again counts as deleted. */
@@ -26,9 +26,9 @@ export async function deletionOf(
 }
 
 /**
- * Returns how a job finished within a span.
+ * Returns how a job finished, given a span at whose start it was queued or had a result, and at whose end it is gone.
  *
- * @returns undefined if the job did not exist at the start of the span, and in the cases of `finishedAt`
+ * @returns undefined if it had neither at the start, and in the cases of `finishedAt`
  */
 export async function finishedWithin(
   context: QueueContext,
@@ -36,10 +36,17 @@ export async function finishedWithin(
   span: RevisionRange,
   signal: AbortSignal,
 ): Promise<PastRun | undefined> {
-  const key = context.layout.job(id);
-  const past = await readHistory(context, [get(key, { revision: span.from, keysOnly: true })], signal);
-  if (!past || past[0].kvs.length === 0) return undefined;
-  return finishedAt(context, id, await deletionOf(context, key, span, signal), signal);
+  const [jobKey, resultKey] = [context.layout.job(id), context.layout.result(id)];
+  const revision = span.from;
+  const reads = [get(jobKey, { revision, keysOnly: true }), get(resultKey, { revision })];
+  const [body, result] = (await readHistory(context, reads, signal))?.map(({ kvs }) => kvs[0]) ?? [];
+  if (body) return finishedAt(context, id, await deletionOf(context, jobKey, span, signal), signal);
+  if (!result) return undefined;
+  const deleteRevision = await deletionOf(context, resultKey, span, signal);
+  // A compaction during the search can make that revision too late.
+  const past = await readHistory(context, deletionReads(resultKey, deleteRevision), signal);
+  if (!past || !deletedIn(past)) return undefined;
+  return { ...outcomeAt(result), createRevision: result.createRevision, deleteRevision };
 }
 
 /**

@@ -151,7 +151,7 @@ export const queueMutants: readonly Mutant[] = [
   {
     name: 'queue: a dependent follows the run of another dependent',
     file: 'src/queue/maintenance/check-dependencies.ts',
-    find: 'known.createRevision <= from && from < known.deleteRevision',
+    find: 'run.createRevision <= from && from < run.deleteRevision',
     replace: 'true',
     test: 'dependency-run',
   },

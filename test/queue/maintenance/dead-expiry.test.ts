@@ -527,7 +527,7 @@ describe('a dependent', () => {
     expect(await keys(world, 'job/')).toEqual([]);
   });
 
-  it('is kept forever like a dependency that an operator drops #keep-dead-inherit', async () => {
+  it('is kept forever like a dependency that an operator drops', async () => {
     await using world = await World.open();
     await maintain(world, { keepDeadMs });
     const [queue] = await open(world);

@@ -122,19 +122,33 @@ describe('dependents of a job that finished unwatched, and whose outcome has exp
     expect(await statesAfterTakeover(world, queue)).toEqual(['dead', 'ready']);
   });
 
-  it('share the reads of its history', async () => {
-    async function requests(dependents: number): Promise<number> {
+  it('start if they were enqueued after its completion', async () => {
+    await using world = await World.open();
+    const [queue] = await unmaintained(world);
+    await enqueueAfterCharge(queue, 'first');
+    await (await queue.receive()).ack();
+    await enqueueAfterCharge(queue, 'second');
+
+    expect(await statesAfterTakeover(world, queue)).toEqual(['ready', 'ready']);
+  });
+
+  it('share the reads of its history, whichever run or result each was enqueued with', async () => {
+    async function requests(each: number): Promise<number> {
       await using world = await World.open();
       const [queue, client] = await unmaintained(world);
-      for (let i = 0; i < dependents; i++) await enqueueAfterCharge(queue, `dependent-${i}`);
-      await (await queue.receive()).ack();
+      for (const run of [1, 2]) {
+        for (let i = 0; i < each; i++) await enqueueAfterCharge(queue, `${i}-before-${run}`);
+        await (await queue.receive()).ack();
+        for (let i = 0; i < each; i++) await enqueueAfterCharge(queue, `${i}-after-${run}`);
+        await world.advance(10_000);
+      }
       const before = world.calls(client).length;
       await world.advance(2 * sessionTtlMs);
-      expect(await queue.inspect()).toMatchObject({ ready: dependents, held: 0 });
+      expect(await queue.inspect()).toMatchObject({ ready: 4 * each, held: 0 });
       return world.calls(client).length - before;
     }
 
-    expect(await requests(50)).toBeLessThan((await requests(1)) + 10);
+    expect(await requests(100)).toBeLessThan((await requests(1)) + 100);
   });
 });
 
