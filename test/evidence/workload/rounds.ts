@@ -243,12 +243,11 @@ function closedCalls(
     const close = closes.get(lease);
     const returnedAt = returns.get(operation.id) ?? Infinity;
     if (!close || returnedAt >= close.certainUntil) return [];
+    const sessionKey = `/session/${lease.padStart(16, '0')}`;
     // The client may not have noticed a revocation yet.
     const wasRevoked =
       faults.mayHaveRevoked({ from: operation.invokedAt, to: returnedAt }, operation.client) &&
-      changes.some(
-        ({ type, key, at }) => type === 'delete' && key.endsWith(`/session/${lease}`) && at <= returnedAt,
-      );
+      changes.some(({ type, key, at }) => type === 'delete' && key.endsWith(sessionKey) && at <= returnedAt);
     return wasRevoked ? [] : [{ ...operation, lease, closedAt: close.at }];
   });
 }
