@@ -122,7 +122,8 @@ export class DependencyCheck {
     if (outcome.state === 'absent' && job.satisfied.has(id) && !this.#deletions?.has(id)) return true;
     // An older worker leaves no tombstone of a later run unless a job is held, so unwatched history proves nothing.
     if (outcome.state === 'absent' && job.atDeath && !this.#deletions?.has(id)) return false;
-    const question = `${id}/${since}/${since < job.createRevision}`; // `#pastState` ignores a run from before the job
+    // `#pastState` starts at that revision, and ignores a run from before the job.
+    const question = `${id}/${since}/${since < job.createRevision}`;
     const state =
       outcome.state === 'absent'
         ? await cached(this.#histories, question, () => this.#pastState(job, id, status))
@@ -165,7 +166,7 @@ export class DependencyCheck {
     return run;
   }
 
-  /** Records a dependency's setting. That of a missing dead letter is unknown, unless no job has died with one. */
+  /** Records a dependency's `keepDeadMs`. Without its dead letter, that is known only if the queue never used one. */
   #inherit(id: string, { mayHaveExpired }: DependencyStatus, letter: DeadRecord | undefined): void {
     if (letter || !mayHaveExpired) this.#keepDeadMs.set(id, letter?.keepDeadMs ?? Infinity);
   }
