@@ -36,7 +36,8 @@ export async function finishedWithin(
   span: RevisionRange,
   signal: AbortSignal,
 ): Promise<PastRun | undefined> {
-  const [jobKey, resultKey] = [context.layout.job(id), context.layout.result(id)];
+  const jobKey = context.layout.job(id);
+  const resultKey = context.layout.result(id);
   const revision = span.from;
   const reads = [get(jobKey, { revision, keysOnly: true }), get(resultKey, { revision })];
   const [body, result] = (await readHistory(context, reads, signal))?.map(({ kvs }) => kvs[0]) ?? [];
