@@ -111,7 +111,9 @@ function leaksOf({ name, runtime, thread, transport, isDisturbed }: Peer): Leak[
 /** Returns the keys that these clients attached, or tried to attach, to a lease. */
 function keysEverPut(lease: bigint, peers: readonly Peer[]): readonly string[] {
   return peers.flatMap(({ transport }) =>
-    transport.sent.flatMap(({ method, request }) => (method === 'txn' ? keysPut(lease, request.then) : [])),
+    transport.sent.flatMap(({ method, request }) =>
+      method === 'txn' || method === 'put' ? keysPut(lease, [request]) : [],
+    ),
   );
 }
 

@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { SessionLostError } from '../../src/index.js';
+import { put } from '../../src/store/model/operations.js';
 import { DeadlockError, LeakError, type Peer, World, type WorldOptions } from '../../src/testing/index.js';
 import { Inbox, watchOf } from './inbox.js';
 
@@ -78,6 +79,25 @@ describe('disposing a world', () => {
     const { id } = await client.store.lease.grant({ ttlSeconds: 60 });
     expect(await leaksOf(world)).toEqual([expect.stringMatching(`lease ${id.toString(16)}.*billing`)]);
   });
+
+  it.each(['put', 'txn'])(
+    'reports an emptied lease unless a %s attached only keys that may remain',
+    async (method) => {
+      const world = await World.open();
+      world.allowKeys('conclave/kept');
+      const { store } = await world.client({ name: 'billing' });
+      for (const [key, id] of [
+        ['conclave/kept', 1n],
+        ['conclave/other', 2n],
+      ] as const) {
+        await store.lease.grant({ id, ttlSeconds: 60 });
+        if (method === 'put') await store.put(key, '', { lease: id });
+        else await store.txn({ then: [put(key, '', { lease: id })] });
+        await store.remove(key);
+      }
+      expect(await leaksOf(world)).toEqual(['lease 2 of billing']);
+    },
+  );
 
   it('reports a leaked timer and where it was set', async () => {
     const world = await World.open();
