@@ -67,8 +67,11 @@ function checkFinishes(history: JobHistory, records: readonly RecordKey[]): Viol
     const { id, revision, at } = finish;
     const count = records.filter((each) => each.id === id && each.written.revision === revision).length;
     const options = optionsOfFinishers(history, finish);
-    // The process knew the job's previous transition, and built its request afterwards.
-    const previous = history.transitionsOf(id).findLast((each) => each.revision < revision);
+    // The process knew the job's previous transition, and built its request afterwards. A worker knew its claim, but
+    // perhaps not a cancel request or a next run that followed.
+    const isKnown = ({ before }: Transition): boolean =>
+      before.state !== 'running' || finish.before.state !== 'running';
+    const previous = history.transitionsOf(id).findLast((each) => each.revision < revision && isKnown(each));
     const floor = floorChangesOf(history, outcomeOf(finish)).findLast((each) => each.revision < revision);
     const mayBeBeyondFloor = floor !== undefined && revisionIn(floor.value) >= (previous?.revision ?? 0);
     const mayBeOverQuota = history.faults.mayBeOverQuota({ from: previous?.at ?? 0, to: at });

@@ -153,6 +153,13 @@ describe('the checkers of finished jobs', () => {
   const running = [enqueue, { ...claim, 'active/j': { ...record, holder: { name: 'c' } } }];
   const recorded = [...running, { ...finish, [key]: stored }];
   const completed = [...running, { ...finish, 'result/j': { state: 'completed' } }];
+  /** The worker does not know of the cancel request, which is newer than the floor. */
+  const finishedAfterTrim = (floor: string): Transaction[] => [
+    ...running,
+    { 'recent/floor/completed': floor },
+    { 'cancel/j': {} },
+    { ...finish, 'cancel/j': null, 'result/j': { state: 'completed' } },
+  ];
   const dependent = {
     'job/k': { ...body, place: 'q/held/k' },
     'held/k': { ...record, after: [{ id: 'j' }] },
@@ -167,6 +174,13 @@ describe('the checkers of finished jobs', () => {
     ['a finish with its record', [], recorded, [keeping(1)]],
     ['a record without a finish', ['record'], [{ [key]: stored }], [keeping(1)]],
     ['a missing record', ['record-count'], completed, [keeping(1)]],
+    [
+      'a missing record above the floor',
+      ['record-count'],
+      finishedAfterTrim('fffffffffffffffe-ffffffff/k'),
+      [keeping(1)],
+    ],
+    ['a floor that has passed the claim', [], finishedAfterTrim(name), [keeping(1)]],
     ['a record without the option', ['record-count'], recorded, [keeping(0)]],
     [
       'a record beyond the floor',
