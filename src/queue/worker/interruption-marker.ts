@@ -9,7 +9,7 @@ import { Retention } from '../model/retention.js';
 /** A marker is read when a job is recovered or, if it came too late for that, at the job's next loss. */
 const keepMs = 86_400_000;
 
-/** The number of unsettled claims of each session, by queue. */
+/** The number of unsettled claims of each session, by `Queue` object. */
 const claimsOf = weakMemo(startCounting);
 
 /**
@@ -29,7 +29,10 @@ export function markIfInterrupted(context: QueueContext, session: Session): () =
 
 function startCounting(session: Session): Map<QueueContext, number> {
   const claims = new Map<QueueContext, number>();
-  session.onInterrupted(() => [...claims.keys()].map((context) => writeMarker(context, session)));
+  session.onInterrupted(() => {
+    const queues = new Map([...claims.keys()].map((context) => [context.layout.prefix, context]));
+    return [...queues.values()].map((context) => writeMarker(context, session));
+  });
   return claims;
 }
 

@@ -211,3 +211,21 @@ it('a client whose handlers stop in time writes no interruption marker', async (
 
   expect((await world.store.get(prefix('conclave/queue/q/interrupted/'))).count).toBe(0);
 });
+
+it('a session writes one interruption marker per queue, however many Queue objects have claims', async () => {
+  await using world = await World.open({ trace: false });
+  const client = await world.client();
+  for (const name of ['a', 'a', 'a', 'b']) {
+    await client.queue(name).enqueue(null);
+    void client.queue(name).work(forever);
+  }
+  await world.advance(1_000);
+
+  await world.run(client.close({ drainTimeoutMs: 100 }));
+  world.crash(client); // exits
+  world.allowKeys('conclave/queue/'); // nobody recovers the jobs
+
+  const { kvs } = await world.store.get(prefix('conclave/queue/'));
+  const markers = kvs.filter(({ key }) => Buffer.from(key).includes('/interrupted/'));
+  expect(markers.map(({ version }) => Number(version))).toEqual([1, 1]);
+});
