@@ -73,8 +73,8 @@ export async function moveJobs(
         if (outcomes[i]) onApplied?.();
         else conflicts.add(id);
       }
-      if (batch.some(({ routing }, i) => outcomes[i] && routing && routing.group === undefined))
-        context.onReady();
+      // Also for a job of a group, which is ready at once if it has kept its slot.
+      if (batch.some(({ routing }, i) => outcomes[i] && routing)) context.onReady();
     }
   };
   const capacityFor = ([move]: readonly PlannedMove[]): number =>

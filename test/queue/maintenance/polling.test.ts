@@ -34,6 +34,9 @@ async function slowKeeperIn(world: World): Promise<void> {
   trap.cancel();
 }
 
+/** With this option, a job that the producer receives and retries keeps its group's slot. */
+const strictQueueOf = (client: Conclave): Queue => client.queue('q', { strictGroupOrder: true });
+
 const backlogs: [string, (queue: Queue) => Promise<unknown>, unknown[]][] = [
   ['an overdue job', (queue) => queue.enqueue(1, { delayMs: 500 }), [1]],
   ['an overdue job of a group', (queue) => queue.enqueue(1, { delayMs: 500, group: 'g' }), [1]],
@@ -50,6 +53,19 @@ const backlogs: [string, (queue: Queue) => Promise<unknown>, unknown[]][] = [
   ],
   ['a due schedule', (queue) => queue.schedule('s', { everyMs: 15_000 }, 1), [1]],
   ['the job of a lost worker', (queue) => queue.enqueue(1).then(() => queue.receive()), [1]],
+  [
+    'the grouped job of a lost worker',
+    (queue) => queue.enqueue(1, { group: 'g' }).then(() => queue.receive()),
+    [1],
+  ],
+  [
+    'an overdue retry that kept its slot',
+    async (queue) => {
+      await queue.enqueue(1, { group: 'g', attempts: 2, backoff: { minMs: 500, maxMs: 500 } });
+      await (await queue.receive()).retry();
+    },
+    [1],
+  ],
   ['a pending next run', (queue) => queue.enqueue('again', { id: 'a' }), ['again', 'next']],
   [
     'a chain of dependents',
@@ -73,7 +89,7 @@ describe.each<[string, Omit<QueueOptions, 'schema'>, typeof slowKeeperIn?]>([
   it.each(backlogs)('finds %s', async (_, fill, values) => {
     await using world = await World.open({ trace: false });
     const producer = await scriptIn(world);
-    await world.run(fill(producer.queue('q')));
+    await world.run(fill(strictQueueOf(producer)));
     world.crash(producer);
     await world.advance(20_000);
     await startOther?.(world);
@@ -99,6 +115,8 @@ it.each([
   ['an overdue job of a group', 11],
   ['a due schedule', 10],
   ['the job of a lost worker', 13],
+  ['the grouped job of a lost worker', 13],
+  ['an overdue retry that kept its slot', 8],
 ])('a first poll claims %s in %i round trips, before the rest of maintenance', async (name, roundTrips) => {
   const [, fill] = backlogs.find(([each]) => each === name)!;
   await using world = await World.open({ trace: false });
@@ -110,7 +128,7 @@ it.each([
       { id: 'held', value: 0, after: ['later'] },
     ]),
   );
-  await world.run(fill(producer.queue('q')));
+  await world.run(fill(strictQueueOf(producer)));
   world.crash(producer);
   await world.advance(20_000);
   const script = await scriptIn(world);
