@@ -67,11 +67,10 @@ function checkFinishes(history: JobHistory, records: readonly RecordKey[]): Viol
     const { id, revision, at } = finish;
     const count = records.filter((each) => each.id === id && each.written.revision === revision).length;
     const options = optionsOfFinishers(history, finish);
-    // The process knew the job's previous transition, and built its request afterwards. A worker knew its claim, but
-    // perhaps not a cancel request or a next run that followed.
-    const isKnown = ({ before }: Transition): boolean =>
-      before.state !== 'running' || finish.before.state !== 'running';
-    const previous = history.transitionsOf(id).findLast((each) => each.revision < revision && isKnown(each));
+    // The process knew the job's previous transition, and built its request afterwards.
+    const previous = history
+      .transitionsOf(id)
+      .findLast((each) => each.revision < revision && !mayGoUnnoticed(each, finish));
     const floor = floorChangesOf(history, outcomeOf(finish)).findLast((each) => each.revision < revision);
     const mayBeBeyondFloor = floor !== undefined && revisionIn(floor.value) >= (previous?.revision ?? 0);
     const mayBeOverQuota = history.faults.mayBeOverQuota({ from: previous?.at ?? 0, to: at });
@@ -80,6 +79,15 @@ function checkFinishes(history: JobHistory, records: readonly RecordKey[]): Viol
     const what = `${describe(finish)} has ${count} records, with a keepRecent of ${options.join(' or ')}`;
     return [{ rule: 'record-count', what }];
   });
+}
+
+/** A worker settles its job whether or not it has seen a cancel request or a next run. */
+function mayGoUnnoticed({ before, after }: Transition, finish: Transition): boolean {
+  if (finish.before.token === undefined || before.state !== 'running' || after.state !== 'running')
+    return false;
+  return (
+    before.isCancelRequested !== after.isCancelRequested || !isDeepStrictEqual(before.nextRun, after.nextRun)
+  );
 }
 
 /** Checks that no record lies at or beyond its floor, where nothing would read or delete it. */

@@ -153,11 +153,11 @@ describe('the checkers of finished jobs', () => {
   const running = [enqueue, { ...claim, 'active/j': { ...record, holder: { name: 'c' } } }];
   const recorded = [...running, { ...finish, [key]: stored }];
   const completed = [...running, { ...finish, 'result/j': { state: 'completed' } }];
-  /** The worker does not know of the cancel request, which is newer than the floor. */
-  const finishedAfterTrim = (floor: string): Transaction[] => [
+  /** The job changes once more after the trim. Its worker need not know of a cancel request. */
+  const finishedAfterTrim = (floor: string, change: Transaction = { 'cancel/j': {} }): Transaction[] => [
     ...running,
     { 'recent/floor/completed': floor },
-    { 'cancel/j': {} },
+    change,
     { ...finish, 'cancel/j': null, 'result/j': { state: 'completed' } },
   ];
   const dependent = {
@@ -181,6 +181,12 @@ describe('the checkers of finished jobs', () => {
       [keeping(1)],
     ],
     ['a floor that has passed the claim', [], finishedAfterTrim(name), [keeping(1)]],
+    [
+      'a floor that has passed the claim, but not a step',
+      ['record-count'],
+      finishedAfterTrim(name, { 'job/j': { ...body, steps: { a: 1 } } }),
+      [keeping(1)],
+    ],
     ['a record without the option', ['record-count'], recorded, [keeping(0)]],
     [
       'a record beyond the floor',
