@@ -17,8 +17,8 @@ import { TaskLoop, type MaintenanceContext, type MaintenanceTask } from './recon
 import { rescueOrphans } from './rescue-orphans.js';
 import { resolveOnce } from './resolve-dependencies.js';
 
-/** How often a poll searches for jobs of other processes during a catch-up, which can take longer than the poll may. */
-const searchEveryMs = 250;
+/** How often a poll searches for jobs of other processes during a catch-up. The progress guarantee allows this delay. */
+const searchEveryMs = 50;
 /** The most held jobs, and the most group lanes, that a process that keeps polling reads after its writes. */
 const maxRechecked = 100;
 const oldest = { sort: ['create', 'ascend'], limit: 1 } as const;
@@ -144,8 +144,6 @@ export class MaintenanceCatchUp {
     try {
       if (isFirst && this.limitLoops) await this.#untilKeeperIsElected();
       for (const loop of this.limitLoops?.values() ?? []) await loop.untilCaughtUp();
-      // The jobs that a new keeper has unblocked need not wait for the rest.
-      if (isFirst && this.limitLoops?.size) void groups.untilFilled().then(() => this.noteReady());
       const loops = [...this.loops.values()];
       await Promise.all(loops.map((loop) => loop.untilCaughtUp()));
       const isMaintained = loops.length > 0 && loops.every((loop) => loop.isHealthy);

@@ -193,11 +193,12 @@ class LimitKeeper {
   }
 
   async #endPauses(pauses: readonly KeyValue[]): Promise<void> {
-    const { client, signal } = this.#loop.context;
+    const { client, signal, onReady } = this.#loop.context;
     const removals = pauses.map(({ key, modRevision }) =>
       txn({ if: [compare.modRevision(key, '=', modRevision)], then: [remove(key)] }),
     );
     for (const then of chunks(removals, maxBatchOps)) await client.store.commitAlone({ then }, { signal });
+    if (pauses.length > 0) onReady();
   }
 
   /** A reserved token outlives its job if the process that removed the job was lost before its fill. */

@@ -23,7 +23,7 @@ export interface MaintenanceContext extends QueueContext {
   readonly dueBy: () => number;
   /** Returns the writer of a `Queue` object with `keepRecent`, which may join after maintenance has started. */
   readonly recentWriter: () => QueueContext['recent'];
-  /** Called after jobs have entered a ready lane. */
+  /** Called after jobs may have become claimable, because they have entered a lane or a pause has ended. */
   readonly onReady: () => void;
   /** Receives the errors of the tasks, and aborts `signal` if another process should take over. */
   readonly onError: (error: unknown) => void;

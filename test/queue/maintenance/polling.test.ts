@@ -139,6 +139,52 @@ it.each([
   expect((world.now() - startedAt) / 10).toBe(roundTrips);
 });
 
+/** Catching up on these takes over 20 round trips. */
+const manyGroups = Array.from({ length: 3_000 }, (_, i) => ({
+  value: 0,
+  group: `g${i}`,
+  delayMs: 86_400_000,
+}));
+
+// guarantees.md: queue-progress
+it.each([
+  [{}, 4],
+  [{ maxRunning: 5 }, 6],
+])(
+  'a poll with %j that is catching up claims the job of another process in %i round trips',
+  async (options, roundTrips) => {
+    await using world = await World.open({ trace: false });
+    const producer = await scriptIn(world);
+    await world.run(producer.queue('q').enqueueAll(manyGroups));
+    world.crash(producer);
+    await world.advance(20_000);
+    const other = await world.client();
+    const polling = (await scriptIn(world)).queue('q', options).receive({ timeoutMs: 0 });
+    await world.advance(80);
+    await other.queue('q').enqueue(1);
+    const enqueuedAt = world.now();
+
+    expect((await world.run(polling)).value).toBe(1);
+
+    expect((world.now() - enqueuedAt) / 10).toBe(roundTrips);
+  },
+);
+
+it('a first poll claims a job as soon as it has ended a pause', async () => {
+  await using world = await World.open({ trace: false });
+  const producer = await scriptIn(world);
+  await world.run(producer.queue('q').enqueueAll([...manyGroups, { value: 1 }]));
+  await world.run(producer.queue('q').pause({ forMs: 1_000 }));
+  world.crash(producer);
+  await world.advance(1_100);
+  const script = await scriptIn(world);
+  const startedAt = world.now();
+
+  await world.run(script.queue('q').receive({ timeoutMs: 0 }));
+
+  expect((world.now() - startedAt) / 10).toBe(11);
+});
+
 it('a poll returns the first overdue job without waiting for the promotion of all', async () => {
   await using world = await World.open({ trace: false });
   const producer = (await world.client()).queue('q');
