@@ -268,7 +268,10 @@ class Run {
     const world = this.#world;
     const finish = (): Promise<void> => world.run(this.#slot(0).finish(), { limitMs: finishLimitMs });
     const mayAwaitResponse = this.#plan.faults.some(
-      (fault) => (fault.do === 'loseRequest' || fault.do === 'loseReply') && fault.isSilent && fault.by === 0,
+      (fault) =>
+        (fault.do === 'loseRequest' || fault.do === 'loseReply' || fault.do === 'repeat') &&
+        fault.isSilent &&
+        fault.by === 0,
     );
     try {
       await finish();
