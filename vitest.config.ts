@@ -8,12 +8,6 @@ const seconds = 1_000;
 /** The default would leave one of two cores idle. */
 const maxWorkers = Math.max(2, availableParallelism() - 1);
 
-/**
- * With extra certificates, Node 20 parses all root certificates at startup, which quadruples the cost of an empty
- * process. Only npm needs them, so `run` in test/project/program.ts restores them for it.
- */
-const fastStartup = { NODE_EXTRA_CA_CERTS: '', NPM_EXTRA_CA_CERTS: process.env['NODE_EXTRA_CA_CERTS'] ?? '' };
-
 const clusterTests = (...names: string[]): string[] => names.map((name) => `test/${name}.cluster.test.ts`);
 
 /** These kill or pause etcd members, or need a whole core or a process of their own. */
@@ -86,7 +80,7 @@ const site = 'test/site/*.test.ts';
 const checkInvariants = 'test/support/setup/check-invariants.ts';
 const forbidRealTime = 'test/support/setup/forbid-real-time.ts';
 /** Loading the library costs more than most files' tests, so files share a process. */
-const sharedProcess = { isolate: false, setupFiles: ['test/support/setup/shared-process.ts'] };
+const sharedProcess = { isolate: false };
 
 /** Resolves an import of `src` to its output in `.modules`, which Node loads and runs much faster than vitest's module runner. */
 const compiledLibrary: Plugin = {
@@ -149,7 +143,7 @@ function unitProject(name: string, { exclude = [], ...options }: Options): TestP
     ...options,
     ...sharedProcess,
     exclude: [...exclude, ...verifyOnly, cluster, realtime, isolated, windowsOnly, site],
-    setupFiles: [forbidRealTime, ...sharedProcess.setupFiles],
+    setupFiles: forbidRealTime,
   });
 }
 
@@ -169,19 +163,18 @@ const config: ViteUserConfig = {
       // vi.mock and vi.resetModules only reach modules that vitest loads itself.
       { ...project('isolated', 0, { include: [isolated], setupFiles: forbidRealTime }), plugins: [] },
       // These tests mostly wait, so four workers fit on two cores.
-      project('smoke', 1, { include: [smoke], maxWorkers: 4, env: fastStartup, ...sharedProcess }),
+      project('smoke', 1, { include: [smoke], maxWorkers: 4, ...sharedProcess }),
       // These run alone, because `taskkill` has a time limit.
       project('windows-only', 2, { include: [windowsOnly] }),
       // These wait even more than the smoke tests.
-      project('realtime', 3, { include: [realtime], exclude: verifyOnly, maxWorkers: 5, env: fastStartup }),
+      project('realtime', 3, { include: [realtime], exclude: verifyOnly, maxWorkers: 5 }),
       clusterProject('etcd', 3, {
         include: [cluster],
         exclude: [smoke, ...serial, ...verifyOnly],
         maxWorkers: 5,
-        env: fastStartup,
         ...sharedProcess,
       }),
-      clusterProject('serial', 4, { include: serial, exclude: verifyOnly, maxWorkers: 1, env: fastStartup }),
+      clusterProject('serial', 4, { include: serial, exclude: verifyOnly, maxWorkers: 1 }),
       clusterProject('etcd-versions', 4, {
         include: [...verify['etcd-versions'], ...multiVersion],
         env: { TEST_ETCD_VERSIONS: 'newer' },

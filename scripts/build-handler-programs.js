@@ -15,7 +15,7 @@ async function bundle(name) {
     bundle: true,
     platform: 'node',
     format: 'cjs',
-    target: 'node20.19',
+    target: 'node26',
     // The wrapper avoids global declarations, and lets the code run as either CommonJS or an ES module.
     banner: { js: '((require) => {' },
     footer: { js: '})(process.getBuiltinModule);' },

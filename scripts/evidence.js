@@ -1,6 +1,7 @@
 // node scripts/evidence.js simulation|search|chaos|mutants [arguments]: runs a program of `test/evidence`.
 //
-// Node 20 cannot run TypeScript, so the test code is first transpiled to `.evidence`, where `src` links to `.modules`.
+// Node does not resolve an import of `.js` to a `.ts` file, so the test code is first transpiled to `.evidence`, where
+// `src` links to `.modules`.
 import { buildSync } from 'esbuild';
 import { lstatSync, readdirSync, rmSync, symlinkSync } from 'node:fs';
 import './build.js';
@@ -12,7 +13,7 @@ buildSync({
     .map((name) => `test/${name}`),
   outbase: '.',
   outdir: '.evidence',
-  target: 'es2022',
+  target: 'es2025',
   sourcemap: true,
 });
 link('.evidence/src', '../.modules');

@@ -39,7 +39,7 @@ async function main() {
   await etcd.stop();
 }
 
-/** Replaces `await using`, which Node 20 does not support. */
+/** Replaces `await using`, which the Node 22 of the Windows check does not support. */
 async function withConclave(conclave, work) {
   try {
     return await work(conclave);

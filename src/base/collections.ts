@@ -26,11 +26,6 @@ export function flatMap<T, U>(items: readonly T[], map: (item: T, index: number)
   return results;
 }
 
-/** Converts each item when it is consumed, like `Iterator.prototype.map`, which Node 20 lacks. */
-export function* mapLazily<T, U>(items: Iterable<T>, convert: (item: T) => U): Iterable<U> {
-  for (const item of items) yield convert(item);
-}
-
 /** Returns a copy of an object without one property. */
 export function without<T extends object, Key extends keyof T>(object: T, key: Key): Omit<T, Key> {
   const copy = { ...object };

@@ -1,4 +1,4 @@
-import { type ChildProcess, execFile, type ExecFileException } from 'node:child_process';
+import { type ChildProcess, execFile, type ExecException } from 'node:child_process';
 import { win32 } from 'node:path';
 import { promisify } from 'node:util';
 
@@ -24,7 +24,7 @@ export async function killWindowsTree(child: ChildProcess, warn: (message: strin
       windowsHide: true,
     });
   } catch (error) {
-    if (hasOnlyMissedExited(error as ExecFileException, child.pid)) return;
+    if (hasOnlyMissedExited(error as ExecException, child.pid)) return;
     child.kill('SIGKILL');
     const reason = (error as Error).message.trim();
     warn(
@@ -37,8 +37,8 @@ export async function killWindowsTree(child: ChildProcess, warn: (message: strin
  * `taskkill` exits with 128 or 255 if a process exits first, as a shell does when its child is killed. These
  * statuses do not rule out a survivor, and the messages are localized, so this checks each pid that they list.
  */
-function hasOnlyMissedExited({ code, stderr = '' }: ExecFileException, root: number): boolean {
-  const listed = (stderr.match(/\d+/g) ?? []).map(Number).filter((pid) => pid !== process.pid);
+function hasOnlyMissedExited({ code, stderr = '' }: ExecException, root: number): boolean {
+  const listed = (String(stderr).match(/\d+/g) ?? []).map(Number).filter((pid) => pid !== process.pid);
   return (code === 128 || code === 255) && listed.length > 0 && [root, ...listed].every(hasExited);
 }
 

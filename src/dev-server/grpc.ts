@@ -38,7 +38,7 @@ export class GrpcHandler {
       session.on('close', () => this.#sessions.delete(session));
     });
     this.#server.on('sessionError', () => {});
-    this.#server.on('stream', (stream, headers) => {
+    this.#server.on('stream', (stream: ServerHttp2Stream, headers) => {
       serveCall(stream, headers, byPath, flushed);
     });
   }

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it, vi } from 'vitest';
 import { stringifyDeep } from '../../src/base/json.js';
 import { jsonOf } from '../../src/cli/io/printing.js';
@@ -8,8 +8,9 @@ import { nestedJson } from '../support/nested-json.js';
 const json = nestedJson(20_000);
 const deep: unknown = JSON.parse(json);
 
-it('serializes like JSON.stringify beyond the depth of the stack', () => {
-  const others = [{ toJSON: 1 }, ...fc.sample(fc.anything({ withDate: true }), { numRuns: 500, seed: 1 })];
+it('serializes like JSON.stringify beyond the depth of the stack', async () => {
+  const samples = await fc.sample(fc.anything({ withDate: true }), { numRuns: 500, seed: 1 });
+  const others = [{ toJSON: 1 }, ...samples];
   expect(stringifyDeep([deep, others])).toBe(`[${json},${JSON.stringify(others)}]`);
 });
 

@@ -62,7 +62,7 @@ it('a process survives an administrative call when the installed etcd3 throws wh
   );
   for (const name of ['dist', 'package.json'])
     cpSync(join(root, name), installed(`conclave/${name}`), { recursive: true });
-  for (const name of ['async-mutex', 'cockatiel', 'croner', 'p-retry', 'is-network-error'])
+  for (const name of ['async-mutex', 'croner', 'p-retry', 'is-network-error'])
     cpSync(join(root, 'node_modules', name), installed(name), { recursive: true });
   writeFileSync(join(traced, 'main.mjs'), program);
 

@@ -90,8 +90,7 @@ describe('the tarball', () => {
 
   // `--force` only keeps npm from checking whether this version is already published.
   it('passes npm publish --dry-run without corrections', { timeout: 60_000 }, async () => {
-    const publish =
-      'NODE_EXTRA_CA_CERTS=$NPM_EXTRA_CA_CERTS npm publish --dry-run --ignore-scripts --force 2>&1';
+    const publish = 'npm publish --dry-run --ignore-scripts --force 2>&1';
     const output = await run('sh', ['-c', publish], { cwd: root, timeoutMs: 60_000 });
     const warnings = output.split('\n').filter((line) => line.startsWith('npm warn'));
     const expected = /using --force|requires you to be logged in/;

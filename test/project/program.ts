@@ -1,4 +1,4 @@
-import { execFile, type ExecFileException } from 'node:child_process';
+import { execFile, type ExecException } from 'node:child_process';
 import { mkdirSync, mkdtempSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -40,12 +40,10 @@ export interface ProgramOptions {
  * out.
  */
 export function run(program: string, args: readonly string[], options: ProgramOptions): Promise<string> {
-  // vitest.config.ts hides these certificates from all other programs.
-  const hidden = program === 'npm' && process.env['NPM_EXTRA_CA_CERTS'];
   const { cwd, env = {}, timeoutMs = 30_000, stopWhen } = options;
   const settings = {
     cwd,
-    env: { ...process.env, ...(hidden && { NODE_EXTRA_CA_CERTS: hidden }), ...env },
+    env: { ...process.env, ...env },
     timeout: timeoutMs,
     killSignal: 'SIGKILL',
   } as const;
@@ -68,7 +66,7 @@ export function run(program: string, args: readonly string[], options: ProgramOp
   });
 }
 
-function ending({ code, killed, signal }: ExecFileException, timeoutMs: number): string {
+function ending({ code, killed, signal }: ExecException, timeoutMs: number): string {
   if (killed === true && signal === 'SIGKILL') return `still running after ${timeoutMs} ms`;
   return signal ? `killed by ${signal}` : `exit status ${String(code)}`;
 }

@@ -1,5 +1,5 @@
 import { once } from 'node:events';
-import { createServer } from 'node:http2';
+import { createServer, type ServerHttp2Stream } from 'node:http2';
 import type { AddressInfo } from 'node:net';
 import { beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import { connect } from '../../src/index.js';
@@ -55,7 +55,7 @@ function etcd(clusterId: number): Replies {
 }
 
 async function serve(replies: Replies): Promise<string> {
-  const server = createServer().on('stream', (stream, headers) => {
+  const server = createServer().on('stream', (stream: ServerHttp2Stream, headers) => {
     const method = headers[':path']!.split('/')[2]!;
     const reply = replies[method] ?? { status: 12, message: 'unknown service' };
     const { status, message } = Array.isArray(reply) ? { status: 0, message: '' } : reply;

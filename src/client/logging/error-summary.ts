@@ -1,4 +1,3 @@
-import { isNativeError } from 'node:util/types';
 import { isConclaveError } from '../../base/errors.js';
 import { failureText, serializedObjects } from '../../queue/model/attempts.js';
 import { isUnknownJobType } from '../../queue/model/job-types.js';
@@ -101,5 +100,5 @@ function sanitize(text: string): string {
 }
 
 function isError(value: unknown): value is Error {
-  return value instanceof Error || isNativeError(value);
+  return value instanceof Error || Error.isError(value);
 }

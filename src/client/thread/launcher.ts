@@ -73,7 +73,7 @@ export class Launcher {
     };
     this.#worker = worker;
     worker
-      .on('error', (error) => {
+      .on('error', (error: Error) => {
         failure = error;
       })
       .on('exit', onExit);

@@ -73,10 +73,7 @@ export class SessionWaiters {
    */
   async verdictOn(ticket: Ticket, signal: Signal, listener: WaitListener): Promise<Verdict> {
     signal.throwIfAborted();
-    let resolve: Waiter['resolve'] = () => {};
-    const verdict = new Promise<Verdict>((settle) => {
-      resolve = settle;
-    });
+    const { promise: verdict, resolve } = Promise.withResolvers<Verdict>();
     const waiter = { ...listener, ticket, resolve };
     this.#waiters.add(waiter);
     ticket.messages.onForced = () => this.#update();

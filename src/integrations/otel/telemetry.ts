@@ -1,5 +1,4 @@
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
-import { isNativeError } from 'node:util/types';
 import {
   type Attributes,
   diag,
@@ -116,7 +115,7 @@ async function flush(provider: (TracerProvider | MeterProvider) & SdkProvider): 
 
 /** Marks the span as failed. @returns the type of the error */
 function markFailed(span: Span, error: unknown): string {
-  const isError = error instanceof Error || isNativeError(error);
+  const isError = error instanceof Error || Error.isError(error);
   const type = isError ? typeOf(error) : other;
   const message = isError ? error.message : error;
   if (isError) span.recordException(error);

@@ -52,7 +52,7 @@
 import { CallOrder } from '../../base/call-order.js';
 import { detached } from '../../base/callback-context.js';
 import { type Signal, whenAborted } from '../../base/cancellation.js';
-import { mapLazily, weakMemo } from '../../base/collections.js';
+import { weakMemo } from '../../base/collections.js';
 import { isConclaveError } from '../../base/errors.js';
 import { mapInTurns } from '../../base/in-turns.js';
 import { sleep } from '../../base/runtime.js';
@@ -168,7 +168,7 @@ export class Producer {
   enqueueAll(inputs: readonly JobInput[], call: Call): Promise<readonly Enqueued[]> {
     const prepare = ({ value, ...options }: JobInput): PreparedJob => this.#prepare(value, options);
     if (inputs.length <= maxJobsAtOnce) return this.#enqueueAtOnce(inputs.map(prepare), call);
-    return this.#enqueueInTurns(mapLazily(copiesOf(inputs), prepare), call);
+    return this.#enqueueInTurns(Iterator.from(copiesOf(inputs)).map(prepare), call);
   }
 
   enqueueFlow(inputs: readonly FlowJob<JobId>[], call: Call): Promise<readonly Enqueued[]> {

@@ -1,4 +1,4 @@
-import { chunks, mapLazily } from '../../base/collections.js';
+import { chunks } from '../../base/collections.js';
 import { isConclaveError } from '../../base/errors.js';
 import { stringifyDeep } from '../../base/json.js';
 import { get, type GetOp, txn } from '../../store/model/operations.js';
@@ -79,7 +79,7 @@ export async function moveJobs(
   };
   const capacityFor = ([move]: readonly PlannedMove[]): number =>
     move?.isSmall ? smallMovesPerTransaction : jobsPerTransaction;
-  const singles = mapLazily(moves, (move) => [move]);
+  const singles = Iterator.from(moves).map((move) => [move]);
   let unused = foundAt;
   for (const batch of mergeBatches(singles, undefined, capacityFor)) {
     await commitOrSplit(batch, unused);

@@ -1,5 +1,5 @@
 import { toText } from '../../base/bytes.js';
-import { chunks, mapLazily } from '../../base/collections.js';
+import { chunks } from '../../base/collections.js';
 import { mapInTurns } from '../../base/in-turns.js';
 import { compare, get, prefix, put, remove } from '../../store/model/operations.js';
 import type { KeyValue } from '../../store/model/results.js';
@@ -221,7 +221,7 @@ async function resolve(
   await mapInTurns(runtime, candidates.keys(), (job) => {
     if (isReady(job)) ready.add(job, job.createRevision, (job.location.record as HeldRecord).index);
   });
-  const releases = mapLazily(ready.drain(), (job) => release(context, job));
+  const releases = Iterator.from(ready.drain()).map((job) => release(context, job));
   const unmoved = new Set([
     ...(await moveJobs(context, releases)),
     ...(await failDependents(context, graph, failed)),

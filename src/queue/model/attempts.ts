@@ -1,5 +1,4 @@
 import { inspect } from 'node:util';
-import { isNativeError } from 'node:util/types';
 import { without } from '../../base/collections.js';
 import { checkJson } from '../../base/json.js';
 import { type Runtime, toDate } from '../../base/runtime.js';
@@ -133,7 +132,7 @@ export function failureText(error: unknown): string {
 
 /** Formats an object that is not an error as JSON, or with `inspect` if it is not JSON-serializable. */
 function objectText(error: unknown): string | undefined {
-  if (error instanceof Error || isNativeError(error)) return `${error.name}: ${error.message}`;
+  if (error instanceof Error || Error.isError(error)) return `${error.name}: ${error.message}`;
   if (typeof error !== 'object') return undefined;
   try {
     checkJson(error);

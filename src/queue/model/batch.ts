@@ -1,4 +1,4 @@
-import { chunks, mapLazily } from '../../base/collections.js';
+import { chunks } from '../../base/collections.js';
 import { type Compare, type Op, txn } from '../../store/model/operations.js';
 
 /**
@@ -56,7 +56,7 @@ export function splitForTransactions<Job extends Sized>(
   jobs: Iterable<Job>,
   areDuplicates?: AreDuplicates<Job>,
 ): Iterable<readonly Job[]> {
-  const singles = mapLazily(jobs, (job) => [job]);
+  const singles = Iterator.from(jobs).map((job) => [job]);
   return mergeBatches(singles, areDuplicates);
 }
 

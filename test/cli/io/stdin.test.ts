@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { findCommand } from '../../../src/cli/commands.js';
 import { readStdin, stdinLines } from '../../../src/cli/io/stdin.js';
@@ -29,7 +29,7 @@ async function readLines(maxLength?: number): Promise<string[]> {
 it.each(['utf8', 'utf16le'] as const)('splits lines of %s wherever the chunks end', async (encoding) => {
   const texts = fc.string({ unit: fc.constantFrom('a', 'é', ' ', '\r', '\n') }).map((text) => `${text}.`);
   await fc.assert(
-    fc.asyncProperty(texts, fc.integer({ min: 1, max: 5 }), async (text, size) => {
+    fc.property(texts, fc.integer({ min: 1, max: 5 }), async (text, size) => {
       const bytes = Buffer.from(`\ufeff${text}`, encoding);
       pipe(Array.from(bytes, (_, i) => bytes.subarray(i * size, (i + 1) * size)));
       expect(await readLines()).toEqual(text.split(/\r\n|\n|\r/).map((line) => line.trim() && line));

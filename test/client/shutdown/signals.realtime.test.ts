@@ -274,18 +274,19 @@ describe('a signal during startup', { timeout: 60_000 }, () => {
 
 /** Prints what is exported. Neither batch would be exported within the test's timeout. */
 const telemetry = `
+  import { trace } from '@opentelemetry/api';
   import { MeterProvider, PeriodicExportingMetricReader } from '@opentelemetry/sdk-metrics';
-  import { BatchSpanProcessor, NodeTracerProvider } from '@opentelemetry/sdk-trace-node';
+  import { BatchSpanProcessor, TracerProvider } from '@opentelemetry/sdk-trace';
   import { instrument } from 'conclave/otel';
 
   const exporter = (describe) => ({
     export: (data, done) => setTimeout(() => (console.log(describe(data)), done({ code: 0 })), 50),
     forceFlush: async () => {},
   });
-  const spans = new BatchSpanProcessor(exporter((all) => all.map(({ name }) => name)), { scheduledDelayMillis: 600_000 });
+  const spans = new BatchSpanProcessor({ exporter: exporter((all) => all.map(({ name }) => name)), scheduledDelayMillis: 600_000 });
   const reader = new PeriodicExportingMetricReader({ exporter: exporter(() => 'metrics'), exportIntervalMillis: 600_000 });
   instrument({ meterProvider: new MeterProvider({ readers: [reader] }) });
-  new NodeTracerProvider({ spanProcessors: [spans] }).register();
+  trace.setGlobalTracerProvider(new TracerProvider({ spanProcessors: [spans] }));
 `;
 const exitOnSignal = `process.on('SIGTERM', () => sleep(1).then(() => process.exit(0)));`;
 const exitWarning = /ConclaveWarning: .*code 0.*process\.exit/;

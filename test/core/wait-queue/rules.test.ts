@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { withinRate } from '../../../src/core/rate-tokens/counted-tokens.js';
 import { ConflictError, type KeyValue } from '../../../src/index.js';
@@ -103,8 +103,8 @@ it('every rule has a name, and none is written inline', () => {
 });
 
 describe.each(rules)('%s', (_name, rule, model, settings = limits) => {
-  it('admits tickets in order', () => {
-    fc.assert(
+  it('admits tickets in order', async () => {
+    await fc.assert(
       fc.property(cases(settings), ({ older, mine, settings: set }) => {
         fc.pre(verdict(rule, older, mine, set) === true);
         for (const [i, each] of older.entries())
@@ -113,11 +113,11 @@ describe.each(rules)('%s', (_name, rule, model, settings = limits) => {
     );
   });
 
-  it('keeps admitting a ticket when any older tickets leave', () => {
-    fc.assert(
+  it('keeps admitting a ticket when any older tickets leave', async () => {
+    await fc.assert(
       fc.property(
         cases(settings),
-        fc.infiniteStream(fc.boolean()),
+        fc.iterator(fc.boolean(), { minLength: Infinity }),
         ({ older, mine, settings: set }, stays) => {
           fc.pre(verdict(rule, older, mine, set) === true);
           const left = older.filter(() => stays.next().value);
@@ -127,11 +127,11 @@ describe.each(rules)('%s', (_name, rule, model, settings = limits) => {
     );
   });
 
-  it('keeps admitting a ticket when any older writers downgrade', () => {
-    fc.assert(
+  it('keeps admitting a ticket when any older writers downgrade', async () => {
+    await fc.assert(
       fc.property(
         cases(settings),
-        fc.infiniteStream(fc.boolean()),
+        fc.iterator(fc.boolean(), { minLength: Infinity }),
         ({ older, mine, settings: set }, changes) => {
           fc.pre(verdict(rule, older, mine, set) === true);
           const changed = older.map((each) => (changes.next().value ? downgraded(each) : each));
@@ -141,8 +141,8 @@ describe.each(rules)('%s', (_name, rule, model, settings = limits) => {
     );
   });
 
-  it('is not affected by newer tickets', () => {
-    fc.assert(
+  it('is not affected by newer tickets', async () => {
+    await fc.assert(
       fc.property(tickets, settings, fc.nat({ max: 8 }), (all, set, count) => {
         const first = all.slice(0, count);
         const { holders } = divide(rule, { tickets: all, settings: set });
@@ -153,8 +153,8 @@ describe.each(rules)('%s', (_name, rule, model, settings = limits) => {
     );
   });
 
-  it('admits only tickets that may hold concurrently', () => {
-    fc.assert(
+  it('admits only tickets that may hold concurrently', async () => {
+    await fc.assert(
       fc.property(tickets, settings, (all, set) => {
         const { holders } = divide(rule, { tickets: all, settings: set });
         expect(model.mayHoldTogether(holders.map(asModel), limitOf(set))).toBe(true);
@@ -162,8 +162,8 @@ describe.each(rules)('%s', (_name, rule, model, settings = limits) => {
     );
   });
 
-  it('admits the oldest ticket unless it can never be admitted', () => {
-    fc.assert(
+  it('admits the oldest ticket unless it can never be admitted', async () => {
+    await fc.assert(
       fc.property(tickets, settings, (all, set) => {
         fc.pre(all.length > 0);
         expect(verdict(rule, [], all[0]!, set)).not.toBe(false);
@@ -171,8 +171,8 @@ describe.each(rules)('%s', (_name, rule, model, settings = limits) => {
     );
   });
 
-  it('agrees with the model', () => {
-    fc.assert(
+  it('agrees with the model', async () => {
+    await fc.assert(
       fc.property(cases(settings), ({ older, mine, settings: set }) => {
         const waitQueue = { tickets: [...older, mine].map(asModel), limit: limitOf(set) };
         expect(verdict(rule, older, mine, set) === true).toBe(model.mayPass(waitQueue, asModel(mine)));
@@ -182,8 +182,8 @@ describe.each(rules)('%s', (_name, rule, model, settings = limits) => {
 });
 
 describe('permits', () => {
-  it('never exceed the limit', () => {
-    fc.assert(
+  it('never exceed the limit', async () => {
+    await fc.assert(
       fc.property(tickets, limits, (all, set) => {
         const { holders } = divide(withinLimit, { tickets: all, settings: set });
         expect(holders.reduce((sum, each) => sum + weightOf(each), 0)).toBeLessThanOrEqual(limitOf(set));
@@ -191,16 +191,16 @@ describe('permits', () => {
     );
   });
 
-  it('are permanently rejected if and only if the request exceeds the limit', () => {
-    fc.assert(
+  it('are permanently rejected if and only if the request exceeds the limit', async () => {
+    await fc.assert(
       fc.property(cases(), ({ older, mine, settings: set }) => {
         expect(verdict(withinLimit, older, mine, set) === 'never').toBe(weightOf(mine) > limitOf(set));
       }),
     );
   });
 
-  it('granted before the limit was lowered stay held, and later requests must fit the new limit', () => {
-    fc.assert(
+  it('granted before the limit was lowered stay held, and later requests must fit the new limit', async () => {
+    await fc.assert(
       fc.property(tickets, fc.integer({ min: 1, max: 8 }), fc.nat({ max: 8 }), (all, limit, count) => {
         const before = [kv('conclave/semaphore/s/limit', '8', 1n)];
         const { holders } = divide(withinLimit, { tickets: all.slice(0, count), settings: before });

@@ -1,6 +1,14 @@
 /** Preloaded with `node --import`. Mutates the library while it loads, as specified by `CONCLAVE_MUTANT`. */
-import { register } from 'node:module';
+import { registerHooks } from 'node:module';
 
-const modules = process.env['CONCLAVE_MUTANT'];
-if (modules !== undefined)
-  register('./mutation-hooks.js', import.meta.url, { data: JSON.parse(modules) as unknown });
+/** JavaScript source by module URL. */
+export type MutatedModules = Readonly<Record<string, string>>;
+
+const mutated = JSON.parse(process.env['CONCLAVE_MUTANT'] ?? '{}') as MutatedModules;
+
+registerHooks({
+  load(url, context, nextLoad) {
+    const source = mutated[url];
+    return source === undefined ? nextLoad(url, context) : { format: 'module', source, shortCircuit: true };
+  },
+});

@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { transformSync } from 'esbuild';
 import { applyEdits, type Edit } from './edit.js';
 import type { Simulation } from './mutant.js';
-import type { MutatedModules } from './mutation-hooks.js';
+import type { MutatedModules } from './mutate.js';
 
 export interface Search extends Simulation {
   readonly firstSeed: number;
@@ -53,7 +53,7 @@ function compile(edits: readonly Edit[]): MutatedModules {
   return Object.fromEntries(
     [...sources].map(([file, source]) => [
       new URL(file.replace(/^src(.*)\.ts$/, '.modules$1.js'), checkout).href,
-      transformSync(source, { loader: 'ts', target: 'es2022', tsconfigRaw }).code,
+      transformSync(source, { loader: 'ts', target: 'es2025', tsconfigRaw }).code,
     ]),
   );
 }

@@ -26,7 +26,6 @@ export interface TrialResult {
 }
 
 const vitest = await createVitest(
-  'test',
   { watch: false, reporters: [{}] },
   { plugins: [{ name: 'no-build', config: skipGlobalSetup }] },
 );
@@ -61,7 +60,7 @@ async function run(trial: Trial): Promise<TrialResult> {
 
 function compile(source: string): string {
   const tsconfigRaw = { compilerOptions: { verbatimModuleSyntax: true } };
-  return transformSync(source, { loader: 'ts', target: 'es2022', tsconfigRaw }).code;
+  return transformSync(source, { loader: 'ts', target: 'es2025', tsconfigRaw }).code;
 }
 
 function write(path: string, text: string): void {

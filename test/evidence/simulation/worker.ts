@@ -63,7 +63,7 @@ async function work(job: Job): Promise<void> {
     await new Promise((resolve) => process.send?.(report, resolve));
   }
   process.removeAllListeners('disconnect');
-  process.disconnect();
+  process.disconnect!();
 }
 
 /** Prints a failed seed immediately, because the reports may be an hour away. */

@@ -1,5 +1,5 @@
 import { MeterProvider } from '@opentelemetry/sdk-metrics';
-import { NodeTracerProvider } from '@opentelemetry/sdk-trace-node';
+import { TracerProvider } from '@opentelemetry/sdk-trace';
 import { expect, it, vi } from 'vitest';
 import { flushTelemetry } from '../../../src/base/flush.js';
 import { Conclave } from '../../../src/index.js';
@@ -14,7 +14,7 @@ it.each([
   await using world = await World.open();
   const client = await world.client();
   const warnings = collectWarnings();
-  const providers = { tracerProvider: new NodeTracerProvider(), meterProvider: new MeterProvider() };
+  const providers = { tracerProvider: new TracerProvider(), meterProvider: new MeterProvider() };
   vi.spyOn(providers.tracerProvider, 'forceFlush').mockImplementation(flush);
   vi.spyOn(providers.meterProvider, 'forceFlush').mockImplementation(() => world.sleep(client, 1_000));
   const instrumentation = instrument(providers);

@@ -1,6 +1,6 @@
 import { hasSubscribers } from 'node:diagnostics_channel';
 import { MeterProvider } from '@opentelemetry/sdk-metrics';
-import { NodeTracerProvider, NoopSpanProcessor } from '@opentelemetry/sdk-trace-node';
+import { TracerProvider, NoopSpanProcessor } from '@opentelemetry/sdk-trace';
 import { expect, it, vi } from 'vitest';
 import { toText } from '../../../src/index.js';
 import { contextOf, instrument } from '../../../src/integrations/otel/index.js';
@@ -51,7 +51,7 @@ it.each(['onStart', 'onEnd'] as const)('keeps working if %s of a span processor 
     throw new Error('a bug');
   });
   await using seen = await Observed.open({
-    tracerProvider: new NodeTracerProvider({ spanProcessors: [processor] }),
+    tracerProvider: new TracerProvider({ spanProcessors: [processor] }),
   });
   await seen.client.mutex('m').run(() => seen.queue.enqueue(1, { id: 'x' }));
   await seen.work(() => 'done');

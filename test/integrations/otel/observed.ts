@@ -1,6 +1,8 @@
 import { type Attributes, context, metrics, propagation, trace } from '@opentelemetry/api';
+import { AsyncLocalStorageContextManager } from '@opentelemetry/context-async-hooks';
+import { CompositePropagator, W3CBaggagePropagator, W3CTraceContextPropagator } from '@opentelemetry/core';
 import { MeterProvider, MetricReader } from '@opentelemetry/sdk-metrics';
-import { NodeTracerProvider, type ReadableSpan } from '@opentelemetry/sdk-trace-node';
+import { TracerProvider, type ReadableSpan } from '@opentelemetry/sdk-trace';
 import { expect } from 'vitest';
 import type { Conclave, Delivery, Queue } from '../../../src/index.js';
 import {
@@ -70,7 +72,11 @@ export class Observed implements AsyncDisposable {
       forceFlush: async () => {},
       shutdown: async () => {},
     };
-    new NodeTracerProvider({ spanProcessors: [processor] }).register();
+    trace.setGlobalTracerProvider(new TracerProvider({ spanProcessors: [processor] }));
+    context.setGlobalContextManager(new AsyncLocalStorageContextManager());
+    propagation.setGlobalPropagator(
+      new CompositePropagator({ propagators: [new W3CTraceContextPropagator(), new W3CBaggagePropagator()] }),
+    );
     metrics.setGlobalMeterProvider(new MeterProvider({ readers: [this.reader] }));
   }
 
@@ -85,7 +91,7 @@ export class Observed implements AsyncDisposable {
       .map((span) => {
         const error = span.attributes['error.type'];
         const children = this.traces(span.spanContext().spanId).join(', ');
-        return `${span.name}${error === undefined ? '' : `!${String(error)}`}${children && `(${children})`}`;
+        return `${span.name}${error === undefined ? '' : `!${error as string}`}${children && `(${children})`}`;
       });
   }
 

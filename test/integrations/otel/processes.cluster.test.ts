@@ -25,7 +25,7 @@ beforeAll(async () => {
   await consumer.runFirstProgram();
   const scope = 'node_modules/@opentelemetry';
   mkdirSync(join(consumer.folder, scope), { recursive: true });
-  for (const name of ['api', 'sdk-trace-node'])
+  for (const name of ['api', 'sdk-trace'])
     symlinkSync(join(root, scope, name), join(consumer.folder, scope, name));
 }, 180_000);
 
@@ -41,11 +41,16 @@ afterAll(async () => {
  */
 async function spansOf(code: string): Promise<Record<string, Printed>> {
   const program = `
-    import { InMemorySpanExporter, NodeTracerProvider, SimpleSpanProcessor } from '@opentelemetry/sdk-trace-node';
+    import { context, propagation, trace } from '@opentelemetry/api';
+    import { AsyncLocalStorageContextManager } from '@opentelemetry/context-async-hooks';
+    import { W3CTraceContextPropagator } from '@opentelemetry/core';
+    import { InMemorySpanExporter, TracerProvider, SimpleSpanProcessor } from '@opentelemetry/sdk-trace-node';
     import { connect } from 'conclave';
     import { instrument } from 'conclave/otel';
     const exporter = new InMemorySpanExporter();
-    new NodeTracerProvider({ spanProcessors: [new SimpleSpanProcessor(exporter)] }).register();
+    trace.setGlobalTracerProvider(new TracerProvider({ spanProcessors: [new SimpleSpanProcessor({ exporter })] }));
+    context.setGlobalContextManager(new AsyncLocalStorageContextManager());
+    propagation.setGlobalPropagator(new W3CTraceContextPropagator());
     instrument();
     const conclave = await connect({ endpoints: ${JSON.stringify(cluster.endpoints)} });
     const queue = conclave.queue('mails');

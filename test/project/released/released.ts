@@ -27,6 +27,7 @@ interface Modules {
 
 interface Manifest {
   readonly dependencies: Readonly<Record<string, string>>;
+  readonly devDependencies: Readonly<Record<string, string>>;
   readonly exports: Readonly<Record<string, string | { readonly types: string }>>;
 }
 
@@ -34,6 +35,7 @@ interface Manifest {
 export class Package {
   readonly folder: string;
   readonly dependencies: Manifest['dependencies'];
+  readonly devDependencies: Manifest['devDependencies'];
   /** The declaration file of each entry point, by import specifier. */
   readonly entryPoints: ReadonlyMap<string, string>;
 
@@ -41,6 +43,7 @@ export class Package {
     const manifest = JSON.parse(readFileSync(join(folder, 'package.json'), 'utf8')) as Manifest;
     this.folder = folder;
     this.dependencies = manifest.dependencies;
+    this.devDependencies = manifest.devDependencies;
     this.entryPoints = new Map(
       Object.entries(manifest.exports).flatMap(([path, target]) =>
         typeof target === 'string' ? [] : [[`conclave${path.slice(1)}`, join(folder, target.types)] as const],

@@ -1,6 +1,6 @@
 import { channel, subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { MeterProvider } from '@opentelemetry/sdk-metrics';
-import { NodeTracerProvider, type ReadableSpan } from '@opentelemetry/sdk-trace-node';
+import { TracerProvider, type ReadableSpan } from '@opentelemetry/sdk-trace';
 import { beforeAll, expect, it } from 'vitest';
 import { Reader } from '../../integrations/otel/observed.js';
 import { missingFrom } from './fields.js';
@@ -94,7 +94,7 @@ async function telemetryOf(library: Package): Promise<Telemetry> {
   };
   const instrumentation = library.load('conclave/otel').instrument({
     meterProvider: new MeterProvider({ readers: [reader] }),
-    tracerProvider: new NodeTracerProvider({ spanProcessors: [processor] }),
+    tracerProvider: new TracerProvider({ spanProcessors: [processor] }),
   });
   try {
     await exercise(library);

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { calendarOf, type CheckedTiming, type Timing } from '../../../src/queue/schedule/calendar.js';
 import { World } from '../../../src/testing/index.js';
 import { errorMatching } from '../../support/error-matching.js';
@@ -116,7 +116,7 @@ it('latest() returns the last occurrences of the full sequence, for any count', 
   ];
   const since = at('2026-10-24T22:13:20.123Z');
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       fc.constantFrom(...timings),
       fc.integer({ min: -10_000, max: 7_200_000 }),
       fc.oneof(fc.integer({ min: -10_000, max: 20_000 }), fc.integer({ min: 0, max: 14_400_000 })),

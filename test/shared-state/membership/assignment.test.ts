@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { assign, type Assignment } from '../../../src/shared-state/membership/assignment.js';
 
@@ -41,9 +41,9 @@ describe('an assignment', () => {
   });
 
   // guarantees.md: minimal-rebalance
-  it('moves only excess shards and the shards of departed members, for any sequence of joins and leaves', () => {
+  it('moves only excess shards and the shards of departed members, for any sequence of joins and leaves', async () => {
     const change = fc.record({ joins: fc.boolean(), index: fc.nat(30) });
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.integer({ min: 1, max: 300 }),
         fc.array(change, { maxLength: 40 }),

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { contains, spanOf } from '../../../src/store/model/key-text.js';
 import { get, type KeyRange, remove, txn } from '../../../src/store/model/operations.js';
@@ -26,7 +26,7 @@ function overlap(a: KeyRange, b: KeyRange): boolean {
   return spans.some(({ first }) => spans.every((span) => contains(span, first)));
 }
 
-it('finds the same conflicts as a comparison of every pair of ranges #footprint-pairs', () => {
+it('finds the same conflicts as a comparison of every pair of ranges #footprint-pairs', async () => {
   const property = fc.property(fc.array(accesses, { maxLength: 4 }), accesses, (members, candidate) => {
     const batch = new BatchFootprint();
     for (const member of members.map(footprintOf)) {
@@ -40,5 +40,5 @@ it('finds the same conflicts as a comparison of every pair of ranges #footprint-
 
     expect(batch.conflictsWith(footprintOf(joining))).toBe(conflicts);
   });
-  fc.assert(property, { seed: 1, numRuns: 5_000 });
+  await fc.assert(property, { seed: 1, numRuns: 5_000 });
 });

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { toText } from '../../../src/base/bytes.js';
 import { isConclaveError } from '../../../src/base/errors.js';
@@ -79,7 +79,7 @@ export function groupCommitContract(start: () => Promise<Backend>, numRuns: numb
       const ops = method === 'txn' ? (request as TxnOp).then : [];
       if (ops.length > 1 && ops.every(({ kind }) => kind === 'txn')) members += ops.length;
     };
-    const property = fc.asyncProperty(rounds, async (ops) => {
+    const property = fc.property(rounds, async (ops) => {
       await store.remove(fromKey('a'));
       const oneByOne = new SerialEngine();
       for (const round of ops) {

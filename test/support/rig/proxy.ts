@@ -104,11 +104,11 @@ export class Proxy implements AsyncDisposable {
     const upstream = connect(Number(this.#target.port), this.#target.hostname);
     const pair: Pair = { client, upstream, damaged: false };
     this.#pairs.add(pair);
-    client.on('data', (bytes) => {
+    client.on('data', (bytes: Buffer) => {
       this.onRequest(number, bytes);
       this.#request(pair, bytes);
     });
-    upstream.on('data', (bytes) => this.#respond(pair, bytes));
+    upstream.on('data', (bytes: Buffer) => this.#respond(pair, bytes));
     for (const socket of [client, upstream]) {
       socket.setNoDelay(true);
       socket.on('error', () => {}); // 'close' follows

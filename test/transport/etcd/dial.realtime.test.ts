@@ -1,6 +1,6 @@
 import { once } from 'node:events';
 import { createServer as createHttpServer, type Server as HttpServer } from 'node:http';
-import { createServer as createHttp2Server, type Http2Server } from 'node:http2';
+import { createServer as createHttp2Server, type Http2Server, type ServerHttp2Stream } from 'node:http2';
 import { type AddressInfo, connect, type Socket } from 'node:net';
 
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
@@ -19,7 +19,7 @@ describe('a request to another machine', () => {
 
   beforeEach(async () => {
     [received, status] = [[], 200];
-    etcd = createHttp2Server().on('stream', (stream) =>
+    etcd = createHttp2Server().on('stream', (stream: ServerHttp2Stream) =>
       stream.respond({ 'content-type': 'application/grpc', 'grpc-status': '9' }, { endStream: true }),
     );
     proxy = createHttpServer().on('connect', ({ url, headers }, client: Socket) => {

@@ -130,7 +130,7 @@ describe('the name in a TLS handshake', () => {
   /** Returns a client of a server that rejects every request, with the SNI that it received as the detail. */
   async function clientOf(host: string, serverName: string | undefined): Promise<Client> {
     const { cert, key } = certificates.server;
-    const server = createSecureServer({ cert, key }).on('stream', (stream) =>
+    const server = createSecureServer({ cert, key }).on('stream', (stream: ServerHttp2Stream) =>
       rejectWith(String((stream.session!.socket as TLSSocket).servername))(stream),
     );
     servers.push(server);

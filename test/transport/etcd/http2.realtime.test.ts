@@ -41,7 +41,7 @@ beforeEach(async () => {
     sessions.push(session);
     session.on('error', () => {});
   });
-  server.on('stream', (stream) => {
+  server.on('stream', (stream: ServerHttp2Stream) => {
     stream.on('error', () => {});
     serve(stream);
   });

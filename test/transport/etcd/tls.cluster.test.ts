@@ -1,5 +1,5 @@
 import { once } from 'node:events';
-import { createSecureServer } from 'node:http2';
+import { createSecureServer, type ServerHttp2Stream } from 'node:http2';
 import type { AddressInfo } from 'node:net';
 
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
@@ -95,7 +95,7 @@ describe('with TLS', () => {
   it('an environment variable can specify the CAs, and requests use the https scheme', async () => {
     const received: unknown[] = [];
     const { cert, key } = ours.server;
-    const server = createSecureServer({ cert, key }).on('stream', (stream, headers) => {
+    const server = createSecureServer({ cert, key }).on('stream', (stream: ServerHttp2Stream, headers) => {
       received.push(headers[':scheme']);
       stream.respond({ 'content-type': 'application/grpc', 'grpc-status': '9' }, { endStream: true });
     });

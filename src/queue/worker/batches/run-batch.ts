@@ -46,10 +46,7 @@ export async function runBatch(deliveries: readonly Delivery[], run: BatchRun): 
   const { context, supervisor, handler, onHandled } = run;
   const { drain } = supervisor;
   const unwanted = whenAllUnwanted(deliveries);
-  let finish: (failure: Failure | undefined) => void = () => {};
-  const outcome = new Promise<Failure | undefined>((resolve) => {
-    finish = resolve;
-  });
+  const { promise: outcome, resolve: finish } = Promise.withResolvers<Failure | undefined>();
   const stopDetector = new StopDetector();
   // The attempts start before the handler does, because it may settle a job immediately.
   const settled = deliveries.map((delivery) => handleJob(delivery, outcome, { supervisor, stopDetector }));

@@ -1,4 +1,3 @@
-import { isNativeError } from 'node:util/types';
 import { deserialize, serialize } from 'node:v8';
 import { weakMemo } from '../../../base/collections.js';
 import * as errors from '../../../base/errors.js';
@@ -60,7 +59,7 @@ function packWhole(value: unknown, depth: number): PackedError {
 function packParts(error: unknown, packPart: (part: unknown) => PackedError): PackedError | undefined {
   try {
     if (Array.isArray(error)) return { kind: 'list', items: error.map(packPart) };
-    if (!(error instanceof Error || isNativeError(error))) return undefined;
+    if (!(error instanceof Error || Error.isError(error))) return undefined;
     const inherited = ['name', 'message', 'stack', 'code', 'cause', 'errors'].filter((name) => name in error);
     const fields = [...new Set([...inherited, ...Object.getOwnPropertyNames(error)])].flatMap((name) => {
       try {

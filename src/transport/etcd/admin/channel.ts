@@ -7,8 +7,7 @@ import type { ProxyErrors } from '../proxy-errors.js';
 import { secret } from '../secret.js';
 import type { Client, Metadata, ReadMethod, ServerStream, Service, UnaryRpc } from './grpc.js';
 import { isRpcError, type RpcError, toTransportError } from './grpc-error.js';
-import type { Etcd3 } from './etcd3.js';
-import { openPool } from './pool.js';
+import { type Etcd3, openPool } from './pool.js';
 import { Sockets } from './sockets.js';
 
 export type ChannelContext = Pick<ConnectionContext, 'settings' | 'proxyErrors'>;

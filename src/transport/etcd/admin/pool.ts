@@ -4,7 +4,11 @@ import { addressOf, usesTls, socketPath, withoutRootDot } from '../address.js';
 import { bypassesProxy } from '../no-proxy.js';
 import type { TransportSettings } from '../settings.js';
 import { type TlsOptions, toBuffer } from '../tls.js';
-import type { Etcd3 } from './etcd3.js';
+
+/** The module of the `etcd3` package that administration loads on first use. */
+export interface Etcd3 {
+  readonly ConnectionPool: typeof ConnectionPool;
+}
 
 /**
  * Creates an etcd3 connection pool that is used only for its certificates, channels and protobuf definitions.
@@ -12,7 +16,7 @@ import type { Etcd3 } from './etcd3.js';
  * It gets no user name or password either, because etcd3 fails to renew auth tokens.
  */
 export function openPool(
-  { ConnectionPool, noop }: Etcd3,
+  { ConnectionPool }: Etcd3,
   endpoint: string,
   tls: TlsOptions,
   { connection, grpcOptions }: TransportSettings,
@@ -28,9 +32,17 @@ export function openPool(
       ...toServerName(endpoint, serverName),
       ...channelRules(endpoint),
     },
-    faultHandling: { host: () => noop, global: noop },
+    faultHandling: { host: () => callOnce, global: callOnce },
   });
 }
+
+type PoolOptions = ConstructorParameters<typeof ConnectionPool>[0];
+type FaultPolicy = NonNullable<NonNullable<PoolOptions['faultHandling']>['global']>;
+
+/** A fault policy without retries or a circuit breaker. etcd3 uses only its `execute`. */
+const callOnce = {
+  execute: (call: () => unknown) => new Promise<unknown>((resolve) => resolve(call())),
+} as FaultPolicy;
 
 const channelDefaults = {
   // etcd limits its own responses. The 4 MB default of grpc-js would reject large but valid responses after
@@ -66,7 +78,7 @@ function channelRules(endpoint: string): Record<string, number> {
   };
 }
 
-type Credentials = NonNullable<ConstructorParameters<typeof ConnectionPool>[0]['credentials']>;
+type Credentials = NonNullable<PoolOptions['credentials']>;
 
 /**
  * Converts the TLS options. etcd3's types require a CA, but grpc-js falls back to Node's trusted CAs without

@@ -8,7 +8,7 @@ import { authenticated, type Tokens } from '../authenticator.js';
 import { ActiveCalls } from '../calls.js';
 import { asTransportError, isConnectionFailure } from '../transport-error.js';
 import { AdminChannel, type ChannelContext } from './channel.js';
-import { type Etcd3, loadEtcd3 } from './etcd3.js';
+import type { Etcd3 } from './pool.js';
 import { adminMethods, type RpcCodec } from './methods.js';
 
 interface AdminOptions extends ChannelContext {
@@ -106,7 +106,7 @@ export class EtcdAdmin implements AdminTransport {
   }
 
   #loaded(): Promise<Etcd3> {
-    this.#etcd3 ??= loadEtcd3().catch(notLoaded);
+    this.#etcd3 ??= import('etcd3/lib/connection-pool.js').catch(notLoaded);
     return this.#etcd3;
   }
 

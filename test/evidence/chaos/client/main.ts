@@ -105,4 +105,4 @@ if (!ending.signal.aborted) await once(ending.signal, 'abort');
 await Promise.all(clients.map((client) => client.close()));
 send({ report: 'closed', timers: clock.timers });
 // After this point, only a resource leaked by the library could keep the process alive.
-process.disconnect();
+process.disconnect!();

@@ -1,6 +1,6 @@
 import { fileURLToPath } from 'node:url';
 
-import fc, { type Arbitrary } from 'fast-check';
+import * as fc from 'fast-check';
 import protobuf from 'protobufjs';
 import { describe, expect, it } from 'vitest';
 
@@ -45,9 +45,9 @@ const uint64 = fc.oneof(fc.bigInt(0n, 300n), fc.bigInt(0n, 2n ** 64n - 1n));
 const whole = fc.oneof(fc.nat(300), fc.maxSafeNat());
 const flag = fc.boolean();
 
-const keyRange: Arbitrary<KeyRange> = fc.record({ key, end: key }, { requiredKeys: ['key'] });
+const keyRange: fc.Arbitrary<KeyRange> = fc.record({ key, end: key }, { requiredKeys: ['key'] });
 
-const getOp: Arbitrary<GetOp> = fc.record(
+const getOp: fc.Arbitrary<GetOp> = fc.record(
   {
     kind: fc.constant('get'),
     range: keyRange,
@@ -68,7 +68,7 @@ const getOp: Arbitrary<GetOp> = fc.record(
   { noNullPrototype: true },
 );
 
-const putOp: Arbitrary<PutOp> = fc.record({
+const putOp: fc.Arbitrary<PutOp> = fc.record({
   kind: fc.constant('put'),
   key,
   value: bytes,
@@ -78,14 +78,14 @@ const putOp: Arbitrary<PutOp> = fc.record({
   ignoreLease: flag,
 });
 
-const removeOp: Arbitrary<RemoveOp> = fc.record({
+const removeOp: fc.Arbitrary<RemoveOp> = fc.record({
   kind: fc.constant('remove'),
   range: keyRange,
   prevKv: flag,
 });
 
 const result = fc.constantFrom('=', '!=', '<', '>');
-const compare: Arbitrary<Compare> = fc.oneof(
+const compare: fc.Arbitrary<Compare> = fc.oneof(
   fc.record({
     target: fc.constantFrom('version', 'createRevision', 'modRevision', 'lease'),
     range: keyRange,
@@ -105,7 +105,7 @@ const { txn: txnOp } = fc.letrec<{ op: Op; txn: TxnOp }>((tie) => ({
   }),
 }));
 
-const watchCommand: Arbitrary<WatchCommand> = fc.oneof(
+const watchCommand: fc.Arbitrary<WatchCommand> = fc.oneof(
   fc.record({
     kind: fc.constant('create'),
     watchId: int64,
@@ -118,12 +118,12 @@ const watchCommand: Arbitrary<WatchCommand> = fc.oneof(
   fc.constant({ kind: 'progress' }),
 );
 
-const keepAliveCommand: Arbitrary<KeepAliveCommand> = fc.record({ lease: int64 });
+const keepAliveCommand: fc.Arbitrary<KeepAliveCommand> = fc.record({ lease: int64 });
 
 describe('an encoded request is decoded correctly by protobufjs', () => {
   const cases: readonly [
     string,
-    Arbitrary<never>,
+    fc.Arbitrary<never>,
     RpcDefinition<never, unknown>,
     (request: never) => object,
   ][] = [
@@ -156,9 +156,9 @@ describe('an encoded request is decoded correctly by protobufjs', () => {
     ['LeaseKeepAliveRequest', keepAliveCommand, keepAliveRpc, keepAliveTranslation.encode],
   ] as never;
 
-  it.each(cases)('%s', (name, requests, rpc, toEtcd3) => {
+  it.each(cases)('%s', async (name, requests, rpc, toEtcd3) => {
     const type = typeOf(name);
-    fc.assert(
+    await fc.assert(
       fc.property(requests, (request) => {
         const frame = toFrame(rpc, request);
         expect([frame[0], frame.readUInt32BE(1)]).toEqual([0, frame.length - framePrefixBytes]);
@@ -180,7 +180,7 @@ const kv = fc.record({
   lease: int64,
 });
 const maybeKv = fc.option(kv, { nil: undefined });
-const some = <T>(each: Arbitrary<T>): Arbitrary<T[]> => fc.array(each, { maxLength: 4 });
+const some = <T>(each: fc.Arbitrary<T>): fc.Arbitrary<T[]> => fc.array(each, { maxLength: 4 });
 const range = { header, kvs: some(kv), more: flag, count: whole };
 const { txnResponse } = fc.letrec<{ op: object; txnResponse: object }>((tie) => ({
   op: fc.oneof(
@@ -195,7 +195,7 @@ const { txnResponse } = fc.letrec<{ op: object; txnResponse: object }>((tie) => 
 
 const responses: readonly [
   string,
-  Arbitrary<object>,
+  fc.Arbitrary<object>,
   RpcDefinition<never, unknown>,
   (response: never) => unknown,
 ][] = [
@@ -278,9 +278,9 @@ it('a request that fails to encode leaves no bytes in the next request', () => {
 });
 
 describe('a response encoded by protobufjs is decoded correctly', () => {
-  it.each(responses)('%s', (name, responses, rpc, fromEtcd3) => {
+  it.each(responses)('%s', async (name, responses, rpc, fromEtcd3) => {
     const type = typeOf(name);
-    fc.assert(
+    await fc.assert(
       fc.property(responses, (response) => {
         const message = encode(type, response);
         const theirs = type.toObject(type.decode(Buffer.from(message)), { ...conversion, bytes: Buffer });
@@ -296,7 +296,7 @@ describe('a response encoded by protobufjs is decoded correctly', () => {
 
 describe('a malformed response', () => {
   /** Generates random bytes, or a valid response with some bytes changed, removed or inserted. */
-  function damaged(type: protobuf.Type, responses: Arbitrary<object>): Arbitrary<Uint8Array> {
+  function damaged(type: protobuf.Type, responses: fc.Arbitrary<object>): fc.Arbitrary<Uint8Array> {
     const change = fc.record({ at: fc.nat(), deleteCount: fc.nat(3), put: fc.uint8Array({ maxLength: 4 }) });
     return fc.oneof(
       bytes,
@@ -309,18 +309,21 @@ describe('a malformed response', () => {
     );
   }
 
-  it.each(responses)('is either decoded or rejected with MalformedMessage: %s', (name, responses, rpc) => {
-    fc.assert(
-      fc.property(damaged(typeOf(name), responses), (message) => {
-        try {
-          rpc.read(message);
-        } catch (error) {
-          expect(error).toBeInstanceOf(MalformedMessage);
-        }
-      }),
-      { numRuns: 1_000 },
-    );
-  });
+  it.each(responses)(
+    'is either decoded or rejected with MalformedMessage: %s',
+    async (name, responses, rpc) => {
+      await fc.assert(
+        fc.property(damaged(typeOf(name), responses), (message) => {
+          try {
+            rpc.read(message);
+          } catch (error) {
+            expect(error).toBeInstanceOf(MalformedMessage);
+          }
+        }),
+        { numRuns: 1_000 },
+      );
+    },
+  );
 
   it('is rejected with MalformedMessage when it is deeply nested', () => {
     const writer = new Writer();

@@ -58,10 +58,7 @@ export class ProgressReporter<T> {
 }
 
 function reportOf<T>(value: T): Report<T> {
-  let resolveWith: Report<T>['resolveWith'] = () => {};
-  const done = new Promise<void>((resolve) => {
-    resolveWith = resolve;
-  });
+  const { promise: done, resolve: resolveWith }: PromiseWithResolvers<void> = Promise.withResolvers();
   done.catch(() => {}); // a CPU-bound loop does not await it, and it may reject during the next job
   return { value, done, resolveWith };
 }
