@@ -1,7 +1,8 @@
 import { describe, expect, it } from 'vitest';
-import type { Conclave } from '../../src/index.js';
+import { type Conclave, prefix } from '../../src/index.js';
 import { World } from '../../src/testing/index.js';
 import { outcome, ticketsOf } from './observe.js';
+import { opened } from './wait-queues.js';
 
 /** Records the order in which the lock is acquired. */
 function turns(): { readonly order: string[]; runLocked: (client: Conclave, name: string) => Promise<void> } {
@@ -121,6 +122,87 @@ describe('a task that stops waiting', () => {
     expect(next.isHeld()).toBe(true);
     expect(await ticketsOf(world, 'm')).toHaveLength(1);
   });
+});
+
+describe.each([
+  ['mutex', (client: Conclave) => client.mutex('m')],
+  ['semaphore', (client: Conclave) => client.semaphore('m', { limit: 1 })],
+  ['write lock', (client: Conclave) => client.rwLock('m').write],
+])('a %s ticket that was deleted before a call', (_, lockOf) => {
+  async function deleteTickets(world: World): Promise<void> {
+    const { kvs } = await world.store.get(prefix('conclave/'));
+    const tickets = kvs.filter(({ key, lease }) => lease !== 0n && Buffer.from(key).includes('/m/'));
+    for (const { key } of tickets) await world.store.remove(key);
+  }
+
+  // A process keeps up to 16 tickets in a wait queue, and only a task without a seat can inherit a ticket.
+  it('does not admit it, although the response to its creation arrives later #lock-129', async () => {
+    await using world = await World.open();
+    const [client, other] = [await opened(world, 60_000), await opened(world, 60_000)];
+    await lockOf(client).run(() => {});
+    world.latency(client, { requestMs: 0, replyMs: 500 });
+    const caller = new AbortController();
+    const earlier = Array.from({ length: 16 }, () =>
+      outcome(lockOf(client).acquire({ signal: caller.signal })),
+    );
+    await world.advance(100);
+    caller.abort();
+    await Promise.all(earlier);
+    await deleteTickets(world);
+    await using hold = await lockOf(other).acquire();
+
+    const late = outcome(lockOf(client).run(() => hold.fencingToken, { timeoutMs: 3_000 }));
+
+    expect(await world.run(late)).toMatchObject({ code: 'WAIT_TIMEOUT' });
+    world.latency(client, { requestMs: 0, replyMs: 0 });
+  });
+});
+
+it('a task does not inherit the ticket of a release that was sent before its call #lock-130', async () => {
+  await using world = await World.open();
+  const [client, other] = [await opened(world, 60_000), await opened(world, 60_000)];
+  const first = await client.mutex('m').acquire();
+  const second = outcome(client.mutex('m').acquire({ timeoutMs: 100 }));
+  await world.settle();
+  world.delayReply(client, { method: 'txn', nth: 1, ms: 500 });
+  const released = first.release();
+  await world.run(second);
+  const [ticket] = await ticketsOf(world, 'm');
+  await world.store.remove(ticket!.key);
+  await using hold = await other.mutex('m').acquire();
+
+  const late = outcome(client.mutex('m').run(() => hold.fencingToken, { timeoutMs: 3_000 }));
+
+  expect(await world.run(late)).toMatchObject({ code: 'WAIT_TIMEOUT' });
+  await released;
+});
+
+// The first local waiter is always about to time out, so it has less than a round trip in which to be admitted.
+it.each([
+  [{}, 48],
+  [{ lockDelayMs: 1_000 }, 20],
+])('an overloaded process keeps taking turns on a mutex with %o', async (options, expected) => {
+  await using world = await World.open({ trace: false });
+  const [client, other] = [await opened(world, 60_000), await opened(world, 60_000)];
+  world.latency(client, { requestMs: 5, replyMs: 5 });
+  const hold = await other.mutex('m', options).acquire();
+  let grants = 0;
+  const callFor = async (ms: number): Promise<void> => {
+    for (let elapsedMs = 0; elapsedMs < ms; elapsedMs += 4) {
+      void outcome(client.mutex('m', options).run(() => grants++, { timeoutMs: 200 }));
+      await world.advance(4);
+    }
+  };
+  await callFor(400);
+
+  await hold.release();
+  await callFor(400);
+  const theirs = outcome(other.mutex('m', options).run(() => 'granted', { timeoutMs: 100 }));
+  await callFor(100);
+
+  expect(grants).toBe(expected); // in 50 round trips. With a lock delay, a grant takes two.
+  expect(await theirs).toBe('granted');
+  await world.advance(1_000);
 });
 
 // guarantees.md: lock-fifo

@@ -1,5 +1,5 @@
 import { TracedActivity, type LockFacts } from '../../base/activity.js';
-import { whenAborted } from '../../base/cancellation.js';
+import { abortOn, Cancellation, whenAborted } from '../../base/cancellation.js';
 import { AlreadyHeldError, UnavailableError, WaitTimeoutError } from '../../base/errors.js';
 import { nameCall } from '../../base/name-call.js';
 import type { Timer } from '../../base/runtime.js';
@@ -16,6 +16,7 @@ import type { Session } from '../session/session.js';
 import { defaultDrainTimeoutMs } from '../session/stop-sequence.js';
 import type { Task } from '../session/tasks.js';
 import { untilAdmitted } from '../wait-queue/until-admitted.js';
+import { confirmTicket } from '../wait-queue/until-first.js';
 import { createTicket, createUnlessDelayed } from '../wait-queue/create-ticket.js';
 import { leaveWaitQueue, removeTicket, requeueTicket } from '../wait-queue/remove-ticket.js';
 import { reservationOf } from '../wait-queue/ticket-value.js';
@@ -337,7 +338,8 @@ export class Acquirer {
   async #grant<H extends Hold>(ticket: Ticket, seat: LocalSeat, wait: Wait, make: MakeHold<H>): Promise<H> {
     try {
       const hasDelay = ticket.entries.some(({ waitQueue }) => waitQueue.delay);
-      if (hasDelay) await wait.race(untilLockDelaysPass(ticket, wait, () => seat.blocked()));
+      if (hasDelay && !ticket.hasPassedDelays)
+        await wait.race(untilLockDelaysPass(ticket, wait, () => seat.blocked()));
       if (!ticket.session.isValid()) wait.setReason(unconfirmedSession);
       // The session check and the abort check must run in the same tick in which the hold is registered.
       while (!ticket.session.isValid()) await ticket.session.untilValid(wait.ended);
@@ -381,7 +383,22 @@ export class Acquirer {
   /** Ends the seat in the background, once it is known whether a ticket is left over. */
   #abandon(session: Session, leftover: Promise<Ticket | undefined>, seat: LocalSeat): void {
     seat.leaving();
-    session.runInBackground(leftover.then((ticket) => seat.end(ticket)));
+    session.runInBackground(leftover.then((ticket) => this.#passOn(ticket, seat)));
+  }
+
+  /**
+   * Checks an abandoned ticket on behalf of all local waiters, and then ends its seat. Under overload, the first
+   * waiter times out within a round trip, so if each sent its own check, the ticket would block the lock forever.
+   */
+  async #passOn(ticket: Ticket | undefined, seat: LocalSeat): Promise<void> {
+    if (!ticket || !seat.offer(ticket)) return seat.end(ticket);
+    const stopped = new Cancellation();
+    const unsubscribe = abortOn(stopped, [this.client.closing, ticket.session.signal]);
+    const exists = await confirmTicket(ticket, stopped).catch(() => false);
+    unsubscribe();
+    if (exists) return seat.end(ticket);
+    await leaveWaitQueue(ticket);
+    return seat.end();
   }
 
   /** Finds a hold of an enclosing callback on any of these wait queues. */
@@ -469,7 +486,7 @@ async function leftoverTicket(
 async function releaseTicket(ticket: Ticket, seat: LocalSeat): Promise<boolean> {
   let next: Ticket | undefined;
   seat.leaving();
-  const removing = seat.canPassOn(ticket) ? requeueTicket(ticket) : removeTicket(ticket);
+  const removing = seat.offer(ticket) ? requeueTicket(ticket) : removeTicket(ticket);
   whenAborted(ticket.awaitingCredentials, () => {
     ticket.session.runInBackground(Promise.allSettled([removing]).then(() => {}));
     void seat.end(); // local contenders get their own `AuthError`, instead of waiting behind this release
@@ -509,5 +526,6 @@ async function untilLockDelaysPass(ticket: Ticket, wait: Wait, onDelayed: () => 
       ),
     ),
   );
+  ticket.hasPassedDelays = true;
   wait.clearReason();
 }

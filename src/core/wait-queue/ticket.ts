@@ -161,6 +161,10 @@ export class Ticket {
   #isRemoved = false;
   /** True if the hold on this ticket was lost. Removing the ticket then leaves its lock-delay markers. */
   isLost = false;
+  /** True if `confirmTicket` found the ticket first in all its wait queues. */
+  isConfirmedFirst = false;
+  /** True once its lock-delay markers are written, even if the task that waited for them has given up. */
+  hasPassedDelays = false;
   /** The ids of the tickets directly behind this one, in order. Set only once this ticket is first. */
   successors: readonly string[] = [];
 

@@ -28,7 +28,7 @@ const maxTicketsToSort = 64;
  */
 export async function untilFirst(ticket: Ticket, signal: Signal, onBlocked: OnBlocked): Promise<'admitted'> {
   const { createRevision, messages, session } = ticket;
-  let blocked: readonly TicketEntry[] = ticket.entries.filter(({ isFirst }) => !isFirst);
+  let blocked: readonly TicketEntry[] = blockedEntriesOf(ticket);
   if (blocked.length === 0) return 'admitted';
   session.options.runtime.probe('ticket.waiting');
   const watch = new PredecessorWatch(ticket, signal);
@@ -69,6 +69,29 @@ export async function untilFirst(ticket: Ticket, signal: Signal, onBlocked: OnBl
     messages.onForced = undefined;
     watch.end();
   }
+}
+
+/**
+ * Sends one check for a ticket that no task is waiting on. If a ticket that watches its predecessor is first,
+ * `untilFirst` then admits it without a request.
+ *
+ * @returns false if the ticket is gone
+ */
+export async function confirmTicket(ticket: Ticket, signal: Signal): Promise<boolean> {
+  const blocked = ticket.request.spec.watches === 'predecessor' ? blockedEntriesOf(ticket) : [];
+  const check = await checkAhead(
+    ticket,
+    { blocked, atLeast: ticket.createRevision, onBlocked: () => {} },
+    signal,
+  );
+  if (!check || ticket.messages.forced) return false;
+  if (blocked.length > 0 && check.blocked.length === 0) ticket.isConfirmedFirst = true;
+  return true;
+}
+
+/** Returns the entries that may have older tickets. */
+function blockedEntriesOf({ entries, isConfirmedFirst }: Ticket): readonly TicketEntry[] {
+  return isConfirmedFirst ? [] : entries.filter(({ isFirst }) => !isFirst);
 }
 
 /**
@@ -166,7 +189,7 @@ async function checkAhead(
   const oldestResult = results.at(-1);
   const [oldest, ...younger] = oldestResult?.kvs ?? [];
   invariant?.(
-    predecessor !== undefined || oldest?.createRevision === createRevision,
+    !entry || predecessor !== undefined || oldest?.createRevision === createRevision,
     'a ticket without a predecessor is the oldest in its wait queue',
   );
   const isReported = predecessor !== undefined && oldest !== undefined && entry !== undefined;

@@ -138,10 +138,24 @@ export const coreMutants: readonly Mutant[] = [
   {
     name: 'the position of an aborted task is not passed to waiting local tasks',
     file: 'src/core/context/local-queue.ts',
-    find: 'leftover !== undefined && this.canPassOn(seat, leftover);',
+    find: 'leftover !== undefined && this.#canPassOn(seat, leftover);',
     replace: 'false;',
     test: 'lock-7',
     simulation: { workload: 'mutex', size: 'micro', rule: 'I11' },
+  },
+  {
+    name: 'an abandoned ticket is passed on without a check',
+    file: 'src/core/hold/acquirer.ts',
+    find: 'if (exists) return seat.end(ticket);',
+    replace: 'if (true) return seat.end(ticket);',
+    test: 'lock-129',
+  },
+  {
+    name: 'a ticket is passed on to a call that is newer than its evidence',
+    file: 'src/core/context/local-queue.ts',
+    find: 'next.number <= seat.offeredUpTo && ',
+    replace: '',
+    test: 'lock-130',
   },
   {
     name: 'a ticket that has left the wait queue is handed over',
@@ -212,8 +226,8 @@ export const coreMutants: readonly Mutant[] = [
   {
     name: 'a local successor is admitted before etcd responds',
     file: 'src/core/hold/acquirer.ts',
-    find: 'seat.canPassOn(ticket) ? requeueTicket(ticket)',
-    replace: 'seat.canPassOn(ticket) ? (void requeueTicket(ticket), { existed: true, next: undefined })',
+    find: 'seat.offer(ticket) ? requeueTicket(ticket)',
+    replace: 'seat.offer(ticket) ? (void requeueTicket(ticket), { existed: true, next: undefined })',
     test: 'lock-33',
     simulation: { workload: 'mutex', size: 'micro', rule: 'liveness' },
   },
