@@ -44,5 +44,8 @@ export class StopDetector {
 
 /** `AbortSignal.any` copies the reason without reading it. Node has no API for its links, so this finds their field. */
 function hasDependents(signal: AbortSignal): boolean {
-  return Object.getOwnPropertySymbols(signal).some(({ description }) => description === 'kDependantSignals');
+  const field = Object.getOwnPropertySymbols(signal).find(
+    ({ description }) => description === 'kDependantSignals',
+  );
+  return field !== undefined && Reflect.get(signal, field) !== undefined;
 }
