@@ -14,10 +14,10 @@ const weekdays = ['SUN', 'MON', 'TUE', 'WED', 'THU', 'FRI', 'SAT'];
 /** The last value of each field. The week ends with Sunday, as in BullMQ and Nest. */
 const lastValues = [59, 59, 23, 31, 12, 7];
 /**
- * The parser gives up after 400 years, which can take 0.4 s, or in the year 3000. The 30 years before that
+ * The parser gives up after 400 years, which can take 0.4 s, or after the year 9999. The last 30 years
  * have every date on every weekday.
  */
-const lastYearsStart = toDate(0).setUTCFullYear(2970);
+const lastYearsStart = toDate(0).setUTCFullYear(9970);
 /** Expressions can come from an application's users, and would then exhaust the keys of `warnOnce`. */
 const maxWarnings = 20;
 const warned = new Set<string>();
@@ -33,7 +33,7 @@ export async function loadCronParser(): Promise<typeof Croner> {
 export function parseCron({ CronDate, CronPattern }: typeof Croner, cron: string, label: string): ParsedCron {
   try {
     const pattern = new CronPattern(withRanges(cron), undefined, { mode: '5-or-6-parts' });
-    pattern.year = []; // 80 kB that the parser reads only for an expression with a year
+    readListsAsReleased(pattern, cron);
     return {
       isEveryHour: pattern.hour.every(Boolean),
       nextLocal: (after) => new CronDate(toDate(after), 0).increment(pattern, {}, false)?.getTime(),
@@ -47,6 +47,18 @@ export function parseCron({ CronDate, CronPattern }: typeof Croner, cron: string
     const advice = awsAdvice(cron) ?? syntax;
     throw new RangeError(`${label}: cron ${quoted(cron)}: ${shortened(reason)}. ${advice}`, { cause: error });
   }
+}
+
+/**
+ * Older versions read the same stored expression, so it must keep its meaning. For them, a list that starts with `*`
+ * still restricts its field, so `0 0 *,1 * MON` matches the day or the weekday. They reject `LW` in a list.
+ */
+function readListsAsReleased(pattern: Croner.CronPattern, cron: string): void {
+  const [weekday = '', , day = ''] = cron.split(' ').reverse();
+  if (weekday.includes(',')) pattern.starDOW = false;
+  if (!day.includes(',')) return;
+  if (pattern.lastWeekday) throw new TypeError('CronPattern: LW cannot be in a list');
+  pattern.starDOM = /^(L,)*[*?](,L)*$/i.test(day);
 }
 
 /** Rewrites steps such as `5/15` as `5-59/15`, the only form that older versions can read from etcd. */
