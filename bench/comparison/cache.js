@@ -13,9 +13,9 @@ const goSource = fileURLToPath(new URL('../peers/go', import.meta.url));
 /** The npm packages that each peer needs. */
 const packages = {
   'redis-semaphore': ['redis-semaphore@5.8.0', 'ioredis@6.2.0'],
-  bullmq: ['bullmq@6.7.12', 'ioredis@6.2.0'],
-  'pg-boss': ['pg-boss@12.40.0'],
-  'graphile-worker': ['graphile-worker@0.18.0'],
+  bullmq: ['bullmq@6.9.14', 'ioredis@6.2.0'],
+  'pg-boss': ['pg-boss@12.45.0'],
+  'graphile-worker': ['graphile-worker@0.18.1'],
 };
 const folderOf = (peer) => join(cache, packages[peer].join('+'));
 

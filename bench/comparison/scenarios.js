@@ -133,7 +133,6 @@ export function scenarios({ durationMs, tasks, processes }) {
       task: { use: 'election', sessions: 1, tasks: 1, durationMs },
       peers: { conclave: {}, [previous.commit]: {}, go: {} },
     },
-    // These come last, because `run` enables AsyncLocalStorage, which slows every later promise on Node 20.
     withRun(free(1)),
     withRun(free(256, [noRegression])),
   ];

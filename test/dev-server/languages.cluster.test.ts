@@ -33,7 +33,7 @@ it("Python's etcd3 client works on a dev server", { timeout }, async (context) =
 
 it("Java's jetcd client works on a dev server", { timeout }, async (context) => {
   if (!hasMaven()) context.skip('needs Java, with Maven');
-  const jars = join(await fromMaven('io.etcd', 'jetcd-core', '0.8.5'), '*');
+  const jars = join(await fromMaven('io.etcd', 'jetcd-core', '0.8.7'), '*');
   const printed = await run('java', ['-cp', jars, 'JavaClient.java', server.address], inClients);
   expect(printed.trimEnd().split('\n')).toEqual([
     'get hello',

@@ -15,7 +15,7 @@ let endpoints: readonly string[];
 let redisPort: number;
 
 beforeAll(async () => {
-  packages = await fromNpm('bullmq@6.7.12', 'ioredis@6.2.0', 'bull@4.16.5');
+  packages = await fromNpm('bullmq@6.9.14', 'ioredis@6.2.0', 'bull@4.16.5');
 }, installTimeoutMs);
 
 beforeAll(async () => {

@@ -29,7 +29,7 @@ let conclave: Conclave;
 let programs: RecipePrograms;
 
 beforeAll(async () => {
-  const packages = await fromNpm('express@5', 'fastify@5', 'hono@4', '@hono/node-server@1');
+  const packages = await fromNpm('express@5', 'fastify@5', 'hono@5', '@hono/node-server@2');
   cluster = await Cluster.start();
   const endpoint = cluster.endpoints[0]!;
   conclave = await connect({ endpoints: [endpoint], sessionTtlMs: 60_000 });

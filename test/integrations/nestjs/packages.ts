@@ -9,5 +9,5 @@ export function installNest(version: 11 | 12): Promise<string> {
   const nest = ['common', 'core', 'platform-express', 'terminus'].map((name) => `@nestjs/${name}@${version}`);
   const others =
     version === 11 ? ['@nestjs/schedule@6', 'typescript@5'] : ['@nestjs/schedule@12', 'typescript@6'];
-  return fromNpm(...nest, ...others, 'reflect-metadata@0.2', 'rxjs@7', '@types/node@20');
+  return fromNpm(...nest, ...others, 'reflect-metadata@0.2', 'rxjs@7', '@types/node@26');
 }

@@ -77,9 +77,9 @@ beforeAll(async () => {
 }, installTimeoutMs);
 afterAll(() => consumer.remove());
 
-describe.each(['vitest@3.2.7', 'vitest@4.1.12'])('%s', { timeout: installTimeoutMs }, (vitest) => {
+describe.each(['vitest@3.2.7', 'vitest@5.1.2'])('%s', { timeout: installTimeoutMs }, (vitest) => {
   it.each(['happy-dom', 'jsdom'])('runs Conclave in %s', async (environment) => {
-    const tools = await fromNpm(vitest, 'happy-dom@21.0.4', 'jsdom@26.1.0');
+    const tools = await fromNpm(vitest, 'happy-dom@21.1.2', 'jsdom@31.3.0');
     const flags = ['--globals', `--environment=${environment}`, '--testTimeout=30000'];
     const args = [join(tools, 'node_modules/vitest/vitest.mjs'), 'run', ...flags];
 
