@@ -16,7 +16,7 @@ jobs:
       - uses: actions/checkout@v5
       - uses: actions/setup-node@v5
         with:
-          node-version: 20.19 # the oldest supported version
+          node-version: 26
       # Runs as root, because it installs etcd and PostgreSQL.
       - run: sudo env "PATH=$PATH" .ci/run
 
@@ -47,9 +47,9 @@ jobs:
       - uses: actions/checkout@v5
       - uses: actions/setup-node@v5
         with:
-          node-version: 20.19
-      - uses: mamba-org/setup-micromamba@v2 # installs the other Node versions, and actionlint
-        if: matrix.part == 'runtimes' || matrix.part == 'windows' || matrix.part == 'deploy'
+          node-version: 26
+      - uses: mamba-org/setup-micromamba@v2 # installs Node for Windows, and actionlint
+        if: matrix.part == 'windows' || matrix.part == 'deploy'
       # Runs as root, because parts install programs and partition networks.
       - run: sudo env "PATH=$PATH" CI=true sh -c 'npm ci && npm run verify -- ${{ matrix.part }}'
 
@@ -66,21 +66,6 @@ jobs:
       - uses: actions/checkout@v5
       - uses: actions/setup-node@v5
         with:
-          node-version: 22
+          node-version: 26
       - run: npm ci && npm run demo
       - run: npm ci && npm test
-
-  unit:
-    runs-on: ubuntu-latest
-    timeout-minutes: 20
-    strategy:
-      fail-fast: false
-      matrix:
-        node: [20, 22, 24, 26]
-    steps:
-      - uses: actions/checkout@v5
-      - uses: actions/setup-node@v5
-        with:
-          node-version: ${{ matrix.node }}
-      - run: npm ci
-      - run: npm test -- test/ --without-etcd

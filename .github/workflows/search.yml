@@ -27,7 +27,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v5
         with:
-          node-version: 20.19 # replay a seed on the same version
+          node-version: 26 # replay a seed on the same version
       - run: npm ci
       - run: npm run search -- --minutes "$MINUTES" | tee search.log
         env:

@@ -37,7 +37,7 @@ interface Entry<T> {
   readonly current: () => T | undefined;
 }
 
-/** Shared by all contexts, because before Node 24 each storage slows down every promise of the process. */
+/** Shared by all contexts, because `outsideCallbacks` has to clear each storage. */
 const storage = callbackStorage<readonly Entry<unknown>[]>();
 
 /**
@@ -75,8 +75,8 @@ export class CallbackContext<T> {
  * Calls user code in a copy of the current async context. Loops use this so that a value that one call sets
  * with `AsyncLocalStorage.enterWith` reaches neither the loop nor the next call.
  *
- * Each call needs a new resource. Before Node 24, `enterWith` modifies the current resource, so a function
- * from `AsyncLocalStorage.snapshot()` or `AsyncResource.bind()` would keep the value.
+ * Each call needs a new resource. With `--no-async-context-frame`, `enterWith` modifies the current resource, so
+ * a function from `AsyncLocalStorage.snapshot()` or `AsyncResource.bind()` would keep the value.
  */
 export function inOwnContext<T>(callback: () => T): T {
   return new AsyncResource('conclave:callback').runInAsyncScope(callback);

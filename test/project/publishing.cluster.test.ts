@@ -21,7 +21,7 @@ function check(tool: string, ...args: string[]): Promise<string> {
 
 it('passes publint', () => check('publint', 'run', tarball, '--strict'));
 
-// The ignored rule assumes that `require` cannot load an ES module. Node can since 20.19 and 22.12.
+// The ignored rule assumes that `require` cannot load an ES module. Node can.
 it('has types that resolve for every importer', () =>
   check('attw', tarball, '--no-emoji', '--profile', 'strict', '--ignore-rules', 'cjs-resolves-to-esm'));
 

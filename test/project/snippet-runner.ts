@@ -11,9 +11,7 @@ export function documentedSnippets(folder: string = root): Snippet[] {
   return manual(folder).flatMap(({ file, text }) => snippetsOf(file, text));
 }
 
-/**
- * Transpiles a TypeScript snippet for Node 20, including `await using` and the decorators that NestJS uses.
- */
+/** Transpiles a TypeScript snippet, including the decorators that NestJS uses. */
 export function asJavaScript({ language, code }: Snippet): string {
   if (language !== 'ts') return code;
   // Loading the compiler is slow, and most importers of this file never need it.

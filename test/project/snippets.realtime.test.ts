@@ -45,7 +45,7 @@ describe('a snippet', () => {
     await expect(runSnippet({ ...service, comments: ['until SIGTERM'] })).rejects.toThrow(message);
   });
 
-  it('can be TypeScript with `await using`, even on Node 20', async () => {
+  it('can be TypeScript with `await using`', async () => {
     const code = `await using it = { async [Symbol.asyncDispose](): Promise<void> { console.log('gone'); } };
       console.log(typeof it as string);`;
     await runSnippet({ ...js(code, 'object\ngone'), language: 'ts' });

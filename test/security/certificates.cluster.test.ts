@@ -98,7 +98,7 @@ describe('with --client-cert-auth and authentication', () => {
   });
 });
 
-it('administration verifies an IP address without sending it as the server name, which Node 25 rejects', async () => {
+it('administration verifies an IP address without sending it as the server name, which Node rejects', async () => {
   const { authority, client } = certificates;
   const connecting = vi.spyOn(nodeTls, 'connect');
   onTestFinished(() => connecting.mockRestore());

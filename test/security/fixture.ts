@@ -29,7 +29,7 @@ export class Secured implements AsyncDisposable {
   private constructor(cluster: Cluster, certificates: Certificates | undefined) {
     this.cluster = cluster;
     this.#root = new Etcd3({
-      hosts: cluster.endpoints.map((each) => each.replace('https://127.0.0.1', 'https://localhost')), // for Node 25
+      hosts: cluster.endpoints.map((each) => each.replace('https://127.0.0.1', 'https://localhost')), // Node rejects an IP address in SNI
       ...(certificates && {
         credentials: {
           rootCertificate: Buffer.from(certificates.authority.cert),

@@ -24,7 +24,7 @@ export class Wine {
     WINEDLLOVERRIDES: 'mscoree,mshtml,winemenubuilder.exe=;taskkill.exe=n',
   };
 
-  /** Installs Node, and the parts of Windows 10 that Wine 8 lacks. */
+  /** Installs Node 22, what it lacks of Node 26, and the parts of Windows 10 that Wine 8 lacks. */
   async install(): Promise<void> {
     const node = await fromCondaForge('nodejs=22', 'win-64');
     const libarchive = join(await fromCondaForge('libarchive', 'win-64'), 'Library/bin');
@@ -37,6 +37,11 @@ export class Wine {
     // Node takes the first argument of taskkill, `/pid`, for the script `C:\pid.js`.
     copyFileSync(join(node, 'node.exe'), join(system, 'taskkill.exe'));
     copyFileSync(join(root, 'test/windows/taskkill.js'), join(this.drive, 'pid.js'));
+    writeFileSync(
+      join(this.drive, 'polyfill.cjs'),
+      "Error.isError ??= require('node:util').types.isNativeError;",
+    );
+    this.env['NODE_OPTIONS'] = '--require C:/polyfill.cjs';
     // The build tools are Go and Rust programs, which import ProcessPrng.
     writeFileSync(join(system, 'prng.def'), 'EXPORTS\nProcessPrng = advapi32.SystemFunction036\n');
     await run('ld', ['-m', 'i386pep', '--shared', '-e', '0', '-o', 'bcryptprimitives.dll', 'prng.def'], {

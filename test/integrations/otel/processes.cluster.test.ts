@@ -25,7 +25,7 @@ beforeAll(async () => {
   await consumer.runFirstProgram();
   const scope = 'node_modules/@opentelemetry';
   mkdirSync(join(consumer.folder, scope), { recursive: true });
-  for (const name of ['api', 'sdk-trace'])
+  for (const name of ['api', 'context-async-hooks', 'core', 'sdk-trace'])
     symlinkSync(join(root, scope, name), join(consumer.folder, scope, name));
 }, 180_000);
 
@@ -44,7 +44,7 @@ async function spansOf(code: string): Promise<Record<string, Printed>> {
     import { context, propagation, trace } from '@opentelemetry/api';
     import { AsyncLocalStorageContextManager } from '@opentelemetry/context-async-hooks';
     import { W3CTraceContextPropagator } from '@opentelemetry/core';
-    import { InMemorySpanExporter, TracerProvider, SimpleSpanProcessor } from '@opentelemetry/sdk-trace-node';
+    import { InMemorySpanExporter, TracerProvider, SimpleSpanProcessor } from '@opentelemetry/sdk-trace';
     import { connect } from 'conclave';
     import { instrument } from 'conclave/otel';
     const exporter = new InMemorySpanExporter();

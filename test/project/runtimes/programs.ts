@@ -1,5 +1,5 @@
 import { join } from 'node:path';
-import { fromCondaForge, fromNpm } from '../../support/rig/packages.js';
+import { fromNpm } from '../../support/rig/packages.js';
 
 /** Whether the programs below exist for this machine. */
 export const isSupported: boolean = process.platform === 'linux' && ['x64', 'arm64'].includes(process.arch);
@@ -11,18 +11,13 @@ async function fileOf(name: string, version: string, file: string): Promise<stri
   return join(await fromNpm(`${name}@${version}`), 'node_modules', name, file);
 }
 
-/** Returns whether a runtime such as `Node 22` has to be installed from conda-forge. */
-export function needsConda(runtime: string): boolean {
-  return runtime.startsWith('Node') && !process.version.startsWith(`v${runtime.split(' ')[1]!}.`);
-}
-
-/** Installs a runtime such as `Node 22` or `Bun 1.5`, and returns the path of its executable. */
+/** Installs a runtime such as `Bun 1.5`, and returns the path of its executable. Node is the one that runs the tests. */
 export async function installRuntime(runtime: string): Promise<string> {
   const [name, version] = runtime.split(' ') as [string, string];
   if (name === 'Bun')
     return fileOf(`@oven/bun-linux-${arch === 'x64' ? arch : 'aarch64'}`, version, 'bin/bun');
   if (name === 'Deno') return fileOf(`@deno/linux-${arch}-glibc`, version, 'deno');
-  return needsConda(runtime) ? join(await fromCondaForge(`nodejs=${version}`), 'bin/node') : process.execPath;
+  return process.execPath;
 }
 
 export function installPnpm(): Promise<string> {

@@ -4,11 +4,11 @@ import { join } from 'node:path';
 import { transformSync } from 'esbuild';
 import { afterAll, beforeAll, describe, it } from 'vitest';
 import { Cluster } from '../../support/rig/cluster.js';
-import { hasMicromamba, installTimeoutMs } from '../../support/rig/packages.js';
+import { installTimeoutMs } from '../../support/rig/packages.js';
 import { Consumer } from '../consumer.js';
 import { run } from '../program.js';
 import { tableIn } from '../tables.js';
-import { installLoaders, installPnpm, installRuntime, isSupported, needsConda } from './programs.js';
+import { installLoaders, installPnpm, installRuntime, isSupported } from './programs.js';
 import { handler, main } from './sources.js';
 
 const rows = tableIn('docs/operations/versions.md', 'runtime-table').map((cells) => {
@@ -44,7 +44,7 @@ async function installPackage(): Promise<void> {
 
 async function installRuntimes(): Promise<void> {
   for (const runtime of new Set(rows.map((row) => row.runtime)))
-    if (!needsConda(runtime) || hasMicromamba()) executables.set(runtime, await installRuntime(runtime));
+    executables.set(runtime, await installRuntime(runtime));
 }
 
 /** Writes the program as a project in a subfolder of the one in which the package is installed. */
@@ -75,7 +75,7 @@ describe.runIf(isSupported)('the packed package', () => {
   it.concurrent.for(rows.map((row, index) => ({ ...row, index })))(
     'works on $runtime with $command in a $type project, installed with $installer',
     async ({ runtime, command, type, installer, index }, context) => {
-      const executable = executables.get(runtime) ?? context.skip('needs micromamba');
+      const executable = executables.get(runtime)!;
       const cwd = join(consumers[installer].folder, `project-${index}`);
       writeProject(cwd, type, command.slice(-2));
       const [first, ...rest] = command.split(' ') as [string, ...string[]];

@@ -47,7 +47,7 @@ export class Sockets {
   }
 
   #watched(connector: Connector): Connector {
-    // Node 25 and later reject an IP address in SNI. grpc-js still verifies the certificate against the address.
+    // Node rejects an IP address in SNI. grpc-js still verifies the certificate against the address.
     const { connectionOptions: tls = {} } = connector;
     if (isIP(tls.servername ?? '')) delete tls.servername;
     return {
