@@ -32,8 +32,7 @@ export async function loadCronParser(): Promise<typeof Croner> {
 /** @throws RangeError */
 export function parseCron({ CronDate, CronPattern }: typeof Croner, cron: string, label: string): ParsedCron {
   try {
-    const pattern = new CronPattern(withRanges(cron), undefined, { mode: '5-or-6-parts' });
-    readListsAsReleased(pattern, cron);
+    const pattern = patternOf(CronPattern, cron);
     return {
       isEveryHour: pattern.hour.every(Boolean),
       nextLocal: (after) => new CronDate(toDate(after), 0).increment(pattern, {}, false)?.getTime(),
@@ -50,15 +49,20 @@ export function parseCron({ CronDate, CronPattern }: typeof Croner, cron: string
 }
 
 /**
- * Older versions read the same stored expression, so it must keep its meaning. For them, a list that starts with `*`
- * still restricts its field, so `0 0 *,1 * MON` matches the day or the weekday. They reject `LW` in a list.
+ * Parses an expression as older versions do, because they fire the same stored schedules. For them, `SUN-SUN` is
+ * every day, a list that starts with `*` still restricts its field, and `LW` cannot be in a list.
  */
-function readListsAsReleased(pattern: Croner.CronPattern, cron: string): void {
+function patternOf(CronPattern: typeof Croner.CronPattern, cron: string): Croner.CronPattern {
+  const pattern = new CronPattern(withRanges(cron).replace(/sun-sun/gi, '0-7'), undefined, {
+    mode: '5-or-6-parts',
+  });
   const [weekday = '', , day = ''] = cron.split(' ').reverse();
   if (weekday.includes(',')) pattern.starDOW = false;
-  if (!day.includes(',')) return;
-  if (pattern.lastWeekday) throw new TypeError('CronPattern: LW cannot be in a list');
-  pattern.starDOM = /^(L,)*[*?](,L)*$/i.test(day);
+  if (day.includes(',')) {
+    if (pattern.lastWeekday) throw new TypeError('CronPattern: LW cannot be in a list');
+    pattern.starDOM = /^(L,)*[*?](,L)*$/i.test(day);
+  }
+  return pattern;
 }
 
 /** Rewrites steps such as `5/15` as `5-59/15`, the only form that older versions can read from etcd. */

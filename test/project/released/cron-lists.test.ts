@@ -13,6 +13,7 @@ it.each([
   ['0 0 1 * *,MON', '2023-11-15'],
   ['0 0 *,L * MON', '2023-11-20'],
   ['0 0 L,* * MON', '2023-11-20'],
+  ['0 0 * * SUN-SUN', '2023-11-15'],
   ['0 0 LW * *', '2023-11-30'],
   ['0 0 1,LW * *', 'RangeError'],
 ])('the latest release agrees on %s', async (cron, expected) => {
