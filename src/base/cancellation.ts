@@ -70,8 +70,8 @@ const listenersOf = weakMemo<AbortSignal, AbortListeners>(() => new AbortListene
  * Calls `listener` when `signal` aborts, or immediately if it is already aborted.
  *
  * Thousands of calls may share one signal, such as the session's signal or the application's shutdown signal.
- * Node scans all listeners of a signal whenever one is added or removed, and warns about a leak when there
- * are more than ten. This function therefore registers only one Node listener per signal.
+ * Node scans all listeners of a signal whenever one is added or removed, so this function registers only one
+ * Node listener per signal.
  *
  * @returns an idempotent function that removes the listener
  */
@@ -109,7 +109,7 @@ export function keepListening(signal: AbortSignal): AbortSignal {
   return signal;
 }
 
-/** Turns off Node's warning about more than ten listeners. */
+/** Lifts the limit of ten listeners, which Bun still sets on signals. */
 export function allowManyListeners(...signals: readonly AbortSignal[]): void {
   try {
     setMaxListeners(0, ...signals);

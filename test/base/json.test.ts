@@ -16,7 +16,7 @@ it('serializes like JSON.stringify beyond the depth of the stack', async () => {
 
 it('lets the CLI and the dashboard show a value of any depth', () => {
   expect(jsonOf({ revision: 1n, deep })).toBe(`{"revision":"1","deep":${json}}`);
-  expect(truncatedJson(deep, 10)).toBe('{"a":{"a":…');
+  expect(truncatedJson(deep, 10)).toBe('{"0":{"0":…');
 });
 
 it('does not start again if the text is too long for a string', () => {

@@ -1,4 +1,4 @@
-/** Returns the JSON of objects that are nested `depth` levels deep. */
+/** Returns the JSON of objects that are nested `depth` levels deep. The keys are integers, because V8 serializes other objects without recursion. */
 export function nestedJson(depth: number): string {
-  return `${'{"a":'.repeat(depth)}1${'}'.repeat(depth)}`;
+  return `${'{"0":'.repeat(depth)}1${'}'.repeat(depth)}`;
 }
