@@ -205,6 +205,62 @@ it.each([
   await world.advance(1_000);
 });
 
+it('a process whose calls all time out within a round trip does not block other processes', async () => {
+  await using world = await World.open({ trace: false });
+  const [client, other] = [await opened(world, 60_000), await opened(world, 60_000)];
+  world.latency(client, { requestMs: 50, replyMs: 50 });
+  let theirs: Promise<unknown> | undefined;
+  for (let elapsedMs = 0; elapsedMs < 1_000; elapsedMs += 20) {
+    void outcome(client.mutex('m').run(() => {}, { timeoutMs: 50 }));
+    if (elapsedMs === 100) theirs = outcome(other.mutex('m').run(() => 'granted', { timeoutMs: 200 }));
+    await world.advance(20);
+  }
+
+  expect(await theirs).toBe('granted');
+  await world.advance(1_000);
+});
+
+it('an overloaded process learns that another process holds the mutex', async () => {
+  await using world = await World.open({ trace: false });
+  const [client, other] = [await opened(world, 60_000), await opened(world, 60_000)];
+  world.latency(client, { requestMs: 5, replyMs: 5 });
+  await using _ = await other.mutex('m').acquire();
+  const calls: Promise<unknown>[] = [];
+  let tried: unknown = 'pending';
+  for (let elapsedMs = 0; elapsedMs < 800; elapsedMs += 4) {
+    calls.push(outcome(client.mutex('m').acquire({ timeoutMs: 200 })));
+    if (elapsedMs === 760) void outcome(client.mutex('m').tryAcquire()).then((result) => (tried = result));
+    await world.advance(4);
+  }
+
+  expect(tried).toBeUndefined();
+  expect(String(await calls[125])).toContain('another task in this process holds it or is waiting for it');
+  await world.advance(1_000);
+});
+
+// guarantees.md: lock-fifo
+it('tasks that time out together and retry keep the position of their process', async () => {
+  await using world = await World.open({ trace: false });
+  const [holder, client, other] = [await world.client(), await opened(world, 60_000), await world.client()];
+  world.latency(client, { requestMs: 5, replyMs: 5 });
+  const hold = await holder.mutex('m').acquire();
+  const order: string[] = [];
+  const retrying = async (): Promise<void> => {
+    const attempt = (): Promise<unknown> =>
+      outcome(client.mutex('m').run(() => void order.push('retrying'), { timeoutMs: 400 }));
+    while ((await attempt()) !== undefined);
+  };
+  const all: Promise<unknown>[] = [retrying(), retrying()];
+  await world.advance(100);
+  all.push(other.mutex('m').run(() => order.push('later')));
+
+  await world.advance(900);
+  await hold.release();
+  await world.run(Promise.all(all));
+
+  expect(order).toEqual(['retrying', 'later', 'retrying']);
+});
+
 // guarantees.md: lock-fifo
 it('a process whose tasks have short timeouts still gets a turn in every round', async () => {
   await using world = await World.open({ trace: false });

@@ -1,5 +1,5 @@
 import { TracedActivity, type LockFacts } from '../../base/activity.js';
-import { abortOn, Cancellation, whenAborted } from '../../base/cancellation.js';
+import { abortOn, Cancellation, type Signal, whenAborted } from '../../base/cancellation.js';
 import { AlreadyHeldError, UnavailableError, WaitTimeoutError } from '../../base/errors.js';
 import { nameCall } from '../../base/name-call.js';
 import type { Timer } from '../../base/runtime.js';
@@ -16,7 +16,7 @@ import type { Session } from '../session/session.js';
 import { defaultDrainTimeoutMs } from '../session/stop-sequence.js';
 import type { Task } from '../session/tasks.js';
 import { untilAdmitted } from '../wait-queue/until-admitted.js';
-import { confirmTicket } from '../wait-queue/until-first.js';
+import { confirmTicket, mayHavePredecessor } from '../wait-queue/until-first.js';
 import { createTicket, createUnlessDelayed } from '../wait-queue/create-ticket.js';
 import { leaveWaitQueue, removeTicket, requeueTicket } from '../wait-queue/remove-ticket.js';
 import { reservationOf } from '../wait-queue/ticket-value.js';
@@ -346,7 +346,9 @@ export class Acquirer {
       wait.ended.throwIfAborted();
       // A hold can be lost as it is created, so its release needs a seat before `granted` returns one.
       let seatToEnd = seat;
-      const grant = new Grant(ticket, wait.waitedMs(), (released) => releaseTicket(released, seatToEnd));
+      const grant = new Grant(ticket, wait.waitedMs(), (released) =>
+        releaseTicket(released, seatToEnd, this.client.closing),
+      );
       const hold = make(grant);
       seatToEnd = seat.granted();
       return hold;
@@ -383,22 +385,7 @@ export class Acquirer {
   /** Ends the seat in the background, once it is known whether a ticket is left over. */
   #abandon(session: Session, leftover: Promise<Ticket | undefined>, seat: LocalSeat): void {
     seat.leaving();
-    session.runInBackground(leftover.then((ticket) => this.#passOn(ticket, seat)));
-  }
-
-  /**
-   * Checks an abandoned ticket on behalf of all local waiters, and then ends its seat. Under overload, the first
-   * waiter times out within a round trip, so if each sent its own check, the ticket would block the lock forever.
-   */
-  async #passOn(ticket: Ticket | undefined, seat: LocalSeat): Promise<void> {
-    if (!ticket || !seat.offer(ticket)) return seat.end(ticket);
-    const stopped = new Cancellation();
-    const unsubscribe = abortOn(stopped, [this.client.closing, ticket.session.signal]);
-    const exists = await confirmTicket(ticket, stopped).catch(() => false);
-    unsubscribe();
-    if (exists) return seat.end(ticket);
-    await leaveWaitQueue(ticket);
-    return seat.end();
+    session.runInBackground(leftover.then((ticket) => passOn(ticket, seat, this.client.closing)));
   }
 
   /** Finds a hold of an enclosing callback on any of these wait queues. */
@@ -479,11 +466,34 @@ async function leftoverTicket(
 }
 
 /**
+ * Checks a ticket on behalf of all local waiters, and then ends its seat. Under overload, the first waiter times
+ * out within a round trip, so if each sent its own check, the ticket would block the lock forever.
+ *
+ * If the waiters give up during the check and others call, it is repeated to keep the position of the process. A
+ * ticket that is first is removed instead, because it blocks other processes.
+ */
+async function passOn(ticket: Ticket | undefined, seat: LocalSeat, closing: Signal): Promise<void> {
+  if (!ticket || !seat.offer(ticket)) return seat.end(ticket);
+  const stopped = new Cancellation();
+  const unsubscribe = abortOn(stopped, [closing, ticket.session.signal]);
+  let exists: boolean;
+  let mayRepeat: boolean;
+  do {
+    mayRepeat = mayHavePredecessor(ticket);
+    exists = await confirmTicket(ticket, stopped, () => seat.offerBlocked()).catch(() => false);
+  } while (exists && mayRepeat && !seat.canPassOn(ticket) && seat.offer(ticket));
+  unsubscribe();
+  if (exists) return seat.end(ticket);
+  await leaveWaitQueue(ticket);
+  return seat.end();
+}
+
+/**
  * Releases a ticket. If another task in this process is waiting, one transaction exchanges the ticket for a
  * new one at the back of the wait queue. This is fair to other processes and cheaper than a separate release
  * and acquire.
  */
-async function releaseTicket(ticket: Ticket, seat: LocalSeat): Promise<boolean> {
+async function releaseTicket(ticket: Ticket, seat: LocalSeat, closing: Signal): Promise<boolean> {
   let next: Ticket | undefined;
   seat.leaving();
   const removing = seat.offer(ticket) ? requeueTicket(ticket) : removeTicket(ticket);
@@ -499,7 +509,8 @@ async function releaseTicket(ticket: Ticket, seat: LocalSeat): Promise<boolean> 
     ticket.session.runInBackground(leaveWaitQueue(ticket));
     throw error;
   } finally {
-    void seat.end(next);
+    if (!next || seat.canPassOn(next)) void seat.end(next);
+    else ticket.session.runInBackground(passOn(next, seat, closing));
   }
 }
 

@@ -77,16 +77,17 @@ export async function untilFirst(ticket: Ticket, signal: Signal, onBlocked: OnBl
  *
  * @returns false if the ticket is gone
  */
-export async function confirmTicket(ticket: Ticket, signal: Signal): Promise<boolean> {
-  const blocked = ticket.request.spec.watches === 'predecessor' ? blockedEntriesOf(ticket) : [];
-  const check = await checkAhead(
-    ticket,
-    { blocked, atLeast: ticket.createRevision, onBlocked: () => {} },
-    signal,
-  );
+export async function confirmTicket(ticket: Ticket, signal: Signal, onBlocked: OnBlocked): Promise<boolean> {
+  const blocked = mayHavePredecessor(ticket) ? blockedEntriesOf(ticket) : [];
+  const check = await checkAhead(ticket, { blocked, atLeast: ticket.createRevision, onBlocked }, signal);
   if (!check || ticket.messages.forced) return false;
   if (blocked.length > 0 && check.blocked.length === 0) ticket.isConfirmedFirst = true;
   return true;
+}
+
+/** Checks whether a ticket watches its predecessor, and is not known to be first. */
+export function mayHavePredecessor(ticket: Ticket): boolean {
+  return ticket.request.spec.watches === 'predecessor' && blockedEntriesOf(ticket).length > 0;
 }
 
 /** Returns the entries that may have older tickets. */

@@ -138,7 +138,7 @@ export const coreMutants: readonly Mutant[] = [
   {
     name: 'the position of an aborted task is not passed to waiting local tasks',
     file: 'src/core/context/local-queue.ts',
-    find: 'leftover !== undefined && this.#canPassOn(seat, leftover);',
+    find: 'leftover !== undefined && this.canPassOn(seat, leftover);',
     replace: 'false;',
     test: 'lock-7',
     simulation: { workload: 'mutex', size: 'micro', rule: 'I11' },
@@ -153,7 +153,7 @@ export const coreMutants: readonly Mutant[] = [
   {
     name: 'a ticket is passed on to a call that is newer than its evidence',
     file: 'src/core/context/local-queue.ts',
-    find: 'next.number <= seat.offeredUpTo && ',
+    find: 'next.number <= seat.lastCovered && ',
     replace: '',
     test: 'lock-130',
   },

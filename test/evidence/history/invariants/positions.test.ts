@@ -61,6 +61,7 @@ class MutexHistory extends HistoryBuilder {
 
 it('detects a process that gives up its shared position while one of its tasks still waits', () => {
   const history = new MutexHistory();
+  history.createTicket('ahead');
   const first = history.request();
   history.createTicket('kept');
   const second = history.request();
@@ -96,6 +97,24 @@ it('accepts the deletion of a ticket that had no waiter, was granted, or was los
   history.delete(`${sessions}a`, `${ticketPrefix}lost`);
   expect(history.check(checkSharedPositions)).toEqual([]);
   expect(history.check(checkOwnPositions)).toEqual([]);
+});
+
+it.each([
+  ['before', ['a']],
+  ['after', []],
+])('checks a position that was first, if the remaining task called %s that', (when, expected) => {
+  const history = new MutexHistory();
+  const holder = history.request();
+  history.createTicket('held');
+  holder('ok', 'held');
+  const first = history.request();
+  history.createTicket('a');
+  if (when === 'before') history.request();
+  history.leave('held');
+  if (when === 'after') history.request();
+  first('no');
+  history.leave('a');
+  expect(history.check(checkSharedPositions)).toEqual(expected);
 });
 
 it('detects a task that loses its own position before it gives up', () => {

@@ -19,7 +19,7 @@ export interface PositionEvidence extends Pick<
 
 /**
  * I11, for wait queues in which the tasks of a process share one position, as at a mutex: checks that the
- * process keeps the position as long as any of its tasks waits.
+ * process keeps the position as long as any of its tasks waits, until its turn has come.
  *
  * By I4, no ticket is overtaken. So if a process always has a waiting task, every other process gets at most
  * one turn between two of its turns, however quickly its tasks give up.
@@ -34,6 +34,7 @@ export function checkSharedPositions(evidence: PositionEvidence): Violation[] {
   );
   return abandoned(evidence).flatMap(({ ticket, session, client }) => {
     if (mayBeFromRejectedRelease(evidence, ticket, client)) return [];
+    if (hasMissedItsTurn(evidence, ticket, waits.get(client) ?? [])) return [];
     // A task that called before the session existed joined the wait queue at some later time.
     const isInSession = ({ from }: Span): boolean => from > session.createdAt;
     const wait = joined((waits.get(client) ?? []).filter(isInSession)).find(
@@ -137,6 +138,14 @@ function isUndoneOverQuota({ operations }: PositionEvidence, ticket: Lifetime, c
       each.invokedAt < ticket.createdAt &&
       ticket.deletedAt < each.returnedAt,
   );
+}
+
+/** A ticket that is first is given up if all tasks that still wait have called since it became first. */
+function hasMissedItsTurn(evidence: PositionEvidence, ticket: Lifetime, waits: readonly Span[]): boolean {
+  const older = ticketsOf(evidence).filter(({ createRevision }) => createRevision < ticket.createRevision);
+  const firstAt = Math.max(ticket.createdAt, ...older.map(({ deletedAt }) => deletedAt));
+  const isCoveredWait = ({ from, to }: Span): boolean => from < firstAt && ticket.deletedAt < to - momentMs;
+  return firstAt < ticket.deletedAt && !waits.some(isCoveredWait);
 }
 
 /**
