@@ -295,7 +295,9 @@ class ProgressChecker {
       if (what === 'denial') yield [`denied ${client}`, recoveryMs(what, this.#history)];
     }
     if (this.#suspects.has(id, job)) yield ['suspect', suspectMs];
-    for (const { keepsJobsMs } of this.#workersOf(job)) yield ['claimed in advance', keepsJobsMs];
+    // A job that one process returns from its prefetch buffer may then wait for another's batch to fill.
+    for (const { client, keepsJobsMs } of this.#workersOf(job))
+      yield [`claimed in advance by ${client}`, keepsJobsMs];
     const limits = this.#limits.of(undefined);
     const owner = this.#rateTickets.blockingOwner(limits);
     const lostMs = owner === 'running' ? 0 : this.#rateTickets.lostMs;
