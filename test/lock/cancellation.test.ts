@@ -212,12 +212,69 @@ it('a process whose calls all time out within a round trip does not block other 
   let theirs: Promise<unknown> | undefined;
   for (let elapsedMs = 0; elapsedMs < 1_000; elapsedMs += 20) {
     void outcome(client.mutex('m').run(() => {}, { timeoutMs: 50 }));
-    if (elapsedMs === 100) theirs = outcome(other.mutex('m').run(() => 'granted', { timeoutMs: 200 }));
+    if (elapsedMs === 100) theirs = outcome(other.mutex('m').run(() => 'granted', { timeoutMs: 300 }));
     await world.advance(20);
   }
 
   expect(await theirs).toBe('granted');
   await world.advance(1_000);
+});
+
+describe('while the ticket of a task that timed out is checked', () => {
+  it('a denied permission rejects the next task', async () => {
+    await using world = await World.open();
+    const [holder, client] = [await world.client(), await world.client()];
+    await using _ = await holder.mutex('m').acquire();
+    void outcome(client.mutex('m').acquire({ timeoutMs: 400 }));
+    const second = outcome(client.mutex('m').acquire({ timeoutMs: 15_000 }));
+    await world.advance(390);
+
+    world.deny(client, 'conclave/lock/');
+
+    expect(await world.run(second)).toMatchObject({ code: 'AUTH' });
+  });
+
+  it('a tryAcquire does not cost the process its position', async () => {
+    await using world = await World.open();
+    const [holder, client, other] = [await world.client(), await opened(world, 60_000), await world.client()];
+    const { order, runLocked } = turns();
+    world.latency(client, { requestMs: 5, replyMs: 5 });
+    const hold = await holder.mutex('m').acquire();
+    for (const timeoutMs of [400, 406]) void outcome(client.mutex('m').acquire({ timeoutMs }));
+    await world.advance(100);
+    const theirs = runLocked(other, 'later');
+    await world.advance(302);
+
+    const tried = client.mutex('m').tryAcquire();
+    await world.advance(1);
+    const ours = runLocked(client, 'ours');
+    await world.advance(500);
+    await hold.release();
+    await world.run(Promise.all([ours, theirs]));
+
+    expect(await tried).toBeUndefined();
+    expect(order).toEqual(['ours', 'later']);
+  });
+
+  it('a task that calls during an outage inherits the turn', async () => {
+    await using world = await World.open();
+    const [client, other] = [await opened(world, 60_000), await world.client()];
+    const { order, runLocked } = turns();
+    world.latency(client, { requestMs: 5, replyMs: 5 });
+    for (const timeoutMs of [7, 500]) void outcome(client.mutex('m').acquire({ timeoutMs }));
+    await world.advance(8);
+    const theirs = runLocked(other, 'later');
+    await world.advance(3);
+    world.partition(client, { refuses: true });
+    await world.advance(9);
+
+    const ours = runLocked(client, 'ours');
+    await world.advance(3_000);
+    world.heal(client);
+    await world.run(Promise.all([ours, theirs]));
+
+    expect(order).toEqual(['ours', 'later']);
+  });
 });
 
 it('an overloaded process learns that another process holds the mutex', async () => {

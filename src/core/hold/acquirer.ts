@@ -470,22 +470,22 @@ async function leftoverTicket(
  * out within a round trip, so if each sent its own check, the ticket would block the lock forever.
  *
  * If the waiters give up during the check and others call, it is repeated to keep the position of the process. A
- * ticket that is first is removed instead, because it blocks other processes.
+ * ticket that is first is removed after two checks, because it blocks other processes.
  */
 async function passOn(ticket: Ticket | undefined, seat: LocalSeat, closing: Signal): Promise<void> {
   if (!ticket || !seat.offer(ticket)) return seat.end(ticket);
   const stopped = new Cancellation();
   const unsubscribe = abortOn(stopped, [closing, ticket.session.signal]);
   let exists: boolean;
-  let mayRepeat: boolean;
+  let checksLeft = 2; // the first may have been delayed by an outage
   do {
-    mayRepeat = mayHavePredecessor(ticket);
+    if (!mayHavePredecessor(ticket)) checksLeft--;
     exists = await confirmTicket(ticket, stopped, () => seat.offerBlocked()).catch(() => false);
-  } while (exists && mayRepeat && !seat.canPassOn(ticket) && seat.offer(ticket));
+  } while (exists && checksLeft > 0 && !seat.canPassOn(ticket) && seat.offer(ticket));
   unsubscribe();
   if (exists) return seat.end(ticket);
-  await leaveWaitQueue(ticket);
-  return seat.end();
+  // If the check was denied, so is the removal. The waiters get their own `AuthError` instead of waiting for it.
+  await Promise.all([leaveWaitQueue(ticket), seat.end()]);
 }
 
 /**

@@ -100,19 +100,25 @@ it('accepts the deletion of a ticket that had no waiter, was granted, or was los
 });
 
 it.each([
-  ['before', ['a']],
-  ['after', []],
-])('checks a position that was first, if the remaining task called %s that', (when, expected) => {
+  ['the ticket became first', ['a']],
+  ['its owner gave up', ['a']],
+  ['the next task gave up', []],
+])('checks a position that was first, if the remaining task called before %s', (when, expected) => {
   const history = new MutexHistory();
   const holder = history.request();
   history.createTicket('held');
   holder('ok', 'held');
-  const first = history.request();
+  const [owner, next] = [history.request(), history.request()];
   history.createTicket('a');
-  if (when === 'before') history.request();
-  history.leave('held');
-  if (when === 'after') history.request();
-  first('no');
+  const steps = {
+    'the ticket became first': () => history.leave('held'),
+    'its owner gave up': () => owner('no'),
+    'the next task gave up': () => next('no'),
+  };
+  for (const [name, step] of Object.entries(steps)) {
+    if (name === when) history.request();
+    step();
+  }
   history.leave('a');
   expect(history.check(checkSharedPositions)).toEqual(expected);
 });

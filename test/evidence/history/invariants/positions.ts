@@ -34,10 +34,10 @@ export function checkSharedPositions(evidence: PositionEvidence): Violation[] {
   );
   return abandoned(evidence).flatMap(({ ticket, session, client }) => {
     if (mayBeFromRejectedRelease(evidence, ticket, client)) return [];
-    if (hasMissedItsTurn(evidence, ticket, waits.get(client) ?? [])) return [];
     // A task that called before the session existed joined the wait queue at some later time.
-    const isInSession = ({ from }: Span): boolean => from > session.createdAt;
-    const wait = joined((waits.get(client) ?? []).filter(isInSession)).find(
+    const inSession = (waits.get(client) ?? []).filter(({ from }) => from > session.createdAt);
+    if (hasMissedItsTurn(evidence, ticket, inSession)) return [];
+    const wait = joined(inSession).find(
       ({ from, to }) => from + momentMs < ticket.createdAt && ticket.deletedAt < to - momentMs,
     );
     return wait ? [violation(client, ticket, `one of its tasks waited from ${wait.from} to ${wait.to}`)] : [];
@@ -140,12 +140,26 @@ function isUndoneOverQuota({ operations }: PositionEvidence, ticket: Lifetime, c
   );
 }
 
-/** A ticket that is first is given up if all tasks that still wait have called since it became first. */
+/**
+ * A ticket that is first is removed if the tasks that waited when its check was sent all give up before the response.
+ * That check follows the end of another call, or the release that created the ticket.
+ */
 function hasMissedItsTurn(evidence: PositionEvidence, ticket: Lifetime, waits: readonly Span[]): boolean {
-  const older = ticketsOf(evidence).filter(({ createRevision }) => createRevision < ticket.createRevision);
-  const firstAt = Math.max(ticket.createdAt, ...older.map(({ deletedAt }) => deletedAt));
-  const isCoveredWait = ({ from, to }: Span): boolean => from < firstAt && ticket.deletedAt < to - momentMs;
-  return firstAt < ticket.deletedAt && !waits.some(isCoveredWait);
+  const { createRevision, createdAt, deletedAt } = ticket;
+  const older = ticketsOf(evidence).filter((each) => each.createRevision < createRevision);
+  const firstAt = Math.max(createdAt, ...older.map((each) => each.deletedAt));
+  const remaining = waits.filter(({ to }) => deletedAt < to - momentMs);
+  const sentBy = Math.min(...remaining.map(({ from }) => from)) + momentMs;
+  const isFromRelease = evidence.operations.some(
+    ({ call, invokedAt, returnedAt }) =>
+      call === 'release' && invokedAt < createdAt && createdAt < returnedAt + momentMs,
+  );
+  const followsAnother = (wait: Span): boolean =>
+    isFromRelease ||
+    waits.some((other) => other !== wait && wait.from < other.to + momentMs && other.to < sentBy);
+  const isCovered = (wait: Span): boolean =>
+    wait.from < sentBy && firstAt < wait.to && !remaining.includes(wait);
+  return firstAt < sentBy && waits.some((wait) => isCovered(wait) && followsAnother(wait));
 }
 
 /**
