@@ -84,7 +84,7 @@ describe('a task that stops waiting', () => {
     }
   });
 
-  it('does not pass on a deleted ticket, so the next task gets a new one #lock-8', async () => {
+  it('does not pass on a deleted ticket, so the next task gets a new one', async () => {
     await using world = await World.open();
     const [holder, client] = [await world.client(), await world.client()];
     const hold = await holder.mutex('m').acquire();

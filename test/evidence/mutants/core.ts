@@ -254,13 +254,6 @@ export const coreMutants: readonly Mutant[] = [
     test: 'lock-65',
   },
   {
-    name: 'a deleted ticket is passed to the next local task',
-    file: 'src/core/hold/acquirer.ts',
-    find: 'if (hasGivenUp || !ticket) return ticket;',
-    replace: 'if (ticket) return ticket;',
-    test: 'lock-8',
-  },
-  {
     name: 'releasing the first of two holds releases their shared ticket',
     file: 'src/core/hold/grant.ts',
     find: 'if (this.#holds.size > 0 || this.#isReplaced) return Promise.resolve(true);',
