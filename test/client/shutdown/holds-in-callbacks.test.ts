@@ -171,7 +171,7 @@ describe('close', () => {
     await world.run(closing);
   });
 
-  it('keeps the maxRunning permit of a handler that is still running #close-keeps-permit', async () => {
+  it('keeps the maxRunning permit of a handler that is still running', async () => {
     await using world = await open();
     const [client, other] = [await world.client(), await world.client()];
     const queue = await withJob(client, { maxRunning: 1 });

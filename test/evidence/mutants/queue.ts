@@ -1185,9 +1185,9 @@ export const queueMutants: readonly Mutant[] = [
     test: 'close-late-owner',
   },
   {
-    name: 'close releases the permit of a running job',
-    file: 'src/queue/worker/delivery.ts',
-    find: 'this.#options.permit?.assignToCallback();',
+    name: 'close releases the permit of a claimed job',
+    file: 'src/queue/worker/permits.ts',
+    find: 'permit.keepOnClose();',
     replace: '',
     test: 'close-keeps-permit',
   },

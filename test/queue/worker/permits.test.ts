@@ -61,7 +61,7 @@ describe('with maxRunning', () => {
       return { queue, closed: closing.close(options) };
     }
 
-    it('keeps its permit', async () => {
+    it('keeps its permit #close-keeps-permit', async () => {
       await using world = await World.open();
       const { queue, closed } = await startClosing(world);
 
