@@ -220,6 +220,37 @@ it('a process whose calls all time out within a round trip does not block other 
   await world.advance(1_000);
 });
 
+describe('a ticket whose removal is denied does not hide the AuthError', () => {
+  it('after its own check was denied', async () => {
+    await using world = await World.open();
+    const [holder, client] = [await world.client(), await world.client()];
+    const hold = await holder.mutex('m').acquire();
+    const calls = [1, 2].map(() => outcome(client.mutex('m').acquire({ timeoutMs: 15_000 })));
+    await world.advance(400);
+
+    world.deny(client, 'conclave/lock/');
+    await hold.release();
+
+    expect(await world.run(Promise.all(calls))).toMatchObject([{ code: 'AUTH' }, { code: 'AUTH' }]);
+  });
+
+  it.each(['permission', 'password'])('after its only task timed out without a %s', async (lacking) => {
+    await using world = await World.open();
+    const [holder, client] = [await world.client(), await world.client()];
+    await using _ = await holder.mutex('m').acquire();
+    void outcome(client.mutex('m').acquire({ timeoutMs: 400 }));
+    await world.advance(390);
+    if (lacking === 'permission') world.deny(client, 'conclave/lock/');
+    else world.rotatePassword(client);
+    await world.advance(500);
+
+    const calls = [client.mutex('m').tryAcquire(), client.mutex('m').acquire({ timeoutMs: 15_000 })];
+
+    const outcomes = await world.run(Promise.all(calls.map((call) => outcome(call))));
+    expect(outcomes).toMatchObject([{ code: 'AUTH' }, { code: 'AUTH' }]);
+  });
+});
+
 describe('while the ticket of a task that timed out is checked', () => {
   it('a denied permission rejects the next task', async () => {
     await using world = await World.open();
@@ -234,7 +265,7 @@ describe('while the ticket of a task that timed out is checked', () => {
     expect(await world.run(second)).toMatchObject({ code: 'AUTH' });
   });
 
-  it('a tryAcquire does not cost the process its position', async () => {
+  it.each([0, 500])('a tryAcquire keeps the position if the lock is released after %i ms', async (heldMs) => {
     await using world = await World.open();
     const [holder, client, other] = [await world.client(), await opened(world, 60_000), await world.client()];
     const { order, runLocked } = turns();
@@ -248,7 +279,7 @@ describe('while the ticket of a task that timed out is checked', () => {
     const tried = client.mutex('m').tryAcquire();
     await world.advance(1);
     const ours = runLocked(client, 'ours');
-    await world.advance(500);
+    if (heldMs > 0) await world.advance(heldMs);
     await hold.release();
     await world.run(Promise.all([ours, theirs]));
 

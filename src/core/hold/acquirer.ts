@@ -18,7 +18,12 @@ import type { Task } from '../session/tasks.js';
 import { untilAdmitted } from '../wait-queue/until-admitted.js';
 import { confirmTicket, mayHavePredecessor } from '../wait-queue/until-first.js';
 import { createTicket, createUnlessDelayed } from '../wait-queue/create-ticket.js';
-import { leaveWaitQueue, removeTicket, requeueTicket } from '../wait-queue/remove-ticket.js';
+import {
+  leaveUnlessRejected,
+  leaveWaitQueue,
+  removeTicket,
+  requeueTicket,
+} from '../wait-queue/remove-ticket.js';
 import { reservationOf } from '../wait-queue/ticket-value.js';
 import {
   type Blockers,
@@ -461,7 +466,7 @@ async function leftoverTicket(
   const hasGivenUp = ended.aborted;
   const ticket = await creating.catch(() => undefined);
   if (hasGivenUp || !ticket) return ticket;
-  await leaveWaitQueue(ticket);
+  await leaveUnlessRejected(ticket);
   return undefined;
 }
 

@@ -160,8 +160,8 @@ export const coreMutants: readonly Mutant[] = [
   {
     name: 'a ticket that has left the wait queue is handed over',
     file: 'src/core/context/local-queue.ts',
-    find: 'if (canPassOn) this.#seatNext(leftover);',
-    replace: 'if (leftover) this.#seatNext(leftover);',
+    find: 'if (canPassOn) {',
+    replace: 'if (leftover) {',
     test: 'lock-9',
   },
   {
