@@ -46,6 +46,7 @@ import { backgroundStore } from '../../store/traffic-classes.js';
 import { get } from '../../store/model/operations.js';
 import { isAwaitingCredentials } from '../../store/request/rejections.js';
 import { backoffMs, defaultBackoff, restartDelayMs } from '../../store/request/retry.js';
+import { groupLimitsOf } from '../limits/limits.js';
 import { QueueLimits } from '../limits/queue-limits.js';
 import type { QueueMaintenance } from '../maintenance/maintenance.js';
 import type { QueueContext } from '../model/context.js';
@@ -711,8 +712,10 @@ export class Consumer {
   ): Delivery {
     const { options, onGroup } = this.#context;
     const permit = call?.permit;
-    // The producer may have a lower `groupConcurrency`, and so have made too few of the group's jobs ready.
-    if (options.groupConcurrency > 1) onGroup(job.body.group);
+    // A producer with a lower `groupConcurrency`, or a `groupRate` of its own, may have made too few jobs ready.
+    const { admission } = job.record;
+    const hadOtherRate = admission?.rate && !groupLimitsOf(options, admission.overrides).rate;
+    if (options.groupConcurrency > 1 || hadOtherRate) onGroup(job.body.group);
     const delivery = Delivery.of(this.#context, job, value, {
       waitedMs: recipient?.wait.waitedMs() ?? 0,
       timeoutMs: job.body.timeoutMs ?? options.timeoutMs,

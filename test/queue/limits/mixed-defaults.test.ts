@@ -169,6 +169,18 @@ it.each([
   expect(t.values).toEqual(upTo(4));
 });
 
+it("a producer's own rate does not keep workers from using a group's override", async () => {
+  await using t = await Tenants.open();
+  await t.queue.setLimits({ group: 'a', concurrency: 3 });
+  await t.worker({}, { jobMs: 60_000 });
+  const producer = t.operator.queue('q', { groupRate: perHour(1) });
+
+  await t.world.run(producer.enqueueAll(upTo(4).map((value) => ({ value, group: 'a' }))));
+  await t.world.advance(100);
+
+  expect(t.values).toEqual(upTo(3));
+});
+
 it("a producer that runs maintenance fills a group by the workers' rate, not by its own", async () => {
   await using t = await Tenants.open();
   await (await t.world.client()).queue('q', { groupRate: perHour(1) }).schedule('s', yearly);
