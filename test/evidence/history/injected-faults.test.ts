@@ -30,6 +30,16 @@ describe('a simulated fault', () => {
     expect([9_000, 9_900, 10_500, 12_000].map(startOf)).toEqual([9_000, 9_700, 10_200, 12_000]);
   });
 
+  it.each([
+    ['delayReply', false, 6_000],
+    ['loseReply', true, 15_500],
+    ['loseReply', false, 0],
+    ['partition', true, 0],
+  ])('%s (silent: %s) leaves its client without a response for %i ms', (what, isSilent, ms) => {
+    const faults = simulated(what, { by: 1, isSilent, lateMs: 6_000 });
+    expect(['c0.0', 'c1.0'].map((client) => faults.unansweredMs(client))).toEqual([0, ms]);
+  });
+
   it('applies to its client while it lasts', () => {
     const [denial, expiry] = [simulated('deny', { by: 1, forMs: 1_000 }), simulated('expire', { by: 1 })];
     expect(timesOf((period) => denial.mayHaveRejected(period, 'c1.0'))).toEqual([at, 10_500]);

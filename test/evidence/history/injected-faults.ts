@@ -22,6 +22,8 @@ export const stepMs = 50;
 const momentMs = 1;
 /** How long a fault may have aftereffects, such as lost sessions and requests that await a response. */
 export const aftereffectsMs = 10_000;
+/** The longest wait for a request that gets no response, with its retry (docs/reference/failures.md). */
+export const lostRequestMs = 15_500;
 /** Latency up to this causes no timeout. */
 export const maxLatencyMs = 40;
 
@@ -95,6 +97,17 @@ export class InjectedFaults {
 
   mayHaveLostResponse(period: Period, client: string): boolean {
     return this.#during(period, client).some(({ what }) => lossy.test(what));
+  }
+
+  /** Returns how long a client may still await a response after the faults were cleared. */
+  unansweredMs(client: string): number {
+    const waits = this.#faults
+      .filter((fault) => armed.test(fault.what) && hits(fault, client))
+      .map(({ what, facts }) => {
+        if (what.includes('delay')) return Number(facts['lateMs'] ?? 0);
+        return facts['isSilent'] === true ? lostRequestMs : 0;
+      });
+    return Math.max(0, ...waits);
   }
 
   /** Checks whether a proxy may have resent a request. */

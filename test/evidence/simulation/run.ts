@@ -5,7 +5,7 @@ import type { Timer } from '../../../src/base/runtime.js';
 import { credits } from '../../../src/store/request/throttle.js';
 import { World, type WorldOptions } from '../../../src/testing/index.js';
 import { Random } from '../../../src/testing/random.js';
-import { nemesis, stepMs } from '../history/injected-faults.js';
+import { lostRequestMs, nemesis, stepMs } from '../history/injected-faults.js';
 import type { Change, Entry, Facts, Violation } from '../history/record.js';
 import { checkReplay } from '../history/replay.js';
 import { currentLibrary } from '../workload/library.js';
@@ -55,8 +55,6 @@ const endLimitMs = 60_000;
 const availableLimitMs = 30_000;
 /** The remaining work must finish within this time, even if clock jumps have postponed it. */
 const finishLimitMs = 200_000;
-/** The longest wait for a request that gets no response, with its retry (docs/reference/failures.md). */
-const lostRequestMs = 15_500;
 
 /** Runs a plan in a new World. The same plan produces the same run on the same version of Node. */
 export async function run(

@@ -108,15 +108,15 @@ function checkWaitQueue(indexed: IndexedEvidence, waitQueue: CheckedWaitQueue): 
     ticketPrefix: `${namespace}/${keyPrefix}`,
     operations,
   };
+  const faults = new InjectedFaults(entries);
+  const bounds = { healedAt: healedAt(entries), boundMs: 2 * ttlMs + 5 * lagMs };
   return [
     ...checkLock(evidence),
     // In real time, it is not known whether a task was already in the wait queue or still joining it.
     ...(positions && lagMs === 0
       ? positionCheckers[positions]({ ...evidence, entries, sessions: `${namespace}/session/` })
       : []),
-    ...(isPart
-      ? []
-      : checkWakeUps(evidence, { healedAt: healedAt(entries), boundMs: 2 * ttlMs + 5 * lagMs })),
+    ...(isPart ? [] : checkWakeUps(evidence, bounds, (client) => faults.unansweredMs(client))),
   ];
 }
 

@@ -21,10 +21,13 @@ export interface Bounds {
 /**
  * I9: checks that, once the faults have stopped, a waiter is notified soon after the rule admits it. The
  * wake-up must not come from the periodic resync, because that fallback would hide a lost wake-up.
+ *
+ * @param unansweredMs how long a fault on one request may outlast `healedAt`. Slow writes raise the request timeout.
  */
 export function checkWakeUps(
   evidence: WaitQueueEvidence,
   { healedAt = 0, boundMs }: Omit<Bounds, 'endedAt'>,
+  unansweredMs: (client: string) => number = () => 0,
 ): Violation[] {
   const { kind, operations, changes } = evidence;
   const seenAt = new Map(changes.map(({ revision, at }) => [revision, at]));
@@ -33,11 +36,11 @@ export function checkWakeUps(
   );
   const seen = new Set<string>();
   return grantsOf(operations).flatMap((grant) => {
-    const { key, invokedAt, returnedAt } = grant;
+    const { client, key, invokedAt, returnedAt } = grant;
     const passed = passedAt.get(key);
     if (passed === undefined || seen.has(key)) return []; // re-entrant
     seen.add(key);
-    if (returnedAt <= Math.max(passed, invokedAt, healedAt) + boundMs) return [];
+    if (returnedAt <= Math.max(passed, invokedAt, healedAt + unansweredMs(client)) + boundMs) return [];
     const what = `${describeGrant(grant)} was admitted at ${passed}, but not notified until ${returnedAt}`;
     return [{ rule: 'I9', what }];
   });
