@@ -33,7 +33,7 @@ it('passes `npm test`, and skips only tests of what Windows lacks', { timeout: 4
   const lastLine = output.trim().split('\n').at(-1);
   process.stdout.write(`npm test under Wine: ${lastLine}\n`);
   expect(lastLine).toMatch(/^\d+ passed, 0 failed/);
-  expect(output.match(/(?<=^skipped, ).*(?=:$)/gm)).toEqual(['Windows lacks bash']);
+  expect(output.match(/(?<=^skipped, ).*(?=:$)/gm)?.sort()).toEqual(['Windows lacks bash', 'needs Node 26']);
 });
 
 it('prompts for a password on a console, and then lets Ctrl-C stop the command', async () => {
