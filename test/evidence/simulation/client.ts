@@ -7,7 +7,7 @@ import type { LeaseExcuses } from './lease-excuses.js';
 import type { Plan } from './plan.js';
 import { ProcessRuntime } from './process-runtime.js';
 import { checkStallLimit } from './check-stalls.js';
-import type { Library } from '../workload/library.js';
+import { currentLibrary, type Library } from '../workload/library.js';
 import { HistoryWriter } from '../workload/history-writer.js';
 import type { WorkloadContext, Workload } from '../workload/workload.js';
 
@@ -78,6 +78,8 @@ export class SimulatedClient {
   #stall: { readonly since: number; readonly timer: unknown } | undefined;
   /** The Raft term when the latest call started. */
   #termBefore = 0n;
+  /** The value of `#knownTerm` at the latest grant. */
+  #termAtGrant: bigint | undefined;
   #writer: HistoryWriter | undefined;
 
   constructor(parts: ClientParts) {
@@ -97,6 +99,7 @@ export class SimulatedClient {
       ...(keysPerLease !== undefined && { keysPerLease }),
       startThread: thread?.start.bind(thread),
     });
+    world.onProbe('hold.granted', () => (this.#termAtGrant = this.#knownTerm), { client: this.peer });
     this.ended = this.#work();
   }
 
@@ -155,12 +158,18 @@ export class SimulatedClient {
   }
 
   /**
-   * Returns whether the client may have just learned of a new etcd leader. In a World, the responses to
-   * requests that a job's delivery triggers arrive between the promises of that delivery. On a real network
-   * they arrive afterwards.
+   * Returns whether the client may have just learned of a new etcd leader. In a World without latency, a response
+   * can arrive between the promises that return a hold or deliver a job. On a real network it arrives afterwards.
    */
   #mayHaveJustLearned(hold: Hold): boolean {
+    if (this.#termAtGrant !== this.#knownTerm) return true;
     return 'attempt' in hold && this.#termBefore !== this.#parts.world.engine.raftTerm;
+  }
+
+  /** The latest Raft term that the client has seen. The internals of a release are unknown. */
+  get #knownTerm(): bigint | undefined {
+    if (this.#parts.library !== currentLibrary) return undefined;
+    return this.#conclave.store.context.highWater.latest.raftTerm;
   }
 
   get #isStalled(): boolean {
