@@ -189,7 +189,7 @@ function* deliveries({ jobs, operations, lagMs = 0 }: JobsEvidence): Generator<s
 
 /** Checks that a job is either finished by its worker, or dead-lettered after too many failures. */
 function* ends({ jobs, operations, faults, changes, attempts, maxCrashes }: JobsEvidence): Generator<string> {
-  const interrupted = changes.flatMap(({ key }) => key.split('/interrupted/')[1]?.replace(/^0+/, '') ?? []);
+  const interrupted = changes.flatMap(({ key }) => key.split('/interrupted/')[1] ?? []);
   const nacks = grouped(
     operations.filter(({ call }) => call === 'nack'),
     ({ input }) => `${textOf(input, 'id')} ${numberOf(input, 'token')}`,
@@ -208,12 +208,15 @@ function* ends({ jobs, operations, faults, changes, attempts, maxCrashes }: Jobs
     );
     const sinceFailure = claims.filter(({ token }) => token > (failures.at(-1)?.token ?? 0));
     const crashes = sinceFailure.filter(({ end }) => end === 'lost').length;
+    // A claim may be on a lease extension, so only the running job names its session.
+    const isInterrupted = ({ token }: { readonly token: number }): boolean => {
+      const run = job.phases.findLast(({ lifetime }) => lifetime.createRevision <= token);
+      return interrupted.includes(textOf(parseFacts(run?.lifetime.versions[0]?.value ?? ''), 'session'));
+    };
     // A job may also be postponed, which looks like a release, and a marker may come too late.
     const certainCrashes = claims
       .slice(claims.findLastIndex(({ end }) => end === 'moved') + 1)
-      .filter(
-        ({ end, lifetime }) => end === 'lost' && !interrupted.some((id) => lifetime.key.includes(`/${id}-`)),
-      ).length;
+      .filter((claim) => claim.end === 'lost' && !isInterrupted(claim)).length;
     const isPermanent = failures.some((claim) => how(claim) === 'fail');
     const isDead = remembered?.key.includes('/dead/') ?? false;
     const isUnproven = (other: StoredJob): boolean =>

@@ -178,12 +178,16 @@ class ProgressChecker {
       this.#rateTickets.markLeft(client);
       for (const [name, worker] of this.#workers) if (worker.client === client) this.#workers.delete(name);
       this.#absences = this.#absences.filter((absence) => absence.client !== client);
+      if (at < this.#reconnectedAt) this.#suspects.markEndedInOutage(client);
     }
     if (what === 'exit') return this.#suspects.markDown(client, this.#reconnectedAt);
     const isAbsence = what === 'stall' || what === 'stall with thread' || what === 'denial';
     if (isAbsence) this.#absences.push({ client, what, until: at + event.forMs });
     const recoveredAt = this.#recover({ at, client, what }, isAbsence ? at : at + event.forMs);
-    if (what === 'outage') this.#reconnectedAt = at + event.forMs + reconnectMs;
+    if (what === 'outage') {
+      this.#reconnectedAt = at + event.forMs + reconnectMs;
+      this.#suspects.recordOutage(this.#stored.unfinished);
+    }
     if (what === 'crash' || what === 'stall') this.#suspects.markDown(client, recoveredAt + event.forMs);
   }
 

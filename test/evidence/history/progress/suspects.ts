@@ -11,6 +11,8 @@ export class Suspects {
   /** The times of the claims that each job may have lost with their workers. */
   readonly #blamed = new Map<string, Set<number | undefined>>();
   readonly #forcedIds: ReadonlySet<string>;
+  /** The jobs that were running when the latest outage began. */
+  #atOutage: (readonly [id: string, job: StoredJob])[] = [];
 
   /** @param forcedIds the ids that were passed to `forceRelease`, which counts as a crash */
   constructor(maxCrashes: number, forcedIds: ReadonlySet<string>) {
@@ -23,9 +25,23 @@ export class Suspects {
     this.#downUntil.set(client, Math.max(until, this.#downUntil.get(client) ?? 0));
   }
 
+  recordOutage(jobs: ReadonlyMap<string, StoredJob>): void {
+    this.#atOutage = [...jobs]
+      .filter(([, { state }]) => state === 'running')
+      .map(([id, job]) => [id, { ...job }]);
+  }
+
+  /** Records that a process ended before it had to report the outage, even if its jobs have been recovered since. */
+  markEndedInOutage(client: string): void {
+    for (const [id, job] of this.#atOutage) if (job.holder === client) this.#blame(id, job);
+  }
+
   /** Must see every running job. */
-  observe(id: string, { holder = '', since }: StoredJob, now: number): void {
-    if (now >= (this.#downUntil.get(holder) ?? 0)) return;
+  observe(id: string, job: StoredJob, now: number): void {
+    if (now < (this.#downUntil.get(job.holder ?? '') ?? 0)) this.#blame(id, job);
+  }
+
+  #blame(id: string, { since }: StoredJob): void {
     this.#blamed.set(id, new Set(this.#blamed.get(id)).add(since));
   }
 
