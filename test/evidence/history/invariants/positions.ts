@@ -1,3 +1,4 @@
+import { InjectedFaults } from '../injected-faults.js';
 import { grouped } from '../../workload/grouped.js';
 import { parseFacts, textOf } from '../facts.js';
 import { grantsOf, type WaitQueueEvidence, ticketsOf } from '../wait-queue.js';
@@ -129,14 +130,23 @@ function isExcused(evidence: PositionEvidence, { createdAt, deletedAt }: Lifetim
   );
 }
 
-/** A call that gets the quota error first removes the ticket that etcd may have created anyway, and then rejects. */
-function isUndoneOverQuota({ operations }: PositionEvidence, ticket: Lifetime, client: string): boolean {
-  return operations.some(
+/**
+ * A call that gets the quota error first removes the ticket that etcd may have created anyway, and then rejects. It
+ * may time out during that removal. Behind a proxy, the error can be the response to a later duplicate of the request.
+ */
+function isUndoneOverQuota(evidence: PositionEvidence, ticket: Lifetime, client: string): boolean {
+  const { createdAt, deletedAt } = ticket;
+  const faults = new InjectedFaults(evidence.entries);
+  const creation = { from: createdAt, to: createdAt };
+  const mayBeRejected =
+    faults.mayBeOverQuota({ from: deletedAt, to: deletedAt }) &&
+    (faults.mayBeOverQuota(creation) || faults.mayHaveResent(creation));
+  return evidence.operations.some(
     (each) =>
       each.client === client &&
-      each.error === 'RESOURCE_EXHAUSTED' &&
-      each.invokedAt < ticket.createdAt &&
-      ticket.deletedAt < each.returnedAt,
+      (each.error === 'RESOURCE_EXHAUSTED' || (mayBeRejected && each.error === 'WAIT_TIMEOUT')) &&
+      each.invokedAt < createdAt &&
+      deletedAt < each.returnedAt,
   );
 }
 
