@@ -3,7 +3,7 @@ import { afterCompactions } from './invariants/skipped-changes.js';
 import type { Facts, Note } from './record.js';
 import { mayBeRevoked } from './revoked-tokens.js';
 import { HistoryBuilder } from './synthetic/history-builder.js';
-import { InjectedFaults, latencyOf, nemesis } from './injected-faults.js';
+import { InjectedFaults, latencyOf, nemesis, rejectedAfterLoss, requestHit } from './injected-faults.js';
 
 const at = 10_000;
 const noteOf = (what: string, facts: Facts): Note => ({
@@ -30,14 +30,22 @@ describe('a simulated fault', () => {
     expect([9_000, 9_900, 10_500, 12_000].map(startOf)).toEqual([9_000, 9_700, 10_200, 12_000]);
   });
 
-  it.each([
-    ['delayReply', false, 6_000],
-    ['loseReply', true, 15_500],
-    ['loseReply', false, 0],
-    ['partition', true, 0],
-  ])('%s (silent: %s) leaves its client without a response for %i ms', (what, isSilent, ms) => {
-    const faults = simulated(what, { by: 1, isSilent, lateMs: 6_000 });
-    expect(['c0.0', 'c1.0'].map((client) => faults.unansweredMs(client))).toEqual([0, ms]);
+  it('on one request affects only the client that sent it, and only from the hit on', () => {
+    const armed = { ...noteOf('delayReply', { do: 'delayReply', by: 1, lateMs: 1_000 }), at: 0 };
+    const faults = new InjectedFaults([armed, noteOf(requestHit, { client: 'c1.0', forMs: 1_000 })]);
+    expect(['c0.0', 'c1.0', 'c1.1'].map((client) => faults.awaitsResponseUntil(client))).toEqual([
+      0, 11_050, 0,
+    ]);
+    expect(timesOf((period) => faults.mayHaveLostResponse(period, 'c1.0'))).toEqual([at, 10_500]);
+  });
+
+  it('that follows a lost response rejects calls only from then on', () => {
+    const armed = {
+      ...noteOf('deny', { do: 'deny', by: 1, forMs: 1_000, afterLossAt: 'ticket.take' }),
+      at: 0,
+    };
+    const faults = new InjectedFaults([armed, noteOf(rejectedAfterLoss, { client: 'c1.0', forMs: 1_000 })]);
+    expect(timesOf((period) => faults.mayHaveRejected(period, 'c1.0'))).toEqual([at, 10_500]);
   });
 
   it('applies to its client while it lasts', () => {
@@ -50,8 +58,9 @@ describe('a simulated fault', () => {
   it.each([
     ['pause', { forMs: 1_000 }, [at, 10_500, 15_000]],
     ['sudden pause', { forMs: 1_000 }, [at, 10_500, 15_000]],
-    ['loseReply', { nth: 2 }, [at, 10_500, 15_000, 60_000]],
-    ['sudden loseReply', { forMs: 1_000 }, [at, 10_500, 15_000, 60_000]],
+    [requestHit, { forMs: 0 }, [at, 10_500, 15_000]],
+    ['loseReply', { nth: 2 }, []],
+    ['sudden loseReply', { forMs: 1_000 }, []],
     ['atProbe', { forMs: 1_000 }, []],
   ])('%s with %o may delay its client at %j', (what, facts, expected) => {
     const faults = simulated(what, { by: 1, ...facts });

@@ -27,23 +27,21 @@ export const lostRequestMs = 15_500;
 /** Latency up to this causes no timeout. */
 export const maxLatencyMs = 40;
 
-/** These notes delay no message and stop no process that keeps running. `atProbe` only announces a `sudden` fault. */
-const harmless = [
-  'healed',
-  'crash',
-  'sudden crash',
-  'compact',
-  'atProbe',
-  'password',
-  'rejected after a loss',
-];
+/** The note that a fault has hit a request. Its `forMs` covers the wait for a response, and a late duplicate. */
+export const requestHit = 'request hit';
+/** The note that a denial or a password change has followed a lost response. */
+export const rejectedAfterLoss = 'rejected after a loss';
+
+/** These notes delay no message and stop no process that keeps running. */
+const harmless = ['healed', 'crash', 'sudden crash', 'compact', 'password'];
 /** These faults delay a message by at most `upToMs`, and it still arrives. */
 const delaysOnly = ['slow', 'reorder', 'resend'];
 const instantaneous = /^(sudden )?(crash|expire|compact.*|break.*|leaderChange|jumpWall|killThread)$/;
-/** A history does not show when these faults hit the request that they wait for. */
-const armed = /^(sudden )?(lose.*|delay.*|repeat)$/;
+/** These faults wait for a probe or a request, and have no effect until another note records that they hit it. */
+const armed = /^(sudden )?(atProbe|(lose|delay)(Request|Reply)|repeat)$/;
+const rejections = ['deny', 'rotatePassword', rejectedAfterLoss];
 /** After these faults, a client may not know whether a request was applied, and etcd may receive it twice. */
-const lossy = /^(sudden )?(lose|delay|repeat|resend|partition|silence|pause|suspend|etcdErrors)/;
+const lossy = /^(sudden )?(request hit|resend|partition|silence|pause|suspend|etcdErrors)/;
 
 /**
  * Finds the faults that may explain an observation, by client and time.
@@ -56,7 +54,9 @@ export class InjectedFaults {
 
   constructor(entries: readonly Entry[]) {
     this.#faults = notesOf(entries)
-      .filter(({ client }) => client === nemesis)
+      .filter(
+        ({ client, what, facts }) => client === nemesis && !armed.test(what) && !('afterLossAt' in facts),
+      )
       .map((note) => ({ ...note, from: note.at, to: endOf(note) }));
   }
 
@@ -92,22 +92,17 @@ export class InjectedFaults {
 
   /** Checks whether etcd may have rejected a client's permission or password. */
   mayHaveRejected(period: Period, client: string): boolean {
-    return this.#during(period, client).some(({ what }) => what === 'deny' || what === 'rotatePassword');
+    return this.#during(period, client).some(({ what }) => rejections.includes(what));
   }
 
   mayHaveLostResponse(period: Period, client: string): boolean {
     return this.#during(period, client).some(({ what }) => lossy.test(what));
   }
 
-  /** Returns how long a client may still await a response after the faults were cleared. */
-  unansweredMs(client: string): number {
-    const waits = this.#faults
-      .filter((fault) => armed.test(fault.what) && hits(fault, client))
-      .map(({ what, facts }) => {
-        if (what.includes('delay')) return Number(facts['lateMs'] ?? 0);
-        return facts['isSilent'] === true ? lostRequestMs : 0;
-      });
-    return Math.max(0, ...waits);
+  /** Returns until when a client may await a request that a fault hit, which can outlast the other faults. */
+  awaitsResponseUntil(client: string): number {
+    const hit = this.#faults.filter((fault) => fault.what === requestHit && hits(fault, client));
+    return Math.max(0, ...hit.map(({ to }) => to));
   }
 
   /** Checks whether a proxy may have resent a request. */
@@ -150,7 +145,6 @@ export function latencyOf(faults: readonly Note[]): number {
 function endOf({ at, what, facts }: Note): number {
   const isSimulated = 'do' in facts || 'by' in facts;
   if (isSimulated && instantaneous.test(what)) return at + momentMs;
-  if (armed.test(what) || 'afterLossAt' in facts) return Infinity;
   return at + Number(facts['forMs'] ?? Infinity) + stepMs;
 }
 

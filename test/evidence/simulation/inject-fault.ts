@@ -1,6 +1,7 @@
 import { put } from '../../../src/index.js';
 import type { Method } from '../../../src/store/transport.js';
 import type { Peer, World } from '../../../src/testing/index.js';
+import { lostRequestMs, rejectedAfterLoss, requestHit } from '../history/injected-faults.js';
 import type { Facts } from '../history/record.js';
 import type { Fault, Rejection, ProbeEffect } from './faults.js';
 import type { Frontend } from './frontend.js';
@@ -71,7 +72,7 @@ export function injectFault(fault: Fault, context: FaultContext): void {
     case 'repeat':
     case 'delayRequest':
     case 'delayReply':
-      return injectRequestFault(fault, peer, world);
+      return injectRequestFault(fault, peer, context);
     case 'deny':
     case 'rotatePassword':
       return rejectAfterLoss(fault, peer, context);
@@ -155,14 +156,16 @@ function endLeases(peer: Peer, isStalledLeader: boolean, { world, onEarlyRevoke 
   for (const lease of own) world.engine.expireLease(lease);
 }
 
-type RequestFault = Extract<Fault, { readonly nth: number }>;
+type RequestFault = Omit<Extract<Fault, { readonly nth: number }>, 'at' | 'by'>;
 
-function injectRequestFault(
-  { method, nth, isSilent, lateMs, ...fault }: RequestFault,
-  peer: Peer,
-  world: World,
-): void {
-  const target = { method, nth, isSilent };
+function injectRequestFault(fault: RequestFault, peer: Peer, { world, record }: FaultContext): void {
+  const { method, nth, isSilent, lateMs } = fault;
+  let matched = 0;
+  const recordHit = (): true => {
+    if (++matched === nth) record(requestHit, { client: peer.name, forMs: durationOf(fault) });
+    return true;
+  };
+  const target = { method, nth, isSilent, where: recordHit };
   if (fault.do === 'loseRequest') world.dropRequest(peer, target);
   else if (fault.do === 'delayReply') world.delayReply(peer, { ...target, ms: lateMs });
   // A renewal is not a separate request, so it cannot be duplicated or reordered.
@@ -174,15 +177,22 @@ function injectRequestFault(
   }
 }
 
+/** Returns how long after a hit the client may await the response, or etcd may receive the request. */
+function durationOf({ do: what, isSilent, lateMs }: RequestFault): number {
+  if (what === 'delayRequest' || what === 'delayReply') return lateMs;
+  return Math.max(isSilent ? lostRequestMs : 0, what === 'repeat' ? lateMs : 0);
+}
+
 function rejectAfterLoss(fault: Rejection, peer: Peer, context: FaultContext): void {
   const { world, later } = context;
-  const { afterLossAt, isSilent } = fault;
+  const { afterLossAt, isSilent, forMs } = fault;
   if (afterLossAt === undefined) return reject(fault, peer, context);
   const holdBackError = (): true => {
+    context.record(requestHit, { client: peer.name, forMs: isSilent ? lostRequestMs : 0 });
     // Otherwise the client would retry before the next time step.
     world.partition(peer, { blocks: 'replies' });
     later(0, () => {
-      context.record('rejected after a loss', { client: peer.name, probe: afterLossAt });
+      context.record(rejectedAfterLoss, { client: peer.name, probe: afterLossAt, forMs });
       reject(fault, peer, context);
       world.heal(peer);
     });
@@ -247,10 +257,12 @@ function applyEffect(
     case 'breakWatch':
       return world.breakStreams(peer, 'watch');
     case 'loseReply':
-      return void world.dropReply(peer, { method: 'txn' });
     case 'delayRequest':
-      return void world.delayRequest(peer, { method: 'txn', ms: forMs });
     case 'repeat':
-      return void world.repeatRequest(peer, { method: 'txn', ms: forMs });
+      return injectRequestFault(
+        { do: effect, method: 'txn', nth: 1, isSilent: false, lateMs: forMs },
+        peer,
+        context,
+      );
   }
 }

@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest';
+import { requestHit } from '../history/injected-faults.js';
 import { notesOf } from '../history/record.js';
 import { mutex } from '../workload/mutex.js';
 import { spreadShards } from '../workload/spread.js';
@@ -72,6 +73,19 @@ describe('a run', () => {
     const { entries } = await run({ ...planOf(1), lengthMs: 3_000, faults }, mutex);
     const injected = notesOf(entries).filter(({ what }) => what === 'sudden crash');
     expect(injected.map(({ facts }) => facts['probe'])).toEqual(['session.granted', 'ticket.taken']);
+  });
+
+  it.each([
+    ['loseReply', false, 1, [0]],
+    ['loseReply', true, 2, [15_500]],
+    ['delayReply', true, 2, [300]],
+    ['repeat', false, 2, [300]],
+    ['loseReply', true, 1_000_000, []],
+  ] as const)('records the hit of %s (silent: %s) on request %i', async (what, isSilent, nth, durations) => {
+    const fault: Fault = { do: what, at: 0, by: 0, method: 'txn', nth, isSilent, lateMs: 300 };
+    const { entries } = await run({ ...planOf(1), lengthMs: 3_000, faults: [fault] }, mutex);
+    const hits = notesOf(entries).filter((note) => note.what === requestHit);
+    expect(hits.map(({ facts }) => facts)).toEqual(durations.map((forMs) => ({ client: 'c0.0', forMs })));
   });
 
   it('continues for quietMs after the faults stop, and requires progress from every client', async () => {

@@ -116,7 +116,7 @@ function checkWaitQueue(indexed: IndexedEvidence, waitQueue: CheckedWaitQueue): 
     ...(positions && lagMs === 0
       ? positionCheckers[positions]({ ...evidence, entries, sessions: `${namespace}/session/` })
       : []),
-    ...(isPart ? [] : checkWakeUps(evidence, bounds, (client) => faults.unansweredMs(client))),
+    ...(isPart ? [] : checkWakeUps(evidence, bounds, (client) => faults.awaitsResponseUntil(client))),
   ];
 }
 

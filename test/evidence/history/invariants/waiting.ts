@@ -22,12 +22,12 @@ export interface Bounds {
  * I9: checks that, once the faults have stopped, a waiter is notified soon after the rule admits it. The
  * wake-up must not come from the periodic resync, because that fallback would hide a lost wake-up.
  *
- * @param unansweredMs how long a fault on one request may outlast `healedAt`. Slow writes raise the request timeout.
+ * @param awaitsResponseUntil a fault on one request may outlast `healedAt`, because slow writes raise the timeout
  */
 export function checkWakeUps(
   evidence: WaitQueueEvidence,
   { healedAt = 0, boundMs }: Omit<Bounds, 'endedAt'>,
-  unansweredMs: (client: string) => number = () => 0,
+  awaitsResponseUntil: (client: string) => number = () => 0,
 ): Violation[] {
   const { kind, operations, changes } = evidence;
   const seenAt = new Map(changes.map(({ revision, at }) => [revision, at]));
@@ -40,7 +40,7 @@ export function checkWakeUps(
     const passed = passedAt.get(key);
     if (passed === undefined || seen.has(key)) return []; // re-entrant
     seen.add(key);
-    if (returnedAt <= Math.max(passed, invokedAt, healedAt + unansweredMs(client)) + boundMs) return [];
+    if (returnedAt <= Math.max(passed, invokedAt, healedAt, awaitsResponseUntil(client)) + boundMs) return [];
     const what = `${describeGrant(grant)} was admitted at ${passed}, but not notified until ${returnedAt}`;
     return [{ rule: 'I9', what }];
   });
