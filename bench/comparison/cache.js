@@ -12,7 +12,7 @@ const cache = join(process.env.XDG_CACHE_HOME || join(homedir(), '.cache'), 'con
 const goSource = fileURLToPath(new URL('../peers/go', import.meta.url));
 /** The npm packages that each peer needs. */
 const packages = {
-  'redis-semaphore': ['redis-semaphore@5.8.0', 'ioredis@6.2.0'],
+  'redis-semaphore': ['redis-semaphore@6.0.0', 'ioredis@6.2.0'],
   bullmq: ['bullmq@6.9.14', 'ioredis@6.2.0'],
   'pg-boss': ['pg-boss@12.45.0'],
   'graphile-worker': ['graphile-worker@0.18.1'],
