@@ -239,6 +239,7 @@ export class FleetRun {
         this.#later(afterMs, () => this.#start(slot));
       },
       onEarlyRevoke: () => {},
+      isComputing: () => false,
       record: () => {},
       later: (afterMs, act) => this.#later(afterMs, act),
     };

@@ -19,6 +19,8 @@ export interface FaultContext {
    * Records that a client's leases are about to end early, or that it cannot know how much time has passed.
    */
   readonly onEarlyRevoke: (peer: Peer) => void;
+  /** Checks whether a client's clocks are ahead of the World, which must catch up before the client runs again. */
+  readonly isComputing: (peer: Peer) => boolean;
   /** Records an injected fault in the history. */
   readonly record: (what: string, facts: Facts) => void;
   /** Schedules an action after a delay. */
@@ -132,6 +134,7 @@ function stop(how: 'pause' | 'suspend' | 'stall', peer: Peer, forMs: number, con
   if (how === 'stall') context.record('stall begins', { client: peer.name, forMs });
   later(forMs, () => {
     world.resume(peer);
+    if (context.isComputing(peer)) world.stall(peer);
     if ((resumesAt.get(peer) ?? -Infinity) >= since) context.onEarlyRevoke(peer);
   });
 }

@@ -148,6 +148,7 @@ class Run {
       peerAt: (slot) => this.#slot(slot).peer,
       replace: (slot, afterMs) => this.#later(afterMs, () => this.#startClient(slot)),
       onEarlyRevoke: (peer) => this.#all.find((client) => client.peer === peer)?.onEarlyRevoke(),
+      isComputing: (peer) => this.#slots.some((client) => client.peer === peer && client.isComputing),
       record: (what, facts) => this.#note(what, facts),
       later: (afterMs, undo) => this.#later(afterMs, undo),
     };
