@@ -32,9 +32,12 @@ describe('a simulated fault', () => {
 
   it('on one request affects only the client that sent it, and only from the hit on', () => {
     const armed = { ...noteOf('delayReply', { do: 'delayReply', by: 1, lateMs: 1_000 }), at: 0 };
-    const faults = new InjectedFaults([armed, noteOf(requestHit, { client: 'c1.0', forMs: 1_000 })]);
+    const faults = new InjectedFaults([
+      armed,
+      noteOf(requestHit, { client: 'c1.0', awaitsMs: 200, forMs: 1_000 }),
+    ]);
     expect(['c0.0', 'c1.0', 'c1.1'].map((client) => faults.awaitsResponseUntil(client))).toEqual([
-      0, 11_050, 0,
+      0, 10_200, 0,
     ]);
     expect(timesOf((period) => faults.mayHaveLostResponse(period, 'c1.0'))).toEqual([at, 10_500]);
   });

@@ -27,7 +27,7 @@ export const lostRequestMs = 15_500;
 /** Latency up to this causes no timeout. */
 export const maxLatencyMs = 40;
 
-/** The note that a fault has hit a request. Its `forMs` covers the wait for a response, and a late duplicate. */
+/** The note that a fault hit a request. The client may wait for `awaitsMs`, and etcd may receive it within `forMs`. */
 export const requestHit = 'request hit';
 /** The note that a denial or a password change has followed a lost response. */
 export const rejectedAfterLoss = 'rejected after a loss';
@@ -102,7 +102,7 @@ export class InjectedFaults {
   /** Returns until when a client may await a request that a fault hit, which can outlast the other faults. */
   awaitsResponseUntil(client: string): number {
     const hit = this.#faults.filter((fault) => fault.what === requestHit && hits(fault, client));
-    return Math.max(0, ...hit.map(({ to }) => to));
+    return Math.max(0, ...hit.map(({ at, facts }) => at + Number(facts['awaitsMs'])));
   }
 
   /** Checks whether a proxy may have resent a request. */

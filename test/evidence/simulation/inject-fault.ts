@@ -163,27 +163,31 @@ type RequestFault = Omit<Extract<Fault, { readonly nth: number }>, 'at' | 'by'>;
 
 function injectRequestFault(fault: RequestFault, peer: Peer, { world, record }: FaultContext): void {
   const { method, nth, isSilent, lateMs } = fault;
+  // A renewal is not a separate request, so it cannot be duplicated or reordered.
+  const isLate = fault.do === 'repeat' || fault.do === 'delayRequest';
+  const what = isLate && method === 'keepAlive' ? 'loseReply' : fault.do;
   let matched = 0;
   const recordHit = (): true => {
-    if (++matched === nth) record(requestHit, { client: peer.name, forMs: durationOf(fault) });
+    if (++matched === nth) record(requestHit, { client: peer.name, ...durationsOf({ ...fault, do: what }) });
     return true;
   };
   const target = { method, nth, isSilent, where: recordHit };
-  if (fault.do === 'loseRequest') world.dropRequest(peer, target);
-  else if (fault.do === 'delayReply') world.delayReply(peer, { ...target, ms: lateMs });
-  // A renewal is not a separate request, so it cannot be duplicated or reordered.
-  else if (fault.do === 'loseReply' || method === 'keepAlive') world.dropReply(peer, target);
+  if (what === 'loseRequest') world.dropRequest(peer, target);
+  else if (what === 'delayReply') world.delayReply(peer, { ...target, ms: lateMs });
+  else if (what === 'loseReply' || method === 'keepAlive') world.dropReply(peer, target);
   else {
     const late = { ...target, method: method satisfies Method, ms: lateMs };
-    if (fault.do === 'repeat') world.repeatRequest(peer, late);
+    if (what === 'repeat') world.repeatRequest(peer, late);
     else world.delayRequest(peer, late);
   }
 }
 
-/** Returns how long after a hit the client may await the response, or etcd may receive the request. */
-function durationOf({ do: what, isSilent, lateMs }: RequestFault): number {
-  if (what === 'delayRequest' || what === 'delayReply') return lateMs;
-  return Math.max(isSilent ? lostRequestMs : 0, what === 'repeat' ? lateMs : 0);
+/** Returns the facts of a `requestHit`. */
+function durationsOf({ do: what, isSilent, lateMs }: RequestFault): Facts {
+  if (what === 'delayReply') return { awaitsMs: lateMs, forMs: lateMs };
+  if (what === 'delayRequest') return { awaitsMs: isSilent ? lateMs : 0, forMs: lateMs };
+  const awaitsMs = isSilent ? lostRequestMs : 0;
+  return { awaitsMs, forMs: Math.max(awaitsMs, what === 'repeat' ? lateMs : 0) };
 }
 
 function rejectAfterLoss(fault: Rejection, peer: Peer, context: FaultContext): void {
@@ -191,7 +195,8 @@ function rejectAfterLoss(fault: Rejection, peer: Peer, context: FaultContext): v
   const { afterLossAt, isSilent, forMs } = fault;
   if (afterLossAt === undefined) return reject(fault, peer, context);
   const holdBackError = (): true => {
-    context.record(requestHit, { client: peer.name, forMs: isSilent ? lostRequestMs : 0 });
+    const awaitsMs = isSilent ? lostRequestMs : 0;
+    context.record(requestHit, { client: peer.name, awaitsMs, forMs: awaitsMs });
     // Otherwise the client would retry before the next time step.
     world.partition(peer, { blocks: 'replies' });
     later(0, () => {

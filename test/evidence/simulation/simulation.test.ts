@@ -76,16 +76,17 @@ describe('a run', () => {
   });
 
   it.each([
-    ['loseReply', false, 1, [0]],
-    ['loseReply', true, 2, [15_500]],
-    ['delayReply', true, 2, [300]],
-    ['repeat', false, 2, [300]],
+    ['loseReply', false, 1, [{ awaitsMs: 0, forMs: 0 }]],
+    ['loseReply', true, 2, [{ awaitsMs: 15_500, forMs: 15_500 }]],
+    ['delayReply', true, 2, [{ awaitsMs: 300, forMs: 300 }]],
+    ['delayRequest', false, 2, [{ awaitsMs: 0, forMs: 300 }]],
+    ['repeat', false, 2, [{ awaitsMs: 0, forMs: 300 }]],
     ['loseReply', true, 1_000_000, []],
   ] as const)('records the hit of %s (silent: %s) on request %i', async (what, isSilent, nth, durations) => {
     const fault: Fault = { do: what, at: 0, by: 0, method: 'txn', nth, isSilent, lateMs: 300 };
     const { entries } = await run({ ...planOf(1), lengthMs: 3_000, faults: [fault] }, mutex);
     const hits = notesOf(entries).filter((note) => note.what === requestHit);
-    expect(hits.map(({ facts }) => facts)).toEqual(durations.map((forMs) => ({ client: 'c0.0', forMs })));
+    expect(hits.map(({ facts }) => facts)).toEqual(durations.map((each) => ({ client: 'c0.0', ...each })));
   });
 
   it('continues for quietMs after the faults stop, and requires progress from every client', async () => {
