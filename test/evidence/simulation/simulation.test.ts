@@ -45,6 +45,13 @@ describe('a plan', () => {
 });
 
 describe('a run', () => {
+  async function hitsOf(fault: Fault) {
+    const { entries } = await run({ ...planOf(1), lengthMs: 3_000, faults: [fault] }, mutex);
+    return notesOf(entries)
+      .filter(({ what }) => what === requestHit)
+      .map(({ facts }) => facts);
+  }
+
   it('is reproducible, regardless of other runs in between', async () => {
     const first = await run(planOf(11), mutex);
     await run(planOf(12), mutex);
@@ -84,9 +91,35 @@ describe('a run', () => {
     ['loseReply', true, 1_000_000, []],
   ] as const)('records the hit of %s (silent: %s) on request %i', async (what, isSilent, nth, durations) => {
     const fault: Fault = { do: what, at: 0, by: 0, method: 'txn', nth, isSilent, lateMs: 300 };
-    const { entries } = await run({ ...planOf(1), lengthMs: 3_000, faults: [fault] }, mutex);
-    const hits = notesOf(entries).filter((note) => note.what === requestHit);
-    expect(hits.map(({ facts }) => facts)).toEqual(durations.map((each) => ({ client: 'c0.0', ...each })));
+    expect(await hitsOf(fault)).toEqual(durations.map((each) => ({ client: 'c0.0', ...each })));
+  });
+
+  it.each(['repeat', 'delayRequest'] as const)('records %s of a renewal as a lost response', async (what) => {
+    const fault: Fault = {
+      do: what,
+      at: 0,
+      by: 0,
+      method: 'keepAlive',
+      nth: 1,
+      isSilent: true,
+      lateMs: 20_000,
+    };
+    expect(await hitsOf(fault)).toEqual([{ client: 'c0.0', awaitsMs: 15_500, forMs: 15_500 }]);
+  });
+
+  it.each([
+    [false, 0],
+    [true, 15_500],
+  ])('records the lost response that precedes a rejection (silent: %s)', async (isSilent, ms) => {
+    const fault: Fault = {
+      do: 'rotatePassword',
+      at: 0,
+      by: 0,
+      forMs: 300,
+      afterLossAt: 'ticket.taken',
+      isSilent,
+    };
+    expect(await hitsOf(fault)).toEqual([{ client: 'c0.0', awaitsMs: ms, forMs: ms }]);
   });
 
   it('continues for quietMs after the faults stop, and requires progress from every client', async () => {
