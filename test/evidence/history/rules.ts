@@ -38,7 +38,7 @@ export const rules: Readonly<Record<string, string>> = {
   'record-bound': 'a quiet queue has at most twice the largest keepRecent of records per outcome',
   'record-page': 'a page of recent shows the records at one revision',
   cleared:
-    'clearFinished deletes no outcome that is newer than its start, or that a held or dead job then needed',
+    'clearFinished deletes no outcome that is newer than its start or olderThanMs, or that a held or dead job then needed',
   'max-size': 'an enqueue never takes a queue beyond its maxSize, and is rejected as full only without room',
   'until-empty': 'a worker with untilEmpty stops only if the queue was empty during its call',
   bulk: 'clear, retryAll and dropAll change the jobs of their group and age, no others, and count them',

@@ -42,7 +42,7 @@ export function checkClearFinished(history: JobHistory): Violation[] {
       const isOldEnough = clearings.some((each) => mayHaveDeleted(each, outcome));
       const reason = isOldEnough
         ? 'a held or dead job depended on it'
-        : 'no clearFinished had started after it';
+        : 'it was too new for any clearFinished in progress';
       return `${outcome.key} was deleted at revision ${outcome.ended?.revision}, although ${reason}`;
     });
   const keys = [...outcomes, ...recordsOf(history)];

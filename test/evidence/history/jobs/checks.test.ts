@@ -152,7 +152,7 @@ describe('the checkers of finished jobs', () => {
   const stored = { state: 'completed', value, attempts: 1 };
   const running = [enqueue, { ...claim, 'active/j': { ...record, holder: { name: 'c' } } }];
   const recorded = [...running, { ...finish, [key]: stored }];
-  const completed = [...running, { ...finish, 'result/j': { state: 'completed' } }];
+  const completed = [...running, { ...finish, 'result/j': { state: 'completed', at: 0 } }];
   /** The job changes once more after the trim. Its worker need not know of a cancel request. */
   const finishedAfterTrim = (floor: string, change: Transaction = { 'cancel/j': {} }): Transaction[] => [
     ...running,
@@ -165,9 +165,9 @@ describe('the checkers of finished jobs', () => {
     'held/k': { ...record, after: [{ id: 'j' }] },
   };
   const keeping = (keepRecent: number): Entry => note('keepRecent', { value: keepRecent });
-  const clearing = (start: number, count: number): Entry[] => [
-    ...call('clearFinished', { name: 'n', olderThanMs: 0 }, { count }),
-    note('clearing', { name: 'n', start }),
+  const clearing = (start: number, count: number, olderThanMs = 0): Entry[] => [
+    ...call('clearFinished', { name: 'n', olderThanMs }, { count }),
+    note('clearing', { name: 'n', start, wallTime: 300 }),
   ];
 
   it.each<[string, string[], Transaction[], Entry[]]>([
@@ -203,6 +203,8 @@ describe('the checkers of finished jobs', () => {
       [...completed, { 'result/j': null }],
       clearing(2, 0),
     ],
+    ['an outcome that is just old enough', [], [...completed, { 'result/j': null }], clearing(3, 1, 300)],
+    ['an outcome that is too young', ['cleared'], [...completed, { 'result/j': null }], clearing(3, 0, 301)],
     ['a cleared dependency', ['cleared'], [...completed, dependent, { 'result/j': null }], clearing(4, 0)],
     ['a spared dependency', [], [...completed, dependent], clearing(4, 0)],
     ['an outcome that a call left', ['result'], completed, clearing(3, 0)],

@@ -24,6 +24,8 @@ export interface RecordKey extends FinishedKey {
 export interface Clearing extends Operation {
   /** The revision of that read. */
   readonly start: number;
+  /** The time of the call, by the caller's wall clock. */
+  readonly wallTime: number;
 }
 
 export const finishedStates: readonly string[] = ['completed', 'dead', 'cancelled'];
@@ -60,13 +62,16 @@ export function clearingsOf(history: JobHistory): Clearing[] {
     history
       .calls('clearFinished')
       .filter(({ input }) => input['name'] === facts['name'])
-      .map((call) => ({ ...call, start: numberOf(facts, 'start') })),
+      .map((call) => ({ ...call, start: numberOf(facts, 'start'), wallTime: numberOf(facts, 'wallTime') })),
   );
 }
 
-/** Returns whether a call was in progress when a key was deleted, and started after the key was written. */
-export function mayHaveDeleted(clearing: Clearing, { written, ended }: FinishedKey): boolean {
-  return ended?.type === 'delete' && isInProgress(clearing, ended.at) && written.revision <= clearing.start;
+/** Returns whether a key was deleted during a call that selects it by its revision and age. */
+export function mayHaveDeleted(clearing: Clearing, { json, written, ended }: FinishedKey): boolean {
+  const olderThanMs = numberOf(clearing.input, 'olderThanMs');
+  const isOldEnough = olderThanMs === 0 || clearing.wallTime - numberOf(json, 'at') >= olderThanMs;
+  const isSelected = written.revision <= clearing.start && isOldEnough;
+  return isSelected && ended?.type === 'delete' && isInProgress(clearing, ended.at);
 }
 
 function versionsOf({ changes, prefix }: JobHistory, pattern: RegExp): FinishedKey[] {

@@ -45,11 +45,12 @@ async function clearFinished(actor: Actor): Promise<void> {
   const client = contextOf(actor.context.conclave);
   const input = { name: actor.uniqueName(), olderThanMs: actor.pick([0, 0, 300]) };
   let start: number | undefined;
+  let wallTime: number | undefined;
   const get: Store['get'] = async (...args) => {
     const result = await client.store.get(...args);
     if (start === undefined) {
       start = Number(result.header.revision);
-      actor.note('clearing', { name: input.name, start });
+      actor.note('clearing', { name: input.name, start, wallTime });
     }
     return result;
   };
@@ -57,7 +58,10 @@ async function clearFinished(actor: Actor): Promise<void> {
   await actor.call(
     'clearFinished',
     input,
-    () => queue.clearFinished({ olderThanMs: input.olderThanMs }),
+    () => {
+      wallTime = client.runtime.wallNow();
+      return queue.clearFinished({ olderThanMs: input.olderThanMs });
+    },
     (count) => ({ count }),
   );
 }
