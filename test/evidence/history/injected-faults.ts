@@ -31,9 +31,11 @@ export const maxLatencyMs = 40;
 export const requestHit = 'request hit';
 /** The note that a denial or a password change has followed a lost response. */
 export const rejectedAfterLoss = 'rejected after a loss';
+/** The note that etcd delays an event by `forMs`, because its watch started at a past revision. */
+export const lateEvent = 'late event';
 
-/** These notes delay no message and stop no process that keeps running. */
-const harmless = ['healed', 'crash', 'sudden crash', 'compact', 'password'];
+/** These notes delay no request and stop no process that keeps running. */
+const harmless = ['healed', 'crash', 'sudden crash', 'compact', 'password', lateEvent];
 /** These faults delay a message by at most `upToMs`, and it still arrives. */
 const delaysOnly = ['slow', 'reorder', 'resend'];
 const instantaneous = /^(sudden )?(crash|expire|compact.*|break.*|leaderChange|jumpWall|killThread)$/;
@@ -103,6 +105,13 @@ export class InjectedFaults {
   awaitsResponseUntil(client: string): number {
     const hit = this.#faults.filter((fault) => fault.what === requestHit && hits(fault, client));
     return Math.max(0, ...hit.map(({ at, facts }) => at + Number(facts['awaitsMs'])));
+  }
+
+  /** Returns since when etcd has delayed the oldest event that a client still lacks during a period, or Infinity. */
+  lacksEventSince({ from, to }: Period, client: string): number {
+    const late = this.#faults.filter((fault) => fault.what === lateEvent && hits(fault, client));
+    const pending = late.filter(({ at, facts }) => at <= to && from < at + Number(facts['forMs']));
+    return Math.min(...pending.map(({ at }) => at));
   }
 
   /** Checks whether a proxy may have resent a request. */

@@ -26,6 +26,8 @@ const sparedMethods: ReadonlySet<Method> = new Set(['status', 'leaseList', 'leas
 export class Frontend {
   /** Called when a client gets an injected error, or a request of that client is resent. */
   onDisturbance: (peer: Peer) => void = () => {};
+  /** Called when an event for a client is delayed, because its watch started at a past revision. */
+  onLateEvent: (peer: Peer, forMs: number) => void = () => {};
   /** The keys that a transaction may have written before etcd denied access to the proxy's duplicate of it. */
   readonly unreportedKeys: Set<string> = new Set();
   readonly #configuration: Configuration;
@@ -138,6 +140,7 @@ export class Frontend {
     return (endpoint, listener) => {
       const starts = new Map<bigint, bigint>();
       const behind = new Map<bigint, WatchMessage[]>();
+      const untilSyncMs = (): number => syncLoopMs - (this.#now() % syncLoopMs);
       const catchUp = (watchId: bigint): void => {
         const messages = behind.get(watchId) ?? [];
         behind.delete(watchId);
@@ -149,12 +152,13 @@ export class Frontend {
           if (watchId === -1n && !created && behind.size > 0) return;
           if (canceled && compactRevision === 0n) behind.delete(watchId);
           const held = behind.get(watchId);
+          if (held && message.events.length > 0) this.onLateEvent(peer, untilSyncMs());
           if (held) return void held.push(message);
           const start = starts.get(watchId) ?? 0n;
           starts.delete(watchId);
           if (created && start > 0n && start <= header.revision) {
             behind.set(watchId, []);
-            later(peer, syncLoopMs - (this.#now() % syncLoopMs), () => catchUp(watchId));
+            later(peer, untilSyncMs(), () => catchUp(watchId));
           }
           listener.message(message);
         },

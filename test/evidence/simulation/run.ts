@@ -5,7 +5,7 @@ import type { Timer } from '../../../src/base/runtime.js';
 import { credits } from '../../../src/store/request/throttle.js';
 import { World, type WorldOptions } from '../../../src/testing/index.js';
 import { Random } from '../../../src/testing/random.js';
-import { lostRequestMs, nemesis, stepMs } from '../history/injected-faults.js';
+import { lateEvent, lostRequestMs, nemesis, stepMs } from '../history/injected-faults.js';
 import type { Change, Entry, Facts, Violation } from '../history/record.js';
 import { checkReplay } from '../history/replay.js';
 import { currentLibrary } from '../workload/library.js';
@@ -133,6 +133,7 @@ class Run {
     this.#moment = strictClock(world);
     this.#plan = plan;
     this.#workload = workload;
+    frontend.onLateEvent = (peer, forMs) => this.#note(lateEvent, { client: peer.name, forMs });
     this.#random = new Random(plan.seed).split(3);
     this.#dump = new Dump(
       world,

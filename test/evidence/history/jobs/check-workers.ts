@@ -80,21 +80,25 @@ export function checkStarts(history: JobHistory): Violation[] {
     const claim = claimOf(history, start);
     if (!claim) return [];
     const delays = history.faults.delaying({ from: claim.at, to: start.at }, start.client);
-    const justBefore = start.at - toleranceMs - noticeMessages * latencyOf(delays);
-    const isLate = claim.at < justBefore;
+    const noticeMs = toleranceMs + noticeMessages * latencyOf(delays);
+    const justBefore = start.at - noticeMs;
+    const lacksEventSince = history.faults.lacksEventSince({ from: justBefore, to: start.at }, start.client);
+    // The process has learned of every change before this time.
+    const knownUntil = Math.min(start.at, lacksEventSince) - noticeMs;
+    const isLate = claim.at < knownUntil;
     const isStoppable = isLate && !start.facts['isBatched'];
-    const job = history.transitionsOf(claim.id).findLast(({ at }) => at < justBefore)?.after;
+    const job = history.transitionsOf(claim.id).findLast(({ at }) => at < knownUntil)?.after;
     const isPrefetching = 'prefetch' in start.facts;
-    const hasPauseChanged = pauses.some(({ at }) => justBefore <= at && at < start.at);
+    const hasPauseChanged = pauses.some(({ at }) => knownUntil <= at && at < start.at);
     const blockers = {
-      pause: isPaused(claim.at) || (isStoppable && isPaused(justBefore) && !hasPauseChanged),
+      pause: isPaused(claim.at) || (isStoppable && isPaused(knownUntil) && !hasPauseChanged),
       expiry: numberOf(start.facts, 'wallNow') > (claim.after.content?.options.expiresAt ?? Infinity),
       cancel: isLate && job?.isCancelRequested,
       clear:
         isStoppable &&
         !isPrefetching &&
-        history.calls('clear').some((c) => claim.at < c.invokedAt && c.returnedAt < justBefore),
-      'a long wait': isLate && isPrefetching && claim.at < justBefore - prefetchedMs,
+        history.calls('clear').some((c) => claim.at < c.invokedAt && c.returnedAt < knownUntil),
+      'a long wait': isPrefetching && claim.at < justBefore - prefetchedMs,
     };
     return Object.entries(blockers)
       .filter(([, isPresent]) => isPresent)

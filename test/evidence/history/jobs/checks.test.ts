@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { nemesis } from '../injected-faults.js';
+import { lateEvent, nemesis } from '../injected-faults.js';
 import type { Change, Entry, Facts, Note } from '../record.js';
 import { checkClearFinished } from './check-clear-finished.js';
 import { checkDependencies } from './check-dependencies.js';
@@ -7,7 +7,7 @@ import { checkDrained } from './check-operators.js';
 import { checkEnqueues, checkOutbox } from './check-producers.js';
 import { checkRecent } from './check-recent.js';
 import { checkTable, rowsReached } from './check-table.js';
-import { checkAcks, checkDeliveries } from './check-workers.js';
+import { checkAcks, checkDeliveries, checkStarts } from './check-workers.js';
 import { JobHistory } from './job-history.js';
 import { fingerprint, type Payload } from './payload.js';
 
@@ -65,6 +65,16 @@ describe('the checkers of job histories', () => {
     expect(violatedRules(history)).toEqual([]);
     expect(checkDrained(history)).toEqual([]);
     expect(rowsReached(history)).toEqual(['enqueue', 'claim', 'ack']);
+  });
+
+  it.each([
+    ['is delayed until after the start', { client: 'c', forMs: 48 }, []],
+    ['has arrived', { client: 'c', forMs: 45 }, ['start']],
+    ['is delayed for another client', { client: 'd', forMs: 48 }, ['start']],
+  ])('check a start after a pause whose event %s', (_, facts, rules) => {
+    const late = { ...note(lateEvent, facts), client: nemesis, at: 3 };
+    const history = historyOf([enqueue, claim, { 'workers/paused': {} }], [late, { ...started, at: 50 }]);
+    expect(checkStarts(history).map(({ rule }) => rule)).toEqual(rules);
   });
 
   it('report a job that remains at the end', () => {
