@@ -72,6 +72,13 @@ export const queueMutants: readonly Mutant[] = [
     simulation: { workload: 'mixed-queue', size: 'full', rule: 'cleared' },
   },
   {
+    name: 'queue: a prefetched job starts despite a pause',
+    file: 'src/queue/worker/prefetch/preemption.ts',
+    find: 'lanes ? [layout.controls, lanes] : [layout.controls]',
+    replace: 'lanes ? [lanes] : []',
+    simulation: { workload: 'mixed-queue', size: 'full', rule: 'start', maxSeeds: 1_500 },
+  },
+  {
     name: 'queue: clearFinished deletes a later outcome after a compaction',
     file: 'src/queue/manage/clear-finished.ts',
     find: 'kv.modRevision <= this.#bulk.start && ',
