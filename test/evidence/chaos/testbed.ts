@@ -196,7 +196,12 @@ export class Testbed implements FaultContext, AsyncDisposable {
     const finish = await this.child(0).finish(2 * hangMs);
     const ends = await Promise.all(children.map((child) => child.end(hangMs)));
     const problems = [...drains, finish, ...ends].filter((what) => what !== undefined);
-    const members = this.rig.cluster.crashes.map((what) => ({ rule: 'member', what }));
+    const { cluster } = this.rig;
+    const divergence = await cluster.checkSameHashes().then(
+      () => [],
+      (error: unknown) => [String(error)],
+    );
+    const members = [...cluster.crashes, ...divergence].map((what) => ({ rule: 'member', what }));
     return [
       ...this.#crashes,
       ...members,

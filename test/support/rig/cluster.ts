@@ -9,6 +9,7 @@ import { pathOf } from '../../../scripts/etcd-versions.js';
 import type { Certificates } from './certificates.js';
 import { type EtcdVersion, programOf } from './etcd-version.js';
 import { Member } from './member.js';
+import { checkSameHashes } from './member-hashes.js';
 import { guardMs } from './timeouts.js';
 import { reservePorts } from './ports.js';
 import { checkServing } from './serving.js';
@@ -36,6 +37,8 @@ export interface ClusterOptions {
   readonly enter?: readonly (readonly string[])[];
   /** Runs the members on these hosts instead of on free loopback ports. */
   readonly placement?: Placement;
+  /** Skips the comparison of the members on disposal, for a test that makes them diverge. @default false */
+  readonly mayDiverge?: boolean;
 }
 
 /** Where the members of a cluster run. Each list is in member order. */
@@ -106,7 +109,7 @@ export class Cluster implements AsyncDisposable {
       if (options.rootPassword !== undefined) await cluster.#enableAuth(options.rootPassword);
       return cluster;
     } catch (error) {
-      await cluster[Symbol.asyncDispose]();
+      await cluster.#remove();
       throw error;
     }
   }
@@ -275,16 +278,30 @@ export class Cluster implements AsyncDisposable {
     return stdout;
   }
 
-  /** Kills every member and removes their data. Idempotent. */
+  /** Resumes the paused members, and throws unless all running members have the same hash at one revision. */
+  async checkSameHashes(timeoutMs?: number): Promise<void> {
+    const running = this.endpoints.filter((_, i) => this.#member(i).signal('SIGCONT'));
+    await checkSameHashes((...args) => this.etcdctl(...args), running, timeoutMs);
+  }
+
+  /** Calls `checkSameHashes`, and then kills every member and removes their data. Idempotent. */
   async [Symbol.asyncDispose](): Promise<void> {
-    process.off('exit', this.#onExit);
-    await Promise.all(this.#members.map((member) => member.kill()));
-    rmSync(this.#directory, { recursive: true, force: true });
+    try {
+      if (!this.#options.mayDiverge) await this.checkSameHashes();
+    } finally {
+      await this.#remove();
+    }
   }
 
   /** An alias of `Symbol.asyncDispose`, for use in `afterAll`. */
   dispose(): Promise<void> {
     return this[Symbol.asyncDispose]();
+  }
+
+  async #remove(): Promise<void> {
+    process.off('exit', this.#onExit);
+    await Promise.all(this.#members.map((member) => member.kill()));
+    rmSync(this.#directory, { recursive: true, force: true });
   }
 
   async #enableAuth(password: string): Promise<void> {

@@ -1,3 +1,4 @@
+import { spawnSync } from 'node:child_process';
 import { connect, type Socket } from 'node:net';
 
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
@@ -46,6 +47,27 @@ describe('a three-member cluster', () => {
     await cluster.restart(1);
     await checkServing(cluster.endpoints[0]!);
   });
+});
+
+it('detects members that have diverged, whether or not they are at the same revision', async () => {
+  await using cluster = await Cluster.start({ members: 3, mayDiverge: true });
+  for (const value of ['old', 'new']) await cluster.etcdctl('put', 'k', value);
+  await cluster.etcdctl('compact', '3');
+  await cluster.checkSameHashes();
+  /** Writes a key on all members except the one that receives the transaction. */
+  const writeOnOthers = (member: number): void => {
+    const input = `\nget k --rev=2\nput from ${member}\n\n\n`;
+    const args = ['txn', `--endpoints=${cluster.endpoints[member]!}`];
+    expect(spawnSync('etcdctl', args, { input, encoding: 'utf8' }).stderr).toContain('compacted');
+  };
+
+  writeOnOthers(0);
+  await cluster.healthy();
+  await expect(cluster.checkSameHashes(0)).rejects.toThrow('diverged');
+  writeOnOthers(1);
+  writeOnOthers(2);
+  await cluster.healthy();
+  await expect(cluster.checkSameHashes(0)).rejects.toThrow('diverged');
 });
 
 describe('a proxy', () => {
