@@ -56,6 +56,8 @@ const multiVersion = clusterTests(
   'operations/restore',
   'store/request/failover',
   'store/request/group-commit-user',
+  'store/request/nested-reads',
+  'security/same-data',
   'store/grpc-proxy',
   'store/watch/long-watch',
   'store/identity/other-store',

@@ -331,7 +331,7 @@ export class Store {
   }
 
   #sendTxn(op: TxnOp, options: CallOptions): Promise<WithHeader<TxnResult>> {
-    const method = hasWrites(op) ? 'sendOriginalFirst' : 'send';
+    const method = hasWrites(op) ? 'sendForApplication' : 'send';
     const next = attemptsOf(op, options);
     const request = requestOf('txn', op, (endpoint, unary) => this.txnLimit[method](endpoint, next(), unary));
     return this.#caller.make(request, options);

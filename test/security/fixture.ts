@@ -18,6 +18,7 @@ type Auth = Etcd3['auth'];
 export interface Permissions {
   readonly readwrite?: readonly string[];
   readonly read?: readonly string[];
+  readonly write?: readonly string[];
 }
 
 /** An etcd cluster with authentication enabled, and its clients. */
@@ -52,17 +53,18 @@ export class Secured implements AsyncDisposable {
   }
 
   /** Creates a user whose password is its name, and a role with the same name. */
-  async user(name: string, { readwrite = [], read = [] }: Permissions): Promise<void> {
+  async user(name: string, { readwrite = [], read = [], write = [] }: Permissions): Promise<void> {
     const auth = this.admin;
     await auth.userAdd({ name, password: name });
     await auth.roleAdd({ name });
     for (const prefix of readwrite) await this.grant(name, 'Readwrite', prefix);
     for (const prefix of read) await this.grant(name, 'Read', prefix);
+    for (const prefix of write) await this.grant(name, 'Write', prefix);
     await auth.userGrantRole({ user: name, role: name });
   }
 
   /** Grants a role access to a prefix, or to a single key if there is no trailing "/". */
-  async grant(role: string, permType: 'Read' | 'Readwrite', prefix: string): Promise<void> {
+  async grant(role: string, permType: 'Read' | 'Write' | 'Readwrite', prefix: string): Promise<void> {
     const perm = { permType, ...rangeOf(prefix) } as Parameters<Auth['roleGrantPermission']>[0]['perm'];
     await this.admin.roleGrantPermission({ name: role, ...(perm && { perm }) });
   }

@@ -6,7 +6,7 @@ import type { Runtime } from '../../base/runtime.js';
 import { raceSignal } from '../../base/wait.js';
 import { compare, get, type GetOp, type NumberCompare, put } from '../../store/model/operations.js';
 import type { GetResult, KeyValue } from '../../store/model/results.js';
-import { defaultMaxOps } from '../../store/request/txn-limit.js';
+import { maxBatchOps } from '../../store/request/txn-limit.js';
 import type { Store } from '../../store/store.js';
 import type { SessionKeyRevisions } from './open-lease.js';
 
@@ -114,7 +114,7 @@ export class Epoch {
   async #drain(): Promise<void> {
     this.#bumping = true;
     while (this.#pending.length > 0 && !this.#ended.aborted) {
-      const batch = dequeueReads(this.#pending, defaultMaxOps - 1); // the fence is one operation
+      const batch = dequeueReads(this.#pending, maxBatchOps);
       // Rejects only if the store is closed or the session is lost, which callers detect through `#ended`.
       await this.#serveTogether(batch)
         .catch(() => this.#serveSeparately(batch))

@@ -8,6 +8,7 @@ import { withLeaseCapacity } from '../../core/session/lease-pool.js';
 import type { Session } from '../../core/session/session.js';
 import { compare, get, type GetOp, prefix, put } from '../../store/model/operations.js';
 import { type KeyValue, kvsOf } from '../../store/model/results.js';
+import { requireReadable } from '../../store/request/nested-reads.js';
 import { isDenied } from '../../store/request/rejections.js';
 import { retry, tryAgain } from '../../store/request/retry.js';
 import type { NumberKeys } from './combine.js';
@@ -150,10 +151,12 @@ export class StoredNumber implements NumberKeys {
     const value = seen.value + amount;
     // After a restore, the key can have another value at the same mod revision.
     const hasValue = modRevision === 0n ? [] : [compare.value(this.key, '=', String(seen.value))];
+    // During an upgrade of etcd, only some members would deny a nested count to a role that has just the number's key.
+    const mayCount = count.map(requireReadable);
     const result = await commitExactlyOnceAcrossSessions(
       this.#client,
       {
-        if: [compare.modRevision(this.key, '=', modRevision), ...hasValue],
+        if: [compare.modRevision(this.key, '=', modRevision), ...hasValue, ...mayCount],
         then: [put(this.key, String(value)), ...count],
         else: [get(this.key), ...count],
       },

@@ -41,6 +41,15 @@ export function includesKey({ key: first, end }: KeyRange, key: Uint8Array): boo
   return order <= 0 && (isUnbounded(end) || compareBytes(key, end) < 0);
 }
 
+/** Returns whether `inner` is not empty, and lies within `outer`. A single key includes no range. */
+export function includesRange(outer: KeyRange, { key, end }: KeyRange): boolean {
+  if (!includesKey(outer, key)) return false;
+  if (!end?.length) return true;
+  if (!outer.end?.length) return false;
+  if (isUnbounded(end)) return isUnbounded(outer.end);
+  return compareBytes(key, end) < 0 && (isUnbounded(outer.end) || compareBytes(end, outer.end) <= 0);
+}
+
 function isUnbounded(end: Uint8Array): boolean {
   return end.length === 1 && end[0] === 0;
 }

@@ -78,11 +78,12 @@ export class NestedPermissions {
 
 /** Returns short, flat transactions that need the permissions of `op`, for a branch that never runs. */
 export function permissionProbes(op: TxnOp): readonly TxnOp[] {
+  // A read beside a write would have to be nested (see `nestReads`).
+  const reads = [...op.then, ...op.else].filter(({ kind }) => kind === 'get');
+  const lists = [reads, op.then.flatMap(toWriteProbe), op.else.flatMap(toWriteProbe)];
   return [
     ...chunks(op.if, opsPerProbe).map((compares) => txn({ if: compares })),
-    ...[op.then, op.else].flatMap((branch) =>
-      chunks(branch.flatMap(toProbe), opsPerProbe).map((ops) => txn({ else: ops })),
-    ),
+    ...lists.flatMap((list) => chunks(list, opsPerProbe).map((ops) => txn({ else: ops }))),
   ];
 }
 
@@ -90,7 +91,7 @@ export function permissionProbes(op: TxnOp): readonly TxnOp[] {
  * Values do not affect permissions. Neither does a transaction that was nested from the start, because the
  * servers that need a probe do not check it in the original either.
  */
-function toProbe(op: Op): readonly Op[] {
-  if (op.kind === 'txn') return [];
+function toWriteProbe(op: Op): readonly Op[] {
+  if (op.kind === 'txn' || op.kind === 'get') return [];
   return [op.kind === 'put' ? { ...op, value: new Uint8Array() } : op];
 }

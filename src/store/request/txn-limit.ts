@@ -2,6 +2,7 @@ import { type Op, put, type PutOp, txn, type TxnOp } from '../model/operations.j
 import type { WithHeader, OpResult, TxnResult } from '../model/results.js';
 import type { Transport, UnaryOptions } from '../transport.js';
 import type { NestedPermissions } from './nested-permissions.js';
+import { nestReads, readsToNest, unnestResults } from './nested-reads.js';
 import { hasTooManyOps } from './rejections.js';
 
 /** The default of etcd's `--max-txn-ops`, for which the library's batches are sized. */
@@ -43,7 +44,7 @@ export class TxnLimit {
 
   /** Checks whether a transaction is within the estimated limit, if necessary in nested form. */
   fits(op: TxnOp): boolean {
-    return depthOf(op) <= this.#maxOps || depthOf(regroup(op).op) <= this.#maxOps;
+    return sentDepthOf(op) <= this.#maxOps || sentDepthOf(regroup(op).op) <= this.#maxOps;
   }
 
   /** Calls `attempt`, and calls it again if etcd rejected a batch that was sized for a higher limit. */
@@ -65,41 +66,56 @@ export class TxnLimit {
     return batch;
   }
 
-  /** Sends a transaction like `Transport.unary`, with more nesting if it exceeds the estimated limit. */
+  /** Sends one of the library's transactions like `Transport.unary`, with more nesting if it exceeds the estimated limit. */
   send(endpoint: string, op: TxnOp, options: UnaryOptions): Promise<WithHeader<TxnResult>> {
-    return this.#maxOps < defaultMaxOps && this.#needsNesting(op)
-      ? this.#sendNested(endpoint, op, options)
-      : this.sendOriginalFirst(endpoint, op, options);
+    return this.#maxOps < defaultMaxOps && this.#needsRegrouping(op)
+      ? this.#sendRegrouped(endpoint, op, options)
+      : this.#sendOriginalFirst(endpoint, op, options);
   }
 
   /**
-   * Like `send`, but nests the transaction only after etcd has rejected it. The estimate may be too low, and
-   * etcd validates nested writes less strictly: it accepts a put and a delete of the same key.
+   * Like `send`, for a transaction that the application may have built. Its reads are subject to the user's role
+   * even if they get nested. It is regrouped only after etcd has rejected it, because the estimate may be too low,
+   * and etcd validates nested writes less strictly: it accepts a put and a delete of the same key.
    */
-  async sendOriginalFirst(
+  async sendForApplication(
+    endpoint: string,
+    op: TxnOp,
+    options: UnaryOptions,
+  ): Promise<WithHeader<TxnResult>> {
+    const reads = this.#transport.hasUser ? readsToNest(op) : [];
+    if (reads.length > 0 && !this.#permissions.areChecked(endpoint))
+      await this.#permissions.authorize(endpoint, txn({ then: reads }), options);
+    return this.#sendOriginalFirst(endpoint, op, options);
+  }
+
+  async #sendOriginalFirst(
     endpoint: string,
     op: TxnOp,
     options: UnaryOptions,
   ): Promise<WithHeader<TxnResult>> {
     try {
-      return await this.#transport.unary(endpoint, 'txn', op, options);
+      return await this.#transmit(endpoint, op, options);
     } catch (error) {
-      if (!hasTooManyOps(error)) throw error;
-      this.#lowerBelow(op);
-      if (!this.#needsNesting(op)) throw error;
-      return this.#sendNested(endpoint, op, options);
+      if (!hasTooManyOps(error) || !this.#needsRegrouping(op)) throw error;
+      return this.#sendRegrouped(endpoint, op, options);
     }
   }
 
-  async #sendNested(endpoint: string, op: TxnOp, options: UnaryOptions): Promise<WithHeader<TxnResult>> {
+  async #sendRegrouped(endpoint: string, op: TxnOp, options: UnaryOptions): Promise<WithHeader<TxnResult>> {
     const regrouped = regroup(op);
-    const isSmaller = depthOf(regrouped.op) < depthOf(op);
-    const sent = isSmaller ? regrouped.op : op;
-    if (isSmaller && this.#transport.hasUser && !this.#permissions.areChecked(endpoint))
+    if (sentDepthOf(regrouped.op) >= sentDepthOf(op)) return this.#transmit(endpoint, op, options);
+    if (this.#transport.hasUser && !this.#permissions.areChecked(endpoint))
       await this.#permissions.authorize(endpoint, op, options);
+    return regrouped.restore(await this.#transmit(endpoint, regrouped.op, options));
+  }
+
+  /** Every transaction that writes leaves the store here, so none can make etcd's members diverge. */
+  async #transmit(endpoint: string, op: TxnOp, options: UnaryOptions): Promise<WithHeader<TxnResult>> {
+    const sent = nestReads(op);
     try {
       const response = await this.#transport.unary(endpoint, 'txn', sent, options);
-      return isSmaller ? regrouped.restore(response) : response;
+      return sent === op ? response : unnestResults(op, response);
     } catch (error) {
       if (hasTooManyOps(error)) this.#lowerBelow(sent);
       throw error;
@@ -107,9 +123,8 @@ export class TxnLimit {
   }
 
   /** A transaction that exceeds even the default limit is sent as it is, so that etcd decides. */
-  #needsNesting(op: TxnOp): boolean {
-    const depth = depthOf(op);
-    return depth > this.#maxOps && depth <= defaultMaxOps && !this.#flat.has(op.then);
+  #needsRegrouping(op: TxnOp): boolean {
+    return sentDepthOf(op) > this.#maxOps && depthOf(op) <= defaultMaxOps && !this.#flat.has(op.then);
   }
 
   #lowerBelow(rejected: TxnOp): void {
@@ -137,6 +152,10 @@ export function depthOf({ if: compares, then, else: otherwise }: TxnOp): number 
   for (const op of then) if (op.kind === 'txn') below = Math.max(below, depthOf(op));
   for (const op of otherwise) if (op.kind === 'txn') below = Math.max(below, depthOf(op));
   return Math.max(compares.length, then.length, otherwise.length) + below;
+}
+
+function sentDepthOf(op: TxnOp): number {
+  return depthOf(nestReads(op));
 }
 
 /**

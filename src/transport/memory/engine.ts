@@ -66,7 +66,7 @@ export interface EngineOptions {
 }
 
 /** The etcd release that the engine imitates. The differential test compares the engine with this release. */
-const version = '3.5.35';
+const version = '3.5.37';
 
 /**
  * History is compacted in batches of this many revisions. Compacting after every revision would be expensive,
@@ -83,7 +83,7 @@ const maxPurgedPerWrite = 300;
 /**
  * An in-process implementation of etcd: a single member that is always the leader, with no disk or network.
  *
- * Guarantees: the same requests in the same order get the same responses as from etcd 3.5.35, including
+ * Guarantees: the same requests in the same order get the same responses as from etcd 3.5.37, including
  * revisions and errors. Time, timers and randomness come only from the Runtime.
  *
  * Not guaranteed: that any data survives the process, unless the caller persists the `journal`. The engine

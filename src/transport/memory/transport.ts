@@ -1,4 +1,7 @@
 import type { Signal } from '../../base/cancellation.js';
+import { invariant } from '../../base/invariant.js';
+import type { TxnOp } from '../../store/model/operations.js';
+import { readsToNest } from '../../store/request/nested-reads.js';
 import {
   type Calls,
   type KeepAliveCommand,
@@ -41,6 +44,10 @@ export class MemoryTransport implements Transport {
   ): Promise<Calls[M]['response']> {
     const connection = this.#connect(endpoint);
     connection.check(signal);
+    invariant?.(
+      method !== 'txn' || readsToNest(request as TxnOp).length === 0,
+      'no transaction can make the members of etcd diverge',
+    );
     const response = this.#engine.execute(method, request);
     await Promise.resolve(); // the return trip, during which the response can be lost
     connection.check(signal);

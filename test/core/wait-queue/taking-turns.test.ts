@@ -1,11 +1,13 @@
 import { describe, expect, it, vi } from 'vitest';
-import { type Conclave, type Hold, type LockOptions, put, toText } from '../../../src/index.js';
+import { type Conclave, type Hold, type LockOptions, type Op, put, toText } from '../../../src/index.js';
 import { type RequestTo, World } from '../../../src/testing/index.js';
 import { isTicketCreation, mutexPrefix, opened, storedTickets, watched } from '../../lock/wait-queues.js';
 import { outcome } from '../../lock/observe.js';
 
 const sorts = (request: RequestTo<'txn'>): boolean =>
-  request.then[0]?.kind === 'put' && request.then.some((op) => op.kind === 'get' && op.sort !== undefined);
+  request.then[0]?.kind === 'put' && request.then.some(isSortedRead);
+const isSortedRead = (op: Op): boolean =>
+  op.kind === 'txn' ? op.then.some(isSortedRead) : op.kind === 'get' && op.sort !== undefined;
 
 /** Returns the keys of mutex `m` that a client watches. */
 const watchedKeys = (world: World, client: Conclave): string[] =>

@@ -1,3 +1,5 @@
+import type { TxnOp } from '../../../src/store/model/operations.js';
+import { nestReads, unnestResults } from '../../../src/store/request/nested-reads.js';
 import { type Transport, TransportError } from '../../../src/store/transport.js';
 import { type Release, releases } from '../../project/released/released.js';
 import { currentLibrary, type Library } from '../workload/library.js';
@@ -49,8 +51,7 @@ export function libraryOf(version: string, usable: readonly Release[] = releases
   const { Conclave } = release.load('conclave');
   return {
     Conclave,
-    open: (transport, options) =>
-      Conclave.over(withErrorsOf(release, withStandardSignals(transport)), options),
+    open: (transport, options) => Conclave.over(withErrorsOf(release, forRelease(transport)), options),
     // The oldest release has no outbox.
     relayOutbox: (options: unknown) => release.load('conclave/outbox').relayOutbox(options as never),
     hasAllOptions: release.isAtLeast('26dedad'),
@@ -74,15 +75,21 @@ function withErrorsOf(release: Release, transport: Transport): Transport {
   };
 }
 
-/** A World does not recognize the `Cancellation` class of another copy of the library. */
-export function withStandardSignals(transport: Transport): Transport {
+/**
+ * Adapts a World's transport to a release. A World does not recognize the `Cancellation` class of another copy of the
+ * library, and fails a test on a transaction whose reads are not nested.
+ */
+export function forRelease(transport: Transport): Transport {
   return {
     endpoints: transport.endpoints,
-    unary: (endpoint, method, request, { signal, ...options }) =>
-      transport.unary(endpoint, method, request, {
-        ...options,
-        signal: 'signal' in signal ? signal.signal : signal,
-      }),
+    unary: (endpoint, method, request, { signal, ...others }) => {
+      const options = { ...others, signal: 'signal' in signal ? signal.signal : signal };
+      const op = request as TxnOp;
+      if (method !== 'txn' || nestReads(op) === op)
+        return transport.unary(endpoint, method, request, options);
+      const response = transport.unary(endpoint, 'txn', nestReads(op), options);
+      return response.then((nested) => unnestResults(op, nested)) as never;
+    },
     watchStream: (...args) => transport.watchStream(...args),
     keepAliveStream: (...args) => transport.keepAliveStream(...args),
     reset: (endpoint) => transport.reset(endpoint),

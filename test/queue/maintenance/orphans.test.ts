@@ -1,7 +1,7 @@
 import { describe, expect, it, vi } from 'vitest';
 import { type Conclave, type Delivery, type Queue, toText } from '../../../src/index.js';
 import { World } from '../../../src/testing/index.js';
-import { withStandardSignals } from '../../evidence/simulation/released.js';
+import { forRelease } from '../../evidence/simulation/released.js';
 import { takeTurns } from '../../lock/take-turns.js';
 import { releasesSince } from '../../project/released/released.js';
 
@@ -241,7 +241,7 @@ describe('on a busy queue', () => {
     await using world = await World.open({ trace: false });
     const { queue } = await start(world);
     const { transport, runtime } = world.peer();
-    await using old = release.load('conclave').Conclave.over(withStandardSignals(transport), { runtime });
+    await using old = release.load('conclave').Conclave.over(forRelease(transport), { runtime });
     await runJobs(queue);
     await queue.enqueue('x');
     const { key } = await world.run(old.queue('q').receive());
@@ -258,7 +258,7 @@ describe('on a busy queue', () => {
       await using world = await World.open({ trace: false });
       const { queue } = await start(world);
       const { transport, runtime } = world.peer();
-      await using old = release.load('conclave').Conclave.over(withStandardSignals(transport), { runtime });
+      await using old = release.load('conclave').Conclave.over(forRelease(transport), { runtime });
       await runJobs(queue);
       const { job } = await claim(world, queue);
 

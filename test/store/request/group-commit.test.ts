@@ -12,6 +12,7 @@ import {
   type TxnOp,
 } from '../../../src/store/model/operations.js';
 import type { WithHeader, TxnResult } from '../../../src/store/model/results.js';
+import { nestReads } from '../../../src/store/request/nested-reads.js';
 import { type CommitOptions, Store } from '../../../src/store/store.js';
 import { TransportError } from '../../../src/store/transport.js';
 import { ManualRuntime, settled } from '../manual-runtime.js';
@@ -230,7 +231,7 @@ describe('an internal transaction', () => {
     const others = [txn({ then: [get('a')] }), writing('b', get('b', { revision: 5n }))];
     const responses = others.map((op) => store.commit(op));
     await settled();
-    expect(transport.calls.slice(1).map(({ request }) => request)).toEqual(others);
+    expect(transport.calls.slice(1).map(({ request }) => request)).toEqual(others.map(nestReads));
     await respondToAll();
     await Promise.all(responses);
   });

@@ -82,6 +82,22 @@ describe('a user on an etcd that checks permissions only at the top level', () =
     expect((await world.store.get('secret')).kvs).toMatchObject([{ version: 1n }]);
   });
 
+  it('cannot read a forbidden key beside a write #nested-read-authorized', async () => {
+    await using world = await World.open();
+    const { store } = await userOf(world);
+    await expect(store.txn({ then: [put('k', ''), get('secret')] })).rejects.toMatchObject({ code: 'AUTH' });
+    expect((await world.store.get('k')).kvs).toEqual([]);
+  });
+
+  it('acquires and releases a free lock with two requests', async () => {
+    await using world = await World.open();
+    const client = await userOf(world);
+    await client.mutex('opens the session').run(() => {});
+    const before = world.calls(client).length;
+    await client.mutex('m').run(() => {});
+    expect(world.calls(client).slice(before)).toHaveLength(2);
+  });
+
   it('writes a long transaction once, even if a permission check loses its response', async () => {
     await using world = await worldWith(64);
     const client = await userOf(world);

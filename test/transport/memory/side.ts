@@ -1,3 +1,4 @@
+import { setInvariantCheck } from '../../../src/base/invariant.js';
 import type {
   Calls,
   KeepAliveCommand,
@@ -36,9 +37,13 @@ export class Side {
     method: M,
     request: Calls[M]['request'],
   ): Promise<Calls[M]['response'] | TransportError> {
+    const options = { signal: AbortSignal.timeout(timeoutMs), requireLeader: true };
+    // These are the requests of any client, which the library's invariants do not restrict.
+    const check = setInvariantCheck(undefined);
+    const response = this.#transport.unary(this.#transport.endpoints[0]!, method, request, options);
+    setInvariantCheck(check);
     try {
-      const options = { signal: AbortSignal.timeout(timeoutMs), requireLeader: true };
-      return await this.#transport.unary(this.#transport.endpoints[0]!, method, request, options);
+      return await response;
     } catch (error) {
       if (error instanceof TransportError) return error;
       throw error;
