@@ -14,6 +14,7 @@ async function firstOf<T>(iterable: AsyncIterable<T>): Promise<T | undefined> {
 
 /** A name that has to be escaped. */
 const name = 'a/b c';
+export const escapedName = 'a%2Fb%20c';
 
 const lock = async (conclave: Conclave, place: NameOrPath): Promise<void> => {
   const mutex = conclave.mutex(place);
@@ -22,6 +23,10 @@ const lock = async (conclave: Conclave, place: NameOrPath): Promise<void> => {
   await mutex.tryAcquire();
   const [next] = await Promise.all([mutex.acquire(), hold.release()]);
   await next.release();
+  const reservation = { owner: 'me', ttlMs: 60_000 };
+  await mutex.tryReserve(reservation);
+  await mutex.tryReserve(reservation);
+  await mutex.unreserve(reservation.owner);
 };
 
 const elect = async (conclave: Conclave, place: NameOrPath): Promise<void> => {
