@@ -9,7 +9,7 @@ import { join } from 'node:path';
  *
  * @type {Readonly<Record<import('./etcd-versions.js').MinorVersion, string>>}
  */
-export const releases = Object.freeze({ 3.5: '3.5.35', 3.6: '3.6.16', 3.7: '3.7.5' });
+export const releases = Object.freeze({ 3.5: '3.5.37', 3.6: '3.6.18', 3.7: '3.7.5' });
 
 export const cache = join(process.env['XDG_CACHE_HOME'] || join(homedir(), '.cache'), 'conclave', 'etcd');
 
