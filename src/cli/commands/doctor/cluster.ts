@@ -4,6 +4,7 @@ import { type DatabaseUsage, fullest, isNearQuota, quotaAdvice, usageText } from
 import { type ClusterMember, type Conclave, isConclaveError } from '../../../index.js';
 import type { Certificate } from '../../certificates.js';
 import { oneLine } from '../../failure.js';
+import { divergenceAdvice } from './consistency.js';
 import {
   type CheckContext,
   type CheckResult,
@@ -99,7 +100,7 @@ function aboutDeniedStatus(endpoints: readonly string[]): CheckResult {
       'endpoints',
       `etcd at ${endpoints.join(', ')} is reachable, but reports its status only to root, so its cluster, leader, version and size are unknown`,
     ),
-    advice: 'run conclave doctor as root, or upgrade to etcd 3.5.33, 3.6.14 or newer',
+    advice: 'run conclave doctor as root, or upgrade to etcd 3.7',
   };
 }
 
@@ -170,15 +171,13 @@ export function evaluateSpace(
   advice?: string,
 ): readonly CheckResult[] {
   const errors = [...new Set(reachable.flatMap(({ status }) => status.errors))];
-  const raised = errors.map((error) =>
-    problem(
-      'space',
-      `etcd reports an error: ${error}`,
-      error.includes('NOSPACE')
-        ? `${advice ?? 'compact, defragment, then disarm the alarm'}. Until then, no locks, sessions or jobs can be created`
-        : 'check the etcd logs',
-    ),
-  );
+  const raised = errors.map((error) => {
+    const text = `etcd reports an error: ${error}`;
+    if (error.includes('CORRUPT')) return problem('consistency', text, divergenceAdvice);
+    if (!error.includes('NOSPACE')) return problem('space', text, 'check the etcd logs');
+    const remedy = advice ?? 'compact, defragment, then disarm the alarm';
+    return problem('space', text, `${remedy}. Until then, no locks, sessions or jobs can be created`);
+  });
   const usage = fullest(reachable.map(usageOf));
   if (!usage) return [withoutStatus('space')];
   const inUse = Math.max(...reachable.map(({ status }) => Number(status.dbSizeInUseBytes)));

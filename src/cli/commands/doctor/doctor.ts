@@ -11,6 +11,7 @@ import {
   evaluateCertificate,
   evaluateEndpoints,
 } from './cluster.js';
+import { checkConsistency } from './consistency.js';
 import { type CheckContext, type CheckResult, note, problem, type CheckStatus } from './finding.js';
 import { checkSpace } from './space.js';
 import {
@@ -35,6 +36,7 @@ type Check = (context: CheckContext) => readonly CheckResult[] | Promise<readonl
 const checks: Readonly<Record<string, Check>> = {
   versions: ({ reachable, hasLogin }) => evaluateVersions(reachable, hasLogin),
   members: checkMembers,
+  consistency: checkConsistency,
   space: checkSpace,
   permissions: checkPermissions,
   transactions: checkTransactions,
@@ -46,7 +48,7 @@ const checks: Readonly<Record<string, Check>> = {
 };
 
 /** The checks that apply only to a real etcd cluster, and are skipped for `conclave dev`. */
-const clusterOnlyChecks: readonly string[] = ['versions', 'members', 'space', 'history'];
+const clusterOnlyChecks: readonly string[] = ['versions', 'members', 'consistency', 'space', 'history'];
 
 export const doctor: Command = command({
   name: 'doctor',
@@ -55,6 +57,8 @@ export const doctor: Command = command({
 Checks certificate expiry, versions, members, database size, the user's permissions, latency from this machine, the
 session TTL, history compaction, the size limit of transactions and lock names. Prints one line per finding, with its
 severity (ok, note, warning or problem), an explanation and a recommended action.
+
+As root, it also compares the data of the members in --endpoints. Each member pauses its writes to compute a hash.
 
 If space is short, it also estimates what the queues of the namespace use, from a sample of their values.
 

@@ -70,7 +70,8 @@ export function checkEtcd(store: StoreView, now: number): readonly Finding[] {
             ...unhealthy,
             title: 'etcd alarm',
             text: `etcd has an active alarm: ${alarm}`,
-            advice: 'Check the etcd logs and restore the corrupted member.',
+            advice:
+              'Stop the applications and repair the cluster (see "etcd members have diverged" in docs/operations/runbooks.md).',
           },
     );
   for (const { name, error } of members)
