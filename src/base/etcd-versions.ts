@@ -2,8 +2,8 @@
 export type Releases = Readonly<Record<number, number>>;
 
 /**
- * The first releases that fix each known etcd bug, taken from etcd's changelogs up to 3.4.45, 3.5.33,
- * 3.6.14 and 3.7.3. `Infinity` means that a series never got the fix. `docs/operations/versions.md` describes
+ * The first releases that fix each known etcd bug, taken from etcd's changelogs up to 3.4.45, 3.5.37,
+ * 3.6.18 and 3.7.5. `Infinity` means that a series never got the fix. `docs/operations/versions.md` describes
  * the effects.
  */
 export const fixedIn = {
@@ -17,6 +17,11 @@ export const fixedIn = {
   uncheckedNestedTxns: { 4: 42, 5: 28, 6: 9 },
   uncheckedNestedPuts: { 4: 44, 5: 30, 6: 11 },
   uncheckedWatchRanges: { 4: Infinity, 5: 33, 6: 14, 7: 1 } as Releases,
+  uncheckedEmptyRangeEnds: { 4: Infinity, 5: 37, 6: 18, 7: 5 } as Releases,
+  uncheckedDuringAlarms: { 4: Infinity, 5: 36 } as Releases,
+  divergingTxns: { 4: Infinity, 5: Infinity, 6: Infinity, 7: 0 } as Releases,
+  /** 3.6 and 3.7 have this bug too, and no release of theirs fixes it yet. */
+  staleReadsOfRemovedLeader: { 4: Infinity, 5: 36 } as Releases,
   learnerPromotedByUpdate: { 5: 31, 6: 12 },
 } as const;
 

@@ -21,7 +21,7 @@ it('the versions documented as tested are the versions that the tests use', () =
 });
 
 // versions.md: versions
-it('the doctor reports the same bugs as docs/operations/versions.md, and none for the recommended versions', () => {
+it('the doctor reports the same bugs as docs/operations/versions.md, and none that a recommended version could avoid', () => {
   const bugs = documentedTable('etcd-bug-table')
     .filter((row) => idOf(row) !== 'watch-progress') // does not affect the primitives
     .map(([subject = '', fixedIn = '']) => ({
@@ -42,14 +42,18 @@ it('the doctor reports the same bugs as docs/operations/versions.md, and none fo
     }
   }
   for (const [subject, , , recommended = ''] of documentedTable('version-table').slice(1, -1)) {
-    const verdicts = evaluateVersion(recommended, true).map(({ verdict }) => verdict);
-    expect([subject, verdicts]).toEqual([subject, ['ok']]);
+    const [version = ''] = /\d+\.\d+\.\d+/.exec(recommended) ?? [];
+    const remaining =
+      subject === 'etcd 3.7'
+        ? { verdict: 'ok' }
+        : { verdict: 'warning', advice: 'upgrade to 3.7.0 or newer' };
+    expect([subject, evaluateVersion(version, true)]).toMatchObject([subject, [remaining]]);
   }
 });
 
 /** Splits a version such as `3.4.36` into its release line and patch number. */
 function splitVersion(version: string): [line: string, patch: number] {
-  if (version.startsWith('Never in ')) return [version.slice('Never in '.length), Infinity];
+  if (/^never in /i.test(version)) return [version.slice('never in '.length), Infinity];
   const [major, minor, patch] = version.split('.');
   return [`${major}.${minor}`, Number(patch)];
 }

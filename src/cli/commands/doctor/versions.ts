@@ -4,7 +4,7 @@ import { type CheckResult, ok, problem, type ReachableMember, warning, withoutSt
 /** A known etcd bug that affects coordination. */
 interface Bug {
   readonly what: string;
-  /** The first fixed release of each release series. Series that are not listed never had the bug. */
+  /** The first fixed release of each release series. The bug is not reported for other series. */
   readonly fixes: Releases;
   /** The first affected release, if earlier releases did not have the bug. */
   readonly since?: Releases;
@@ -49,6 +49,24 @@ const bugs: readonly Bug[] = [
     what: 'a user who can read one key can watch all keys after it (GHSA-xg4h-6gfc-h4m8)',
     fixes: fixedIn.uncheckedWatchRanges,
     onlyWithLogin: true,
+  },
+  {
+    what: 'a user who can access one key can read or delete all keys after it (etcd #22867)',
+    fixes: fixedIn.uncheckedEmptyRangeEnds,
+    onlyWithLogin: true,
+  },
+  {
+    what: 'writes bypass permission checks while an alarm is active (etcd #22386)',
+    fixes: fixedIn.uncheckedDuringAlarms,
+    onlyWithLogin: true,
+  },
+  {
+    what: 'a rejected transaction from another client, or from Conclave before 0.6, can make the members diverge (etcd #21432)',
+    fixes: fixedIn.divergingTxns,
+  },
+  {
+    what: 'a leader that is removed from a cluster of two members can serve stale reads (etcd #22652)',
+    fixes: fixedIn.staleReadsOfRemovedLeader,
   },
   {
     what: 'updating the addresses of a learner makes it a voting member (etcd #21736)',
