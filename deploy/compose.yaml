@@ -2,7 +2,7 @@
 # defragmented. To survive the loss of a machine, use kubernetes/. See README.md for startup, snapshots and restore.
 
 x-member: &member
-  image: quay.io/coreos/etcd:v3.6.16
+  image: quay.io/coreos/etcd:v3.7.5
   restart: unless-stopped
   healthcheck: # Shown by `docker compose ps`. A failing check does not restart the container.
     test: [CMD, etcdctl, endpoint, health]
@@ -14,6 +14,8 @@ x-settings: &settings # Compact history after ten minutes. Conclave does not nee
   ETCD_AUTO_COMPACTION_RETENTION: 10m
   # 4 GiB. etcd rejects writes when it is over quota.
   ETCD_QUOTA_BACKEND_BYTES: '4294967296'
+  # Compare the members' data at every start, and after every compaction.
+  ETCD_FEATURE_GATES: InitialCorruptCheck=true,CompactHashCheck=true
   ETCD_DATA_DIR: /var/lib/etcd/data
   ETCD_INITIAL_CLUSTER: etcd-0=https://etcd-0:2380,etcd-1=https://etcd-1:2380,etcd-2=https://etcd-2:2380
   ETCD_INITIAL_CLUSTER_STATE: ${CLUSTER_STATE:-new} # Matters only to a member that has no data.

@@ -57,7 +57,7 @@ spec:
           labelSelector: { matchLabels: { app: etcd } }
       containers:
         - name: etcd
-          image: quay.io/coreos/etcd:v3.6.16
+          image: quay.io/coreos/etcd:v3.7.5
           command:
             - etcd
             - --name=$(POD_NAME)
@@ -75,6 +75,8 @@ spec:
             - --auto-compaction-retention=10m
             # 4 GiB. etcd rejects writes when it is over quota. The disk must hold twice this size, plus the WAL.
             - --quota-backend-bytes=4294967296
+            # Compare the members' data at every start, and after every compaction.
+            - --feature-gates=InitialCorruptCheck=true,CompactHashCheck=true
             # Reject clients and peers that have no certificate signed by the CA.
             - --client-cert-auth
             - --trusted-ca-file=/certificates/ca.crt

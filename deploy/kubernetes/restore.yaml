@@ -6,7 +6,7 @@ spec:
     spec:
       initContainers:
         - name: restore
-          image: quay.io/coreos/etcd:v3.6.16
+          image: quay.io/coreos/etcd:v3.7.5
           command:
             - etcdutl
             - snapshot

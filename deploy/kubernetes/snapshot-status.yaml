@@ -13,7 +13,7 @@ spec:
     seccompProfile: { type: RuntimeDefault }
   containers:
     - name: status
-      image: quay.io/coreos/etcd:v3.6.16
+      image: quay.io/coreos/etcd:v3.7.5
       command: [etcdutl, snapshot, status, --write-out=json, /snapshots/NAME.db]
       securityContext:
         allowPrivilegeEscalation: false

@@ -64,7 +64,7 @@ spec:
               volumeMounts:
                 - { name: snapshots, mountPath: /snapshots }
             - name: save
-              image: quay.io/coreos/etcd:v3.6.16
+              image: quay.io/coreos/etcd:v3.7.5
               command: [etcdctl, snapshot, save, /snapshots/$(JOB_NAME).db]
               env:
                 - name: JOB_NAME # Ends with the scheduled time in minutes, so file names sort chronologically.

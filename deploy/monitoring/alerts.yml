@@ -99,10 +99,11 @@ groups:
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: etcd has an active alarm
+          summary: etcd has an active alarm (NOSPACE or CORRUPT)
           description: >-
-            This usually means that etcd is over quota (NOSPACE) and rejects new locks and jobs. Run `conclave doctor`
-            to identify the alarm. For NOSPACE, compact, defragment, and then disarm the alarm.
+            etcd rejects new locks and jobs. Run `conclave doctor` to identify the alarm. NOSPACE means that etcd is
+            over quota: compact, defragment, and then disarm the alarm. CORRUPT means that the members have different
+            data: stop the applications, and follow "etcd members have diverged" in docs/operations/runbooks.md.
 
       - alert: ConclaveEtcdNearlyFull
         expr: etcd_mvcc_db_total_size_in_bytes > 0.8 * etcd_server_quota_backend_bytes

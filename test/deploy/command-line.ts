@@ -38,6 +38,7 @@ export class CommandLine {
     await eventually(async () => {
       const report = await this.run('doctor');
       expect(report).toMatch(/^ok +members +3\b/m);
+      expect(report).toMatch(/^ok +consistency +all 3\b/m);
       expect(report.match(/^(problem|warning).*/gm)).toBeNull();
     }, guardMs);
   }

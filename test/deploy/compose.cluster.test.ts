@@ -3,16 +3,18 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, expect, it, vi } from 'vitest';
 
+import { releases } from '../../scripts/etcd-versions.js';
 import { lacks as lacksTool } from '../evidence/chaos/rig/tools.js';
 import { root, run } from '../project/program.js';
 import { lacks } from '../support/rig/etcd-version.js';
 import { CommandLine } from './command-line.js';
 import { containerOf, documentedCommands, services } from './compose.js';
+import { deployedSeries } from './deployed-series.js';
 import { Hosts, type Running } from './hosts.js';
 import { enableAuthentication } from './readme.js';
 import { revisionBump } from './revision-bump.js';
 
-const skipReason = lacksTool('netns') ?? lacks('3.6');
+const skipReason = lacksTool('netns') ?? lacks(deployedSeries) ?? lacks('3.6');
 const names = Object.keys(services);
 
 let folder: string;
@@ -71,6 +73,28 @@ async function runBlock(block: string, env?: Readonly<Record<string, string>>): 
 it('the doctor finds no problems in the cluster that compose.yaml starts', async () => {
   await runBlock('start');
   await conclave.expectHealthy();
+});
+
+it('a cluster of etcd 3.6 without corruption checks is upgraded one member at a time, and keeps its data', async () => {
+  await compose(['down', '--volumes']);
+  const running = names.map((name, host) => {
+    const { env, ...container } = containerOf(name, folder);
+    const image = `quay.io/coreos/etcd:v${releases['3.6']}`;
+    return hosts.start(host, { ...container, image, env: { ...env, ETCD_FEATURE_GATES: '' } });
+  });
+  members = running;
+  await Promise.all(names.map(healthy));
+  await conclave.run('queue', 'push', 'letters', 'to send');
+
+  for (const [host, name] of names.entries()) {
+    await running[host]!.kill();
+    running[host] = hosts.start(host, containerOf(name, folder));
+    await healthy(name, host);
+    expect(await conclave.run('doctor', '--ttl', '10m')).toMatch(/^ok +consistency/m);
+  }
+
+  await conclave.expectHealthy();
+  expect(await conclave.run('queue', 'jobs', 'letters')).toContain('to send');
 });
 
 it('the restore procedure in the README recovers the data, and fencing tokens keep increasing if it is repeated', async () => {

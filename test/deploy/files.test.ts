@@ -5,8 +5,10 @@ import { parseAllDocuments } from 'yaml';
 
 import { releases } from '../../scripts/etcd-versions.js';
 import { evaluateVersion } from '../../src/cli/commands/doctor/versions.js';
+import { documentedTable } from '../operations/document.js';
 import { root } from '../project/program.js';
 import { services } from './compose.js';
+import { deployedSeries } from './deployed-series.js';
 import { manifest, type StatefulSet } from './kubernetes.js';
 
 const folder = join(root, 'deploy');
@@ -16,8 +18,8 @@ const texts = readdirSync(folder, { recursive: true, encoding: 'utf8' })
 
 it('all files in deploy/ specify the tested etcd version, for which the doctor reports no known bugs', () => {
   const versions = texts.flatMap((text) => text.match(/(?<=etcd:v|etcd )3(\.\d+){2}/g) ?? []);
-  expect(new Set(versions)).toEqual(new Set([releases['3.6']]));
-  expect(evaluateVersion(releases['3.6'], true)).toMatchObject([{ verdict: 'ok' }]);
+  expect(new Set(versions)).toEqual(new Set([releases[deployedSeries]]));
+  expect(evaluateVersion(releases[deployedSeries], true)).toMatchObject([{ verdict: 'ok' }]);
 });
 
 const { replicas, template } = (manifest('etcd.yaml', 'StatefulSet') as StatefulSet).spec;
@@ -27,6 +29,16 @@ it('no node runs two members, even if there are fewer nodes than members', () =>
   expect(template.spec).toMatchObject({
     topologySpreadConstraints: [{ ...perNode, minDomains: replicas }, {}],
   });
+});
+
+it('every member runs the corruption checks that the manual recommends', () => {
+  const [, cell = ''] = documentedTable('corruption-check-table').find(([name]) =>
+    name?.includes(deployedSeries),
+  )!;
+  const flag = cell.replaceAll('`', '');
+  expect(template.spec.containers[0]?.command).toContain(flag);
+  for (const { environment } of Object.values(services))
+    expect(`--feature-gates=${environment['ETCD_FEATURE_GATES']}`).toBe(flag);
 });
 
 it('every member serves HTTP on a separate port', () => {

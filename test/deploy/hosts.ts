@@ -123,7 +123,7 @@ export class Running {
 
 /** Maps the contents of an image to local files. */
 function programsOf(image: string): Readonly<Record<string, string>> {
-  const series = /^quay\.io\/coreos\/etcd:v(3\.[56])\.\d+$/.exec(image)?.[1] as '3.5' | '3.6' | undefined;
+  const series = /^quay\.io\/coreos\/etcd:v(3\.[67])\.\d+$/.exec(image)?.[1] as '3.6' | '3.7' | undefined;
   if (series !== undefined)
     return Object.fromEntries(
       programs.map((program) => [`/usr/local/bin/${program}`, pathOf(series, program)]),

@@ -7,13 +7,14 @@ import { lacks as lacksTool } from '../evidence/chaos/rig/tools.js';
 import { root, run } from '../project/program.js';
 import { lacks } from '../support/rig/etcd-version.js';
 import { CommandLine } from './command-line.js';
+import { deployedSeries } from './deployed-series.js';
 import { etcdSeries } from './etcd-series.js';
 import { Hosts, type Running } from './hosts.js';
 import { type CronJob, manifest, patched, Pod, type PodSpec, type StatefulSet } from './kubernetes.js';
 import { documentedBlock, enableAuthentication } from './readme.js';
 import { revisionBump } from './revision-bump.js';
 
-const skipReason = lacksTool('netns') ?? lacks('3.6');
+const skipReason = lacksTool('netns') ?? lacks(deployedSeries);
 const { spec } = manifest('etcd.yaml', 'StatefulSet') as StatefulSet;
 const names = Array.from({ length: spec.replicas }, (_, ordinal) => `etcd-${ordinal}`);
 /** The index of the host that runs the etcd clients. It follows the members' hosts. */

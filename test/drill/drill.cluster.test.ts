@@ -1,12 +1,14 @@
 // Each test follows one runbook of docs/operations/runbooks.md. Nothing restarts a replica unless the test does.
 import { beforeEach, expect, it } from 'vitest';
+import { deployedSeries } from '../deploy/deployed-series.js';
+import { damageValue } from '../support/rig/damage.js';
 import { skipWithout } from '../support/rig/etcd-version.js';
 import { deploy } from './deployment.js';
 import { quotaBytes } from './etcd-hosts.js';
 import { fillWithJobHistory } from './job-history.js';
 import { poll } from './poll.js';
 
-beforeEach(skipWithout('3.6'));
+beforeEach(skipWithout(deployedSeries));
 
 it('recovers from a quota that job history has filled', async () => {
   const { operator, service, alerts } = await deploy();
@@ -43,6 +45,58 @@ it('keeps serving while a member that lost its disk is replaced', async () => {
   await others[0]!.member.kill(); // The quorum now depends on the new member.
   await service.untilRecovered();
 });
+
+it.each(['replacing it', 'a restore'])(
+  'detects a member with damaged data, and recovers by %s',
+  async (repair) => {
+    const { operator, hosts, service, alerts } = await deploy();
+    const [damaged, ...others] = hosts;
+    const { member, endpoint, variables } = damaged!;
+    const ETCDCTL_ENDPOINTS = others.map((each) => each.endpoint).join(',');
+    const doctor = (): Promise<string> =>
+      operator.run(
+        `unset CONCLAVE_PASSWORD_FILE
+       CONCLAVE_PASSWORD=$ETCDCTL_PASSWORD conclave doctor --username root --endpoints $ETCDCTL_ENDPOINTS || true`,
+      );
+
+    await operator.run('etcdctl put key "a value to damage"');
+    await poll(async () => {
+      damageValue(member.directory, 'a value to damage');
+      expect(await operator.run('etcdctl get key', { ETCDCTL_ENDPOINTS: endpoint })).toContain('? value');
+    });
+    await operator.run(`etcdctl compact "$(etcdctl get key -w fields | awk '/"Revision"/ { print $3 }')"`);
+    await alerts.untilFiring('ConclaveEtcdFull');
+
+    await service.stop();
+    const report = await doctor();
+    expect(report).toMatch(/^problem +consistency .*CORRUPT.*runbooks\.md/m);
+    expect(report).toMatch(new RegExp(`^problem +consistency .*hash .* on ${endpoint}, but`, 'm'));
+
+    if (repair === 'replacing it') {
+      await member.kill();
+      await operator.run('rm -r "$DATA_DIR"', variables);
+      await operator.runDocumented('replace member', { ...variables, ETCDCTL_ENDPOINTS });
+      member.start(['--initial-cluster-state=existing']);
+    } else {
+      operator.export({ SNAPSHOT: 'intact.db' });
+      await operator.runDocumented('save snapshot', { ETCDCTL_ENDPOINTS });
+      const BUMP = await operator.runDocumented('revision bump');
+      for (const host of hosts) {
+        await host.member.kill();
+        await operator.run('rm -r "$DATA_DIR"', host.variables);
+        await operator.runDocumented('restore member', { ...host.variables, BUMP });
+      }
+      for (const host of hosts) host.member.start();
+    }
+    expect(await poll(() => operator.runDocumented('disarm'))).toContain('CORRUPT');
+
+    await poll(() => operator.run('etcdctl endpoint health'));
+    expect(await doctor()).toMatch(/^ok +consistency +all 3 members/m);
+    await service.start();
+    await service.untilRecovered();
+    await alerts.untilClear();
+  },
+);
 
 it('recovers from a password that arrives after the sessions have expired', async () => {
   const { operator, service, alerts } = await deploy();

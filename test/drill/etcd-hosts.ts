@@ -1,5 +1,6 @@
 import { pathOf } from '../../scripts/etcd-versions.js';
 import { services } from '../deploy/compose.js';
+import { deployedSeries } from '../deploy/deployed-series.js';
 import { Member } from '../support/rig/member.js';
 import { reservePorts } from '../support/rig/ports.js';
 import type { Operator, Variables } from './operator.js';
@@ -16,7 +17,7 @@ export interface EtcdHost {
   readonly variables: Variables;
 }
 
-/** Configures the members of deploy/compose.yaml for loopback ports and a small quota, without starting them. */
+/** Configures the members of deploy/compose.yaml for loopback ports, a small quota and frequent checks, without starting them. */
 export async function etcdHosts(operator: Operator): Promise<EtcdHost[]> {
   const names = Object.keys(services);
   const ports = await reservePorts(names.length * 4);
@@ -36,13 +37,14 @@ export async function etcdHosts(operator: Operator): Promise<EtcdHost[]> {
       ETCD_LISTEN_CLIENT_HTTP_URLS: nextUrl(),
       ETCD_LISTEN_METRICS_URLS: metricsUrl,
       ETCD_QUOTA_BACKEND_BYTES: String(quotaBytes),
+      ETCD_COMPACT_HASH_CHECK_TIME: '1s',
     })
       .filter(([key]) => key !== 'ETCD_DATA_DIR' && key !== 'ETCD_INITIAL_CLUSTER_STATE') // Passed as flags.
       .map(([key, value]) => `${key}=${value.replace('/certificates', operator.path(name))}`);
     const flags = ['--unsafe-no-fsync', '--bcrypt-cost=4', '--log-level=error'];
     return {
       name,
-      member: new Member(pathOf('3.6', 'etcd'), dataDir, flags, ['env', ...environment]),
+      member: new Member(pathOf(deployedSeries, 'etcd'), dataDir, flags, ['env', ...environment]),
       endpoint,
       metricsUrl,
       variables: { NAME: name, PEER_URL: peerUrl, DATA_DIR: dataDir, INITIAL_CLUSTER: initialCluster },

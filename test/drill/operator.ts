@@ -2,6 +2,7 @@ import { randomUUID } from 'node:crypto';
 import { cpSync, rmSync, writeFileSync } from 'node:fs';
 import { delimiter, dirname, join } from 'node:path';
 import { pathOf } from '../../scripts/etcd-versions.js';
+import { deployedSeries } from '../deploy/deployed-series.js';
 import { documentedSnippet } from '../operations/document.js';
 import { allDocuments } from '../project/documents.js';
 import { programFolder, root, run } from '../project/program.js';
@@ -12,7 +13,7 @@ export type Variables = Readonly<Record<string, string>>;
 export class Operator implements Disposable {
   readonly #folder = programFolder();
   #exported: Variables = {
-    PATH: [this.#folder, dirname(pathOf('3.6', 'etcdctl')), process.env['PATH']].join(delimiter),
+    PATH: [this.#folder, dirname(pathOf(deployedSeries, 'etcdctl')), process.env['PATH']].join(delimiter),
   };
 
   static open(): Operator {
