@@ -1,9 +1,7 @@
 // Compares the data of the members. Each applies writes and compactions at its own pace during the comparison, so only
 // some differences prove a divergence.
-import { isConclaveError, type Store, type StoreHash } from '../../../index.js';
-import { fromKey, get } from '../../../store/model/operations.js';
+import { fromKey, get, isConclaveError, type Store, type StoreHash } from '../../../index.js';
 import { isDenied } from '../../../store/request/rejections.js';
-import { TransportError } from '../../../store/transport.js';
 import { oneLine } from '../../failure.js';
 import { type CheckContext, type CheckResult, note, ok, problem, warning } from './finding.js';
 
@@ -187,8 +185,7 @@ class Voters {
   }
 
   #drop(endpoint: string, error: unknown): void {
-    if (!(error instanceof TransportError) && !isConclaveError(error)) throw error;
-    if (isDenied(error) || isConclaveError(error, 'AUTH')) this.isDenied = true;
+    if (isDenied(error)) this.isDenied = true;
     this.#endpoints.delete(endpoint);
     this.failures.push(`${endpoint} was not compared: ${oneLine(error)}`);
   }
