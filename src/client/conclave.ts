@@ -275,17 +275,18 @@ export class Conclave extends Primitives implements AsyncDisposable {
    * 1. `work`, `workBatches`, `lead`, `shards.run` and `relayOutbox` stop taking work, and resolve when their
    *    callbacks have returned. `stopping` aborts, on this Conclave and on every hold. All other calls keep
    *    working, so running work can still acquire locks and enqueue jobs.
-   * 2. The call waits up to `drainTimeoutMs` for `onDrain` and all callbacks. The `signal` of a job or of a
-   *    `run` callback does not abort in this time, unless its hold is lost. The `signal` of a leader or a shard
-   *    aborts immediately, unless its call has `drain: true`.
-   * 3. The client closes. Callbacks that are still running are named in a process warning, aborted, and given
-   *    another 5 s to return.
+   * 2. The call waits up to `drainTimeoutMs` for `onDrain`, all callbacks, the release of each lock or permit from
+   *    `acquire`, and the settlement of each job from `receive`. The `signal` of a job or a lock does not abort in
+   *    this time, unless the hold is lost. The `signal` of a leader or a shard aborts immediately, unless its call
+   *    has `drain: true`.
+   * 3. The client closes. The remaining callbacks and holds are named in a process warning, aborted, and given
+   *    another 5 s. Holds without a callback are then released, even if they are still in use.
    *
    * The drain does not wait for a callback that was given up earlier, after a time limit, a loss or the stop of its
    * own call. Such a callback keeps its valid holds until the lease expires, and gets the 5 s only if it owns a lock
    * whose `signal` has not aborted yet.
    *
-   * Holds from `acquire`, `campaign` and `receive` have no callback, so they are released in step 3 without
+   * A leadership from `campaign`, a barrier entry from `enter` and a membership are released in step 3 without
    * delaying it. To wait for the code that uses them, return its promise from `onDrain`.
    *
    * @example
@@ -299,6 +300,7 @@ export class Conclave extends Primitives implements AsyncDisposable {
     this.#drain ??= new ClientDrain(this.client);
     const drain = this.#drain;
     drain.start(onDrain);
+    if (drainTimeoutMs === Infinity) drain.warnIfHoldsRemain();
     await this.close({ drainTimeoutMs });
     drain.throwIfFailed();
   }
@@ -339,13 +341,15 @@ export class Conclave extends Primitives implements AsyncDisposable {
    */
   async close(options: CloseOptions = {}): Promise<void> {
     checkOptions(options, ['drainTimeoutMs'], 'close');
-    if (!this.#drain) return this.#close(options);
+    if (!this.#drain) return this.#close(() => this.client.close(options));
     const { drainTimeoutMs = Infinity } = options;
-    return this.#drain.finish(checkTimeout(drainTimeoutMs, 'drainTimeoutMs'), (each) => this.#close(each));
+    return this.#drain.finish(checkTimeout(drainTimeoutMs, 'drainTimeoutMs'), (cleanupMs) =>
+      this.#close(() => this.client.closeAfterDrain(cleanupMs)),
+    );
   }
 
-  #close(options: CloseOptions): Promise<void> {
-    this.#closed ??= this.client.close(options).then(() => this.#closeStore());
+  #close(closeClient: () => Promise<void>): Promise<void> {
+    this.#closed ??= closeClient().then(() => this.#closeStore());
     const others = this.client.closedExceptCallers();
     return others ? Promise.race([this.#closed, others]) : this.#closed;
   }

@@ -317,6 +317,8 @@ export class Queue<T = unknown, Result = unknown> {
    *
    * With `timeoutMs: 0`, the call promotes overdue and unblocked jobs before it reports an empty queue.
    *
+   * A shutdown waits until the job is settled, but does not stop this call. In a loop, pass `conclave.stopping`.
+   *
    * @example
    * await using delivery = await queue.receive({ signal });
    * await sendMail(delivery.value, { signal: delivery.signal }).then(
@@ -339,8 +341,10 @@ export class Queue<T = unknown, Result = unknown> {
       async (shared) => {
         const receiver = shared.#options.schema === schema ? (shared as Queue<T>) : this;
         const delivery = await receiver.#consumer.receive(options);
+        this.#client.closing.throwIfAborted(); // `close` is already returning the job
         this.#groups.isWorker = true;
         delivery.begin();
+        delivery.includeInDrain();
         return delivery as Delivery<OutputOf<T>>;
       },
     );

@@ -1,7 +1,7 @@
 import { Cancellation, whenAborted } from '../../base/cancellation.js';
 import { systemRuntime } from '../../base/runtime.js';
 import { checkOptions, checkTimeout, raceSignal } from '../../base/wait.js';
-import type { ClientContext, CloseOptions } from '../../core/context/client-context.js';
+import type { ClientContext } from '../../core/context/client-context.js';
 import { defaultDrainTimeoutMs, StopSequence, stopTimes } from '../../core/session/stop-sequence.js';
 import { warnOfExitBefore } from './exit.js';
 import { untilServersClose } from './servers.js';
@@ -52,28 +52,45 @@ export class ClientDrain {
     });
   }
 
+  /** Names the holds that keep a drain without a timeout waiting, because nothing else ever would. */
+  warnIfHoldsRemain(): void {
+    const client = this.#client;
+    const check = (): void => {
+      forget();
+      const holds = unreleasedHolds(client);
+      if (holds.length === 0) this.warnIfHoldsRemain();
+      else
+        client.reporter.warn(
+          `shutdown: still waiting, without a timeout, for ${listOf(holds)}. ${holdAdvice}`,
+        );
+    };
+    const timer = client.runtime.setTimer(defaultDrainTimeoutMs, check, { background: true });
+    const forget = whenAborted(this.#ended, () => timer.cancel());
+  }
+
   /**
-   * Calls `close` when no callback is running, or when the timeout of any caller has elapsed. The last check
-   * and the call share a turn, because a callback that started in between would be interrupted. `close` aborts
-   * the remaining callbacks, and so runs the rest of the sequence.
+   * Calls `close` when no callback is running and no hold is open, or when the timeout of any caller has elapsed.
+   * The last check and the call share a turn, because work that started in between would be interrupted. `close`
+   * aborts the remaining work, and so runs the rest of the sequence.
    */
-  async finish(timeoutMs: number, close: (options: CloseOptions) => Promise<void>): Promise<void> {
+  async finish(timeoutMs: number, close: (cleanupMs: number) => Promise<void>): Promise<void> {
     const client = this.#client;
     const ended = this.#ended;
     const timeOut = (): void => {
-      const running = client.tasks.runningCallbacks();
-      if (running.length > 0 && !ended.aborted) client.reporter.warn(timeoutMessage(running, timeoutMs));
+      const [callbacks, holds] = [client.tasks.runningCallbacks(), unreleasedHolds(client)];
+      if (callbacks.length + holds.length > 0 && !ended.aborted)
+        client.reporter.warn(timeoutMessage(callbacks, holds, timeoutMs));
       ended.abort(undefined);
     };
     const times = stopTimes.shutdown(timeoutMs);
     const sequence = new StopSequence(client.runtime, times);
     whenAborted(sequence.aborted, timeOut);
     // Check only after waiting, because an `onDrain` may still be added in the turn of this call.
-    do await raceSignal(client.tasks.untilCallbacksEnd(), ended).catch(() => {});
-    while (!ended.aborted && client.tasks.runningCallbacks().length > 0);
+    do await raceSignal(client.tasks.untilWorkEnds(), ended).catch(() => {});
+    while (!ended.aborted && client.tasks.hasWork());
     sequence.end();
     ended.abort(undefined);
-    return close({ drainTimeoutMs: times.cleanupMs });
+    return close(times.cleanupMs);
   }
 
   /** @throws the first error of an `onDrain` */
@@ -82,16 +99,31 @@ export class ClientDrain {
   }
 }
 
+function unreleasedHolds({ tasks }: ClientContext): string[] {
+  return tasks.openHolds().flatMap(({ title, isReleasing }) => (isReleasing ? [] : title));
+}
+
+const holdAdvice =
+  'A shutdown waits for each hold from acquire() or receive(), so release or settle it before shutdown() returns, ' +
+  'not afterward. If the process keeps a lock for its whole life, release it when `stopping` aborts, or use an election.';
+
+function timeoutMessage(callbacks: readonly string[], holds: readonly string[], timeoutMs: number): string {
+  const sentences = [
+    `shutdown: aborting work that did not finish within ${timeoutMs} ms: ${listOf([...callbacks, ...holds])}.`,
+    callbacks.length > 0
+      ? 'Raise drainTimeoutMs, or make long callbacks return when their `stopping` signal aborts.'
+      : 'If the work needs longer, raise drainTimeoutMs.',
+  ];
+  if (callbacks.includes('onDrain'))
+    sentences.push('onDrain must not wait for open streams, or for close() or shutdown().');
+  if (holds.length > 0) sentences.push(holdAdvice);
+  return sentences.join(' ');
+}
+
 const maxListed = 5;
 
-function timeoutMessage(running: readonly string[], timeoutMs: number): string {
-  const titles = [...new Set(running)];
+function listOf(all: readonly string[]): string {
+  const titles = [...new Set(all)];
   const more = titles.length > maxListed ? ` and ${titles.length - maxListed} more` : '';
-  return (
-    `shutdown: aborting work that did not finish within ${timeoutMs} ms: ${titles.slice(0, maxListed).join(', ')}${more}. ` +
-    'Raise drainTimeoutMs, or make long callbacks return when their `stopping` signal aborts.' +
-    (titles.includes('onDrain')
-      ? ' onDrain must not wait for open streams, or for close() or shutdown().'
-      : '')
-  );
+  return titles.slice(0, maxListed).join(', ') + more;
 }

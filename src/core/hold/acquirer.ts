@@ -427,15 +427,21 @@ export class Acquirer {
   async read(): Promise<readonly WaitQueueState[]> {
     const { client } = this;
     const { waitQueues } = this.#options;
-    // A callback that `close` is waiting for may need to know who is queued behind it.
-    const isHolder = heldInContext
-      .around()
-      .some(({ grant }) => grant.ticket.isInAnyOf(client.store, waitQueues));
-    if (!isHolder) client.closing.throwIfAborted();
+    // A holder that `close` is waiting for may need to know who is queued behind it.
+    if (client.closing.aborted && !this.#isHeldHere()) throw client.closing.reason;
     const [only, ...others] = waitQueues;
     if (only && !only.delay && others.length === 0) return [await client.views.readCurrent(only)];
     const { header, responses } = await client.store.txn({ then: readsOf(waitQueues) });
     return statesOf(waitQueues, { revision: header.revision, results: responses }).map(([, state]) => state);
+  }
+
+  /** Checks whether the caller may be running under a hold on any of these wait queues. */
+  #isHeldHere(): boolean {
+    const { store, tasks } = this.client;
+    const { waitQueues } = this.#options;
+    if (heldInContext.around().some(({ grant }) => grant.ticket.isInAnyOf(store, waitQueues))) return true;
+    const held = tasks.openHolds().flatMap(({ prefixes }) => prefixes());
+    return waitQueues.some(({ prefix }) => held.includes(prefix));
   }
 }
 

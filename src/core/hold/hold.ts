@@ -22,7 +22,7 @@ import type { StopSignals } from '../context/drain.js';
 import type { RoleLease } from '../session/role-lease.js';
 import type { Dependent } from '../session/session-monitor.js';
 import type { Session } from '../session/session.js';
-import { enclosingCallbacks, reprieve, type Task } from '../session/tasks.js';
+import { enclosingCallbacks, type OpenHold, reprieve, type Task } from '../session/tasks.js';
 import type { TicketMessages } from '../session/ticket-messages.js';
 import type { TicketSpec } from '../wait-queue/ticket.js';
 import type { Grant } from './grant.js';
@@ -116,6 +116,8 @@ export class Hold implements AsyncDisposable {
   #body: Promise<unknown> | undefined;
   /** The callbacks that run under this hold or acquired it. `close` does not release it while they run. */
   #owners: readonly Task[];
+  /** Set if the application got this hold without a callback. */
+  #open: OpenHold | undefined;
   #defersRelease = false;
   #isReleasedByClose = true;
   #stopSignals: StopSignals | undefined;
@@ -168,6 +170,7 @@ export class Hold implements AsyncDisposable {
       }),
     );
     grant.join(this);
+    if (replaced && replaced.#open?.ended.aborted === false) this.includeInDrain();
     const limit = replaced?.grant.cancelLimit(replaced);
     if (limit) grant.setLimit(this, limit);
     session.options.runtime.probe('hold.granted');
@@ -289,6 +292,7 @@ export class Hold implements AsyncDisposable {
    */
   async runAndRelease<T>(work: (hold: this) => T | Promise<T>, options: CallbackOptions = {}): Promise<T> {
     const { stop, defersRelease = false } = options;
+    this.#open?.ended.abort(undefined); // a drain waits for the callback instead
     const forget = stop && whenAborted(stop.ending, () => this.requestStop(stop.ending.reason));
     // Other callbacks may have run since the grant, so the clock is checked in the tick that starts this one.
     while (!this.isHeld() && this.#state === 'held' && !this.#stopped.aborted)
@@ -325,6 +329,15 @@ export class Hold implements AsyncDisposable {
   /** Keeps `close` from releasing the hold while the calling callback runs. @internal */
   assignToCallback(): void {
     this.#owners = enclosingCallbacks();
+  }
+
+  /** Makes a shutdown wait until this hold and its replacements are released or lost. @internal */
+  includeInDrain(): void {
+    if (this.#state !== 'held') return;
+    const { title, entries } = this.grant.ticket;
+    const prefixes = (): string[] => entries.map(({ waitQueue }) => waitQueue.prefix);
+    this.#open = { title, prefixes, owners: this.#owners, ended: new Cancellation(), isReleasing: false };
+    this.session.options.tasks?.addOpenHold(this.#open);
   }
 
   /** Makes `close` leave the release to the owner, or else to the end of the session. @internal */
@@ -533,6 +546,9 @@ export class Hold implements AsyncDisposable {
     this.grant.cancelLimit(this);
     this.#signalEnd();
     const { session } = this.grant.ticket;
+    // A drain lets its releases finish, or `close` would abort `signal` as if the work had been cut off.
+    if (this.#open && session.options.stopping?.aborted) this.#open.isReleasing = true;
+    else this.#open?.ended.abort(undefined);
     session.options.runtime.probe('hold.release');
     try {
       if (this.#commitsInFlight > 0 && this.grant.isShared) await this.#fenceCommits();
@@ -553,6 +569,7 @@ export class Hold implements AsyncDisposable {
       throw error;
     } finally {
       this.#unregister();
+      this.#open?.ended.abort(undefined);
       this.#activity?.end();
     }
   }
@@ -613,6 +630,7 @@ export class Hold implements AsyncDisposable {
     this.#loss = new HoldLostError(`${this.#title()} ${what}: ${cause.message}`, this, { cause });
     this.grant.cancelLimit(this);
     if (!this.#marginTimer) this.#unregister(); // otherwise, `close` could revoke the lease within the margin
+    this.#open?.ended.abort(undefined);
     this.#stopped.abort(this.#loss);
     this.#signalEnd();
     // The loss of a role lease is routine, and costs the application nothing.

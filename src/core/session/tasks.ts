@@ -22,6 +22,21 @@ export interface Task {
   readonly isListener?: boolean;
 }
 
+/**
+ * A lock or permit from `acquire`, or a job from `receive`. It has no callback, so a drain takes its release as the
+ * end of the work under it.
+ */
+export interface OpenHold {
+  readonly title: string;
+  /** The key prefixes of its wait queues. */
+  readonly prefixes: () => readonly string[];
+  /** The callbacks in which it was acquired. */
+  readonly owners: readonly Task[];
+  /** Aborts when the hold is released or lost, gets a callback, or is left to `close`. */
+  readonly ended: Cancellation;
+  isReleasing: boolean;
+}
+
 const tasksInContext = new CallbackContext<Task>();
 
 /**
@@ -68,11 +83,14 @@ export function isLeftToExpire(owners: readonly Task[]): boolean {
  *    another client.
  * 3. `close` waits for such a hold until its timeout, but not if an owner was given up. That owner is reprieved
  *    if it may still react: `close` has aborted a signal that it had not seen abort, or it called `close`.
+ *
+ * A shutdown also waits for each `OpenHold` as if it were a callback, in its drain and in step 1.
  */
 export class Tasks {
   /** Aborts when `close` stops waiting for callbacks. */
   readonly waitEnded: Cancellation = new Cancellation();
   readonly #running = new LinkedList<Task>();
+  readonly #openHolds = new LinkedList<OpenHold>();
   readonly #children: () => readonly Tasks[];
   /**
    * Aborts when the task calls `close` on this client or an ancestor. The task may be awaiting that call, so
@@ -112,6 +130,24 @@ export class Tasks {
     return tasksInContext.run(() => (task.returned.aborted ? undefined : task), start);
   }
 
+  /** Makes a shutdown wait until the hold has ended. */
+  addOpenHold(hold: OpenHold): void {
+    const link = this.#openHolds.add(hold);
+    hold.ended.whenAborted(() => this.#openHolds.remove(link));
+  }
+
+  /**
+   * Returns the holds for which `untilWorkEnds` is waiting. A running callback of this client stands for the holds
+   * that it owns, and nothing waits for those of a callback that was given up.
+   */
+  openHolds(): OpenHold[] {
+    const decides = (owner: Task): boolean =>
+      !owner.returned.aborted && (owner.givenUp.aborted || this.#includes(owner));
+    return this.#tree()
+      .flatMap((tasks) => tasks.#openHolds.links().map(({ value }) => value))
+      .filter(({ owners }) => !owners.some(decides));
+  }
+
   /** Returns the running tasks, without those of the children. */
   own(): Task[] {
     return this.#running.links().map(({ value }) => value);
@@ -144,6 +180,21 @@ export class Tasks {
       await Promise.all(this.#callbacks().map((task) => this.untilDone(task)));
   }
 
+  /** Checks whether `untilWorkEnds` has anything to wait for. */
+  hasWork(): boolean {
+    return this.#callbacks().length > 0 || this.openHolds().length > 0;
+  }
+
+  /** Like `untilCallbacksEnd`, but also waits for the open holds. */
+  async untilWorkEnds(): Promise<void> {
+    do
+      await Promise.all([
+        this.untilCallbacksEnd(),
+        ...this.openHolds().map(({ ended }) => untilAborted(ended)),
+      ]);
+    while (this.hasWork());
+  }
+
   /** Marks the enclosing tasks of this client as waiting for `close`, and returns them. */
   exemptCallers(): Task[] {
     for (const task of tasksInContext.around())
@@ -168,7 +219,22 @@ export class Tasks {
     const ending = this.untilCallbacksEnd();
     if (this.#callbacks().length > 0)
       await new StopSequence(runtime, stopTimes.abort(timeoutMs)).race(ending).catch(() => {});
-    for (const tasks of this.#tree()) tasks.waitEnded.abort(undefined);
+    this.#endWait();
+  }
+
+  /** Like `waitForCallbacks`, for the `close` that follows a drain. */
+  async waitForWork(runtime: Runtime, timeoutMs: number): Promise<void> {
+    const ending = this.untilWorkEnds();
+    if (this.hasWork())
+      await new StopSequence(runtime, stopTimes.abort(timeoutMs)).race(ending).catch(() => {});
+    this.#endWait();
+  }
+
+  #endWait(): void {
+    for (const tasks of this.#tree()) {
+      tasks.#openHolds.forEach(({ ended }) => ended.abort(undefined));
+      tasks.waitEnded.abort(undefined);
+    }
   }
 
   /** Checks whether one of the owners of a hold may still use it. */

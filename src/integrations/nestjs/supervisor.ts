@@ -94,7 +94,9 @@ export class HandlerSupervisor implements Owner {
    * afterward. Idempotent.
    */
   drain(): Promise<void> {
-    this.#drained ??= this.#options.drain ? this.#letWorkFinish() : this.#abortWork();
+    const { drain, drainTimeoutMs, runtime } = this.#options;
+    this.#drainDeadline = Math.min(this.#drainDeadline, runtime.now() + drainTimeoutMs);
+    this.#drained ??= drain ? this.#letWorkFinish() : this.#abortWork();
     return this.#drained;
   }
 
@@ -106,8 +108,11 @@ export class HandlerSupervisor implements Owner {
     await this.drain();
     const { drain, drainTimeoutMs, runtime } = this.#options;
     // Work that started while Nest ran its hooks gets what is left of the drain.
-    const remainingMs = Math.ceil(this.#drainDeadline - runtime.now());
-    if (drain && remainingMs > 0) await this.conclave.shutdown({ drainTimeoutMs: remainingMs });
+    const remainingMs = Math.max(0, Math.ceil(this.#drainDeadline - runtime.now()));
+    // So do the holds from `acquire` and `receive`. Until now, a provider's hook could have released them.
+    const hasOpenHolds = Conclave.contextOf(this.conclave).tasks.openHolds().length > 0;
+    if (hasOpenHolds || (drain && remainingMs > 0))
+      await this.conclave.shutdown({ drainTimeoutMs: remainingMs });
     else await this.conclave.close({ drainTimeoutMs: drain ? abortTimeoutMs : drainTimeoutMs });
     this.#closed.abort();
   }
@@ -175,7 +180,6 @@ export class HandlerSupervisor implements Owner {
     const untilIdle = (): Promise<void> => client.tasks.untilCallbacksEnd().then(() => this.#untilCallsEnd());
     const reason = new ClosedError(shuttingDown);
     const atStart = [...this.#running.keys()];
-    this.#drainDeadline = runtime.now() + drainTimeoutMs;
     const sequence = new StopSequence(runtime, stopTimes.shutdown(drainTimeoutMs));
     this.#stop.abort(reason);
     client.startDrain();

@@ -94,13 +94,13 @@ describe.each(Object.entries(starts))('a callback that %s', (_, start) => {
     async (stop) => {
       await using world = await open();
       const client = await world.client();
-      await client.mutex('m').acquire();
+      await client.election('e').campaign('me');
       await start(world, client, hang);
       await world.advance(60_000);
 
       expect(await durationOf(world, () => client[stop](longDrain))).toBe(0);
 
-      expect(await ticketsOf(world, 'm')).toEqual([]);
+      expect(await (await world.client()).election('e').candidates()).toEqual([]);
       await untilLeasesExpire(world);
     },
   );

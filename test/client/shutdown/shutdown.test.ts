@@ -262,19 +262,18 @@ describe('shutdown', () => {
     await expect(client.mutex('m').acquire()).rejects.toMatchObject({ code: 'CLOSED' });
   });
 
-  it('does not wait for memberships or holds without a callback', async () => {
+  it('does not wait for memberships or leaderships without a callback', async () => {
     await using world = await World.open();
     using warn = captureWarnings();
     const [client, other] = [await world.client(), await world.client()];
     await client.group('g').join('');
-    await client.mutex('m').acquire();
+    await client.election('e').campaign('me');
     const onDrain = async () => {
       await world.sleep(client, 100);
       expect((await other.group('g').members()).members).toHaveLength(1);
     };
     await world.run(client.shutdown({ onDrain }), { limitMs: 1_000 });
-    await using hold = await other.mutex('m').tryAcquire();
-    expect(hold).toBeDefined();
+    expect(await other.election('e').candidates()).toEqual([]);
     expect(warn).not.toHaveBeenCalled();
   });
 
@@ -296,9 +295,10 @@ describe('shutdown', () => {
     const released = await client.mutex('m').run((hold) => hold.stopping);
     const read = await client.rwLock('rw').read.acquire();
     const { stopping } = read;
-    expect(await read.tryUpgrade()).toBeDefined();
-    const shutdown = client.shutdown({ onDrain: () => world.sleep(client, 100) });
+    const write = await read.tryUpgrade();
+    const shutdown = client.shutdown();
     expect([released.aborted, stopping.aborted]).toEqual([false, true]);
+    await write!.release();
     await world.run(shutdown);
   });
 

@@ -77,6 +77,21 @@ describe('shutdownOnSignals', { timeout: 60_000 }, () => {
     },
   );
 
+  it('lets the code under a hold from acquire finish', async () => {
+    const code = `
+      conclave.shutdownOnSignals();
+      await using hold = await conclave.mutex('accounts').acquire();
+      console.log('ready');
+      await once(hold.stopping, 'abort');
+      await sleep(200, undefined, hold);
+      console.log('credited');`;
+    expect(await runAndTerminate(prelude + code)).toEqual({
+      exit: 0,
+      stdout: 'ready\ncredited\n',
+      stderr: '',
+    });
+  });
+
   it('exits only after every client has closed', async () => {
     using program = await start(`
       const second = await open();
@@ -244,7 +259,7 @@ describe('a signal during startup', { timeout: 60_000 }, () => {
       void conclave.queue({ path: 'go' }).dequeue();
       for (const events of [conclave.store.watch('k'), conclave.queue('q').events(), conclave.election('e').observe()])
         void (async () => { for await (const _ of events); })();
-      void sleep(600_000, undefined, await conclave.mutex('held').acquire());
+      void sleep(600_000, undefined, await conclave.election('held').campaign(''));
       void sleep(600_000, undefined, { signal: conclave.stopping });
       void sleep(600_000, undefined, await conclave.withSession());
       await sleep(50);`;
@@ -253,7 +268,7 @@ describe('a signal during startup', { timeout: 60_000 }, () => {
 
   it('finishes afterClose, but reports a failure, if the close leaves work half done', async () => {
     const code = `
-      const hold = await conclave.mutex('m').acquire();
+      const hold = await conclave.election('e').campaign('');
       console.log('ready');
       while (true) await sleep(1).then(() => hold.assertHeld());`;
     const { exit, stdout, stderr } = await runAndTerminate(prelude + register + code);

@@ -7,7 +7,7 @@ import { applicationPermits } from '../workload/application/permits.js';
 import { barrier } from '../workload/barrier.js';
 import { boundedQueue } from '../workload/bounded-queue.js';
 import { burstQueue } from '../workload/burst-queue.js';
-import { leadCallbacks, runCallbacks, shutdownCallbacks } from '../workload/callbacks.js';
+import { leadCallbacks, runCallbacks, shutdownCallbacks, shutdownHolds } from '../workload/callbacks.js';
 import { config } from '../workload/config.js';
 import { counter } from '../workload/counter.js';
 import { deniedMutex, deniedRwLock } from '../workload/denied.js';
@@ -95,6 +95,7 @@ export const workloads: readonly Workload[] = [
   spreadQueue,
   spreadShards,
   shutdownCallbacks,
+  shutdownHolds,
   once,
   forceRelease,
   handOver,

@@ -166,6 +166,47 @@ export const shutdownCallbacks: Workload = {
   check: (evidence) => check(evidence, mutex),
 };
 
+/**
+ * Shuts down a separate session while code without a callback waits for or holds a mutex. Only a loss may end such
+ * a hold, or let the shutdown finish before its release.
+ */
+// shutdown.md: drain
+export const shutdownHolds: Workload = {
+  name: 'shutdown-holds',
+  needsNoSession: true,
+
+  async runRound(context) {
+    const { random } = context;
+    const own = await context.conclave.withSession();
+    const inUse = new Set<Hold>();
+    const isLost = ({ signal }: Hold): boolean => isConclaveError(signal.reason, 'HOLD_LOST');
+    const section = async (): Promise<void> => {
+      await using held = await own.mutex(name).acquire();
+      if (!held.isHeld()) return;
+      inUse.add(held);
+      await hold(context, held, () => count(context, name, held, register)).finally(() => {
+        inUse.delete(held);
+        if (own.stopping.aborted && !held.signal.aborted) context.note('drained', name);
+        if (held.signal.aborted && !isLost(held))
+          fail(context, `${held.key} was interrupted by ${String(held.signal.reason)}`);
+      });
+    };
+    const run = (): Promise<void> =>
+      context.call('run', name, {}, section).catch((error: unknown) => {
+        if (!isConclaveError(error)) fail(context, `acquire: ${String(error)}`);
+      });
+    const runs = Promise.all(Array.from({ length: randomInt(context, 1, 3) }, run));
+    await context.pause(random.next() < 0.2 ? 0 : random.between(0, 800));
+    await own.shutdown({ drainTimeoutMs: 600_000 });
+    if (![...inUse].every(isLost)) fail(context, 'a hold is still in use after the shutdown');
+    await runs;
+  },
+
+  sometimes: ['lost', 'drained', 'run: ok', 'run: CLOSED'],
+
+  check: (evidence) => check(evidence, mutex),
+};
+
 /** Records the start and the end of a callback. */
 async function hold(context: WorkloadContext, held: Hold, work: () => Promise<void>): Promise<void> {
   context.claim(name, held);

@@ -55,6 +55,7 @@ export function nestContract(): void {
   });
   describe('the module', moduleContract);
   describe('a shutdown with drain: true', draining);
+  describe.each([false, true])('a hold from acquire, with drain: %s', openHolds);
   describe('@Locked', locked);
   describe('handlers', handlers);
   describe('@CronOnce', cronOnce);
@@ -346,6 +347,64 @@ function draining(): void {
     fleet.logged.length = 0;
     await world.run(app.close());
     expect(fleet.logged).toEqual([expect.stringContaining('no mail server')]);
+  });
+}
+
+// client.md: nestjs-shutdown-timing
+function openHolds(drain: boolean): void {
+  /** Closes an application that holds a mutex. @returns the events, each with its time */
+  async function closeWhileHeld(use: (hold: Hold, conclave: Conclave) => unknown, onHook = (_: Hold) => {}) {
+    const events: string[] = [];
+    const record = (event: string): void => void events.push(`${event} at ${world.now()}`);
+    const hooks = { onApplicationShutdown: () => (record('hook'), onHook(hold)) };
+    const app = await fleet.start({ providers: [{ provide: 'database', useValue: hooks }] }, { drain });
+    const other = (await fleet.start({})).get(Conclave);
+    const hold = await app.get(Conclave).mutex('m').acquire();
+    hold.signal.addEventListener('abort', () => record('aborted'));
+    const next = other.mutex('m').run(() => record('successor'));
+    await world.run(Promise.all([use(hold, app.get(Conclave)), app.close(), next]));
+    return [...events];
+  }
+
+  it('is awaited after the hooks, while its code can use the client', async () => {
+    const events = await closeWhileHeld(async (hold, conclave) => {
+      await fleet.pause(2_000);
+      await conclave.counter('credits').add(1);
+      await hold.release();
+    });
+    expect(events).toEqual(['hook at 0', 'successor at 2000']);
+  });
+
+  it('delays nothing if a hook releases it', async () => {
+    const release = (hold: Hold): void => void hold.release();
+    expect((await closeWhileHeld(() => {}, release)).at(-1)).toBe('successor at 0');
+    expect(world.now()).toBe(0);
+  });
+
+  it('delays nothing if it is released when stopping aborts', async () => {
+    const events = await closeWhileHeld((hold) => once(hold.stopping, 'abort').then(() => hold.release()));
+    expect(events.toSorted()).toEqual(['hook at 0', 'successor at 0']);
+  });
+
+  it('is named and aborted at the timeout, and released 5 s later', async () => {
+    const warnings = collectWarnings();
+    expect(await closeWhileHeld(() => {})).toEqual(['hook at 0', 'aborted at 10000', 'successor at 15000']);
+    expect(warnings).toEqual([expect.stringContaining('mutex "m"')]);
+  });
+
+  it('still gets 5 s if the hooks have used up the drain', async () => {
+    collectWarnings();
+    const hooks = { onModuleDestroy: () => fleet.pause(3_000) };
+    const providers = [{ provide: 'database', useValue: hooks }];
+    const app = await fleet.start({ providers }, { drain, drainTimeoutMs: 1_000 });
+    const hold = await app.get(Conclave).mutex('m').acquire();
+    const cleanup = once(hold.signal, 'abort').then(async () => {
+      await using _ = hold;
+      await fleet.pause(4_000);
+      return hold.isHeld();
+    });
+    expect(await world.run(Promise.all([cleanup, app.close()]))).toEqual([true, undefined]);
+    expect(world.now()).toBe(7_000);
   });
 }
 
