@@ -77,7 +77,8 @@ export class ClientDrain {
     const client = this.#client;
     const ended = this.#ended;
     const timeOut = (): void => {
-      const [callbacks, holds] = [client.tasks.runningCallbacks(), unreleasedHolds(client)];
+      const callbacks = client.tasks.runningCallbacks();
+      const holds = unreleasedHolds(client);
       if (callbacks.length + holds.length > 0 && !ended.aborted)
         client.reporter.warn(timeoutMessage(callbacks, holds, timeoutMs));
       ended.abort(undefined);
