@@ -39,7 +39,7 @@ export function connectionHooks(
       'ConclaveModule: NestJS before 11 runs shutdown hooks in a different order, so handlers may still be ' +
         'running when your providers are destroyed. Upgrade NestJS to 11 or later.',
     );
-  setDistance(modules, connectionHooks, Infinity);
+  setPosition(modules, connectionHooks, Infinity);
   return {
     onModuleInit: () => {
       for (const { instance } of providedBy(modules)) bindIfDecorated(instance, supervisor);
@@ -60,7 +60,7 @@ export function handlerHooks(
   modules: ModulesContainer,
   http: HttpHost,
 ): OnApplicationBootstrap & OnModuleDestroy {
-  setDistance(modules, handlerHooks, -Infinity);
+  setPosition(modules, handlerHooks, -Infinity);
   return {
     onApplicationBootstrap: () =>
       supervisor.start(providedBy(modules)).catch(async (error: unknown) => {
@@ -112,10 +112,19 @@ async function close(supervisor: HandlerSupervisor): Promise<void> {
  *
  * Alternative not chosen: wrapping the hooks of all other providers.
  */
-function setDistance(
+function setPosition(
   modules: ModulesContainer,
   provider: (...args: never[]) => unknown,
   distance: number,
 ): void {
-  for (const module of modules.values()) if (module.providers.has(provider)) module.distance = distance;
+  for (const module of modules.values()) {
+    if (!module.providers.has(provider)) continue;
+    module.distance = distance;
+    // Nest 12.8 sorts by this field first, and assigns it to every global module just before it does.
+    Object.defineProperty(module, 'hooksPriority', {
+      configurable: true,
+      get: () => distance,
+      set: () => {},
+    });
+  }
 }
