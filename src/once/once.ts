@@ -10,6 +10,7 @@ import { Acquirer } from '../core/hold/acquirer.js';
 import { Hold } from '../core/hold/hold.js';
 import { lockObservers } from '../core/hold/lock-observer.js';
 import { waitQueueOf } from '../core/wait-queue/kinds.js';
+import { enclosingCallbacks } from '../core/session/tasks.js';
 import { exclusive } from '../core/wait-queue/ticket.js';
 import type { WaitQueue } from '../core/wait-queue/wait-queue.js';
 import { retry } from '../store/request/retry.js';
@@ -153,6 +154,14 @@ export class Once {
           : this.#watchArrivals((at) => {
               reached = at;
             });
+      // A function that hangs never reaches a `finally`, and its watches would keep the call in memory.
+      enclosingCallbacks()
+        .at(-1)
+        ?.givenUp.whenAborted(() => {
+          arrivals?.cancel();
+          wait.ended.abort(new Error('the function was given up'));
+          wait.end();
+        });
       try {
         const result = await work(hold);
         const completion = { at: runtime.wallNow(), keepMs, ...(arrivals && { revision: Number(reached) }) };

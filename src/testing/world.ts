@@ -1,4 +1,3 @@
-import { untilAborted } from '../base/cancellation.js';
 import { warnOfTimestamp } from '../base/numbers.js';
 import { sleep } from '../base/runtime.js';
 import { settledWithin } from '../base/wait.js';
@@ -6,7 +5,6 @@ import { Conclave, type ConclaveOptions } from '../client/conclave.js';
 import { type Probe, probes } from '../base/probes.js';
 import { lockObservers } from '../core/hold/lock-observer.js';
 import { defaultDrainTimeoutMs } from '../core/session/stop-sequence.js';
-import { reprieve } from '../core/session/tasks.js';
 import { Engine } from '../transport/memory/engine.js';
 import { MemoryTransport } from '../transport/memory/transport.js';
 import { loadCronParser } from '../queue/schedule/cron.js';
@@ -456,11 +454,9 @@ export class World extends Faults implements AsyncDisposable {
 /** Unlike `close`, also waits for callbacks that were given up, because one that is merely slow is not a leak. */
 async function closeAndWait(client: Conclave): Promise<void> {
   const { tasks, runtime, closed } = Conclave.contextOf(client);
-  const givenUp = closed.aborted ? [] : tasks.givenUp();
+  const givenUp = closed.aborted ? [] : tasks.reprieveGivenUp();
   if (givenUp.length === 0) return client.close();
-  reprieve(givenUp);
-  const ending = Promise.all(givenUp.map(({ ended }) => untilAborted(ended)));
-  await Promise.all([client.close(), settledWithin(runtime, ending, defaultDrainTimeoutMs)]);
+  await Promise.all([client.close(), settledWithin(runtime, Promise.all(givenUp), defaultDrainTimeoutMs)]);
 }
 
 /** @throws TypeError, RangeError for an invalid promise or limit, such as a function that was not called */

@@ -93,7 +93,7 @@ export class CallbackDrain implements StopSignals {
       if (times.finishMs !== undefined && this.running === 0) needsNoCleanup.abort(undefined);
       interrupt();
     });
-    await sequence.race(raceSignal(raceSignal(finished, needsNoCleanup), client.closed)).catch(() => {});
+    await sequence.race(raceSignal(finished, needsNoCleanup), client.closed).catch(() => {});
     forgetClient();
     forgetCaller?.();
     interrupt();
@@ -144,7 +144,7 @@ function giveUpAfter(client: ClientContext, task: Task, cleanupMs: number): void
   }
   const sequence = new StopSequence(client.runtime, stopTimes.abort(cleanupMs));
   whenAborted(sequence.givenUp, () => giveUp(task));
-  void sequence.race(raceSignal(untilAborted(task.ended), client.closed)).catch(() => {});
+  void sequence.race(untilAborted(task.ended), client.closed).catch(() => {});
 }
 
 /** Checks whether a callback threw because it reacted to `stopping`, or because its client is closing. */

@@ -1,6 +1,6 @@
 import type { CallMonitor } from '../../base/call-failures.js';
 import { inOwnContext } from '../../base/callback-context.js';
-import { abortOn, Cancellation, untilAborted } from '../../base/cancellation.js';
+import { abortOn, Cancellation, untilAborted, whenAborted } from '../../base/cancellation.js';
 import { isConclaveError } from '../../base/errors.js';
 import { sleep } from '../../base/runtime.js';
 import { checkTimeout, raceSignal, Wait } from '../../base/wait.js';
@@ -55,7 +55,7 @@ export interface WheneverHeldParts<H extends Hold> {
    * @default only permanent errors, such as a revoked permission, are final
    */
   readonly isFinal?: (error: unknown) => boolean;
-  /** If true, the call waits for a callback that it has given up, until `close` finishes. @default false */
+  /** If true, the call waits for a callback that it has given up. @default false */
   readonly awaitsCallback?: boolean;
   /** Called when the callback of a stopped call has finished or is given up, whatever `awaitsCallback` is. */
   readonly onStopped?: () => void;
@@ -109,6 +109,7 @@ export async function wheneverHeld<H extends Hold>(
   const { runtime } = client;
   const lifetime = Wait.start(runtime, { signal }, title);
   lifetime.abortOn(clientStop);
+  whenAborted(lifetime.ended, () => lifetime.end()); // with `awaitsCallback`, this call may never return
   const drain = new CallbackDrain(client, lifetime.signal, { ...options, callbacks: 'endless' });
   /** The number of consecutive errors. */
   let failures = 0;
@@ -196,7 +197,7 @@ async function runWhileHeld<H extends Hold>(
     // A callback that outlasts the drain releases its hold when it returns.
     await drain.wait(Promise.race([finished, untilAborted(givenUp)]));
     onStopped?.();
-    if (awaitsCallback) await raceSignal(finished, client.closed).catch(() => {});
+    if (awaitsCallback) await finished;
   }
   return outcome;
 }

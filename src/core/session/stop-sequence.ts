@@ -56,10 +56,11 @@ export class StopSequence {
     else this.#start(times, undefined);
   }
 
-  /** Settles like `running`, or rejects with the trigger's reason at step 4. */
-  async race<T>(running: Promise<T>): Promise<T> {
+  /** Settles like `running`, or rejects with the trigger's reason at step 4, or with the reason of `signal`. */
+  async race<T>(running: Promise<T>, signal?: Signal): Promise<T> {
     try {
-      return await raceSignal(running, this.givenUp);
+      // In this order, because `signal` may outlive a callback that hangs, and must not refer to it after step 4.
+      return await raceSignal(raceSignal(running, this.givenUp), signal);
     } finally {
       this.end();
     }

@@ -71,7 +71,10 @@ export function reprieve(tasks: readonly Task[]): void {
 
 /** Checks whether `close` leaves a hold with these owners to expire, without waiting for its release. */
 export function isLeftToExpire(owners: readonly Task[]): boolean {
-  return owners.some((task) => task.givenUp.aborted && !task.isReprieved && !task.returned.aborted);
+  return owners.some(
+    (task) =>
+      task.givenUp.aborted && !task.returned.aborted && !task.isReprieved && !task.client.reprievesAll,
+  );
 }
 
 /**
@@ -89,7 +92,12 @@ export function isLeftToExpire(owners: readonly Task[]): boolean {
 export class Tasks {
   /** Aborts when `close` stops waiting for callbacks. */
   readonly waitEnded: Cancellation = new Cancellation();
+  /** Omits the tasks that were given up. One that hangs would keep its closures and async context in memory. */
   readonly #running = new LinkedList<Task>();
+  /** The number of tasks that were given up and have not ended. */
+  #givenUpCount = 0;
+  /** Set by `reprieveGivenUp`, and aborts when that number reaches 0. */
+  #givenUpEnded: Cancellation | undefined;
   readonly #openHolds = new LinkedList<OpenHold>();
   readonly #children: () => readonly Tasks[];
   /**
@@ -126,7 +134,15 @@ export class Tasks {
 
   #start<T>(task: Task, start: () => T): T {
     const link = this.#running.add(task);
-    task.ended.whenAborted(() => this.#running.remove(link));
+    task.givenUp.whenAborted(() => {
+      if (link.isLinked) this.#givenUpCount++;
+      this.#running.remove(link);
+    });
+    task.ended.whenAborted(() => {
+      if (link.isLinked) this.#running.remove(link);
+      else this.#givenUpCount--;
+      if (this.#givenUpCount === 0) this.#givenUpEnded?.abort(undefined);
+    });
     return tasksInContext.run(() => (task.returned.aborted ? undefined : task), start);
   }
 
@@ -148,7 +164,7 @@ export class Tasks {
       .filter(({ owners }) => !owners.some(decides));
   }
 
-  /** Returns the running tasks, without those of the children. */
+  /** Returns the running tasks that were not given up, without those of the children. */
   own(): Task[] {
     return this.#running.links().map(({ value }) => value);
   }
@@ -168,9 +184,22 @@ export class Tasks {
     return this.#callbacks().filter(({ signal }) => signal?.aborted);
   }
 
-  /** Returns the running tasks that were given up, including those of the children. */
-  givenUp(): Task[] {
-    return this.#tree().flatMap((tasks) => tasks.own().filter(({ givenUp }) => givenUp.aborted));
+  /** Whether `reprieveGivenUp` applies to the tasks of this client. */
+  get reprievesAll(): boolean {
+    return this.#givenUpEnded !== undefined;
+  }
+
+  /**
+   * Reprieves the running tasks that were given up, including those of the children.
+   *
+   * @returns promises that resolve when they have ended
+   */
+  reprieveGivenUp(): Promise<void>[] {
+    return this.#tree().flatMap((tasks) => {
+      if (tasks.#givenUpCount === 0) return [];
+      tasks.#givenUpEnded = new Cancellation();
+      return untilAborted(tasks.#givenUpEnded);
+    });
   }
 
   /** Resolves when no callback of a user is running, unless it was given up or is waiting for `close`. */
@@ -253,9 +282,7 @@ export class Tasks {
   #callbacks(): Task[] {
     return this.#tree()
       .flatMap((tasks) => tasks.own())
-      .filter(
-        (task) => task.title !== undefined && !task.givenUp.aborted && !this.#calledClose(task).aborted,
-      );
+      .filter((task) => task.title !== undefined && !this.#calledClose(task).aborted);
   }
 
   #includes(task: Task): boolean {

@@ -25,7 +25,7 @@ export class HandlerSupervisor implements Owner {
   readonly #running = new Map<Promise<unknown>, string>();
   /** The titles of the handlers that have stopped permanently. */
   readonly #failed = new Set<string>();
-  /** The holds of the running `@Locked` methods. Recorded only with `drain: true`. */
+  /** The holds of the running `@Locked` methods that have not been aborted. Recorded only with `drain: true`. */
   readonly #holds = new Set<Hold>();
   #hasStarted = false;
   #failure: string | undefined;
@@ -67,7 +67,9 @@ export class HandlerSupervisor implements Owner {
   whileHeld<T>(hold: Hold, body: () => Promise<T>): Promise<T> {
     if (!this.#options.drain) return body();
     this.#holds.add(hold);
-    return body().finally(() => this.#holds.delete(hold));
+    const forget = (): void => void this.#holds.delete(hold);
+    whenAborted(hold.stopped, forget); // the method may never return
+    return body().finally(forget);
   }
 
   /**

@@ -34,6 +34,7 @@ import { handlerHooks } from '../../../src/integrations/nestjs/lifecycle.js';
 import { checkModuleOptions } from '../../../src/integrations/nestjs/options.js';
 import { World } from '../../../src/testing/index.js';
 import { RecordingLogger } from '../../client/logging/recording-logger.js';
+import { countSurvivors } from '../../support/garbage.js';
 import { mentioning } from '../../support/mentioning.js';
 import { collectWarnings } from '../../support/warnings.js';
 import { Fleet, moduleOf, type Service, service } from './fixture.js';
@@ -130,6 +131,29 @@ function moduleContract(): void {
 
     expect(events.join(' ')).toBe('ready ready leads resigns paid destroyed destroyed locked locked');
   });
+
+  it.each(['before', 'after'])(
+    'lets a global module that is imported %s it lock in every hook',
+    async (position) => {
+      const events: string[] = [];
+      const Database = service([Locked('migrations')], (event: string) => events.push(event));
+      const hooks = ['onModuleInit', 'onApplicationBootstrap', 'onModuleDestroy', 'onApplicationShutdown'];
+      const useFactory = (): Service => {
+        const database = new Database();
+        const lockIn = (hook: string) => () => database.run(hook).catch(() => {});
+        return Object.assign(database, Object.fromEntries(hooks.map((hook) => [hook, lockIn(hook)])));
+      };
+      const imports = [
+        moduleOf({ global: true, providers: [{ provide: Database, useFactory }] }),
+        ConclaveModule.forRoot(fleet.options),
+      ];
+      const app = await fleet.startBare({ imports: position === 'before' ? imports : imports.toReversed() });
+
+      await world.run(app.close());
+
+      expect(events).toEqual(hooks);
+    },
+  );
 
   it('logs a handler that does not stop in time and continues the shutdown', async () => {
     const providers = [service([OnLeader('scheduler')], () => fleet.pause(60_000))];
@@ -353,10 +377,18 @@ function draining(): void {
 // client.md: nestjs-shutdown-timing
 function openHolds(drain: boolean): void {
   /** Closes an application that holds a mutex. @returns the events, each with its time */
-  async function closeWhileHeld(use: (hold: Hold, conclave: Conclave) => unknown, onHook = (_: Hold) => {}) {
+  async function closeWhileHeld(
+    use: (hold: Hold, conclave: Conclave) => unknown,
+    onHook?: (hold: Hold) => void,
+  ) {
     const events: string[] = [];
     const record = (event: string): void => void events.push(`${event} at ${world.now()}`);
-    const hooks = { onApplicationShutdown: () => (record('hook'), onHook(hold)) };
+    const hooks = {
+      onApplicationShutdown() {
+        record('hook');
+        onHook?.(hold);
+      },
+    };
     const app = await fleet.start({ providers: [{ provide: 'database', useValue: hooks }] }, { drain });
     const other = (await fleet.start({})).get(Conclave);
     const hold = await app.get(Conclave).mutex('m').acquire();
@@ -448,6 +480,20 @@ function locked(): void {
     );
     const app = await start(Orders);
     await expect(world.run(app.get(Orders).run())).rejects.toThrow(mentioning('maxHoldMs', 100));
+  });
+
+  it.each([false, true])('frees a call that hangs after maxHoldMs (drain: %s)', async (drain) => {
+    const references: WeakRef<object>[] = [];
+    const Orders = service([Locked('orders', { maxHoldMs: 1_000 })], () => {
+      references.push(new WeakRef(currentHold()));
+      return new Promise(() => {});
+    });
+    const app = await fleet.start({ providers: [Orders] }, { drain });
+    void app.get(Orders).run();
+
+    await world.advance(120_000);
+
+    expect([references.length, await countSurvivors(references)]).toEqual([1, 0]);
   });
 
   it('uses the connection of its own application, however it is provided', async () => {
