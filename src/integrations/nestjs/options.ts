@@ -25,7 +25,7 @@ export interface ConclaveModuleOptions extends ConnectOptions {
    * @default false
    */
   readonly drain?: boolean | undefined;
-  /** How long a shutdown waits for handlers and `@Locked` calls, in milliseconds. @default 10000 */
+  /** How long a shutdown waits for handlers, `@Locked` calls and holds, in milliseconds. @default 10000 */
   readonly drainTimeoutMs?: number | undefined;
   /**
    * Whether to shut down gracefully on a SIGTERM, SIGINT or SIGUSR2 that has no other listener.

@@ -374,7 +374,6 @@ function draining(): void {
   });
 }
 
-// client.md: nestjs-shutdown-timing
 function openHolds(drain: boolean): void {
   /** Closes an application that holds a mutex. @returns the events, each with its time */
   async function closeWhileHeld(
@@ -398,6 +397,7 @@ function openHolds(drain: boolean): void {
     return [...events];
   }
 
+  // client.md: nestjs-shutdown-timing
   it('is awaited after the hooks, while its code can use the client', async () => {
     const events = await closeWhileHeld(async (hold, conclave) => {
       await fleet.pause(2_000);
