@@ -55,8 +55,8 @@ export class EtcdConnection implements Tokens {
   readonly #dial = new AbortController();
 
   /**
-   * @param onDown called when the connection stops accepting calls, because it failed or the server is
-   *   closing it
+   * @param onDown called when the connection stops accepting calls, because it failed, is clogged, or the
+   *   server is closing it
    */
   constructor(endpoint: string, context: ConnectionContext, onDown: () => void) {
     this.endpoint = endpoint;

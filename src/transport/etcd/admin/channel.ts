@@ -4,6 +4,7 @@ import { TransportError } from '../../../store/transport.js';
 import type { ActiveCall, Cancellable, RequestHeaders } from '../calls.js';
 import type { ConnectionContext } from '../connection.js';
 import type { ProxyErrors } from '../proxy-errors.js';
+import { resetBurst } from '../reset-pacer.js';
 import { secret } from '../secret.js';
 import type { Client, Metadata, ReadMethod, ServerStream, Service, UnaryRpc } from './grpc.js';
 import { isRpcError, type RpcError, toTransportError } from './grpc-error.js';
@@ -11,6 +12,12 @@ import { type Etcd3, openPool } from './pool.js';
 import { Sockets } from './sockets.js';
 
 export type ChannelContext = Pick<ConnectionContext, 'settings' | 'proxyErrors'>;
+
+/**
+ * The most calls that one channel cancels. Node closes the connection after the late responses of 5,000 (see
+ * `resetBurst`). Only calls that were in flight when the channel wore out can reach this limit.
+ */
+const maxCancels = 4_000;
 
 /**
  * A single grpc-js connection to one endpoint. A failed channel is discarded instead of reconnected. Its
@@ -23,6 +30,7 @@ export class AdminChannel {
   readonly #clients = new Set<Client>();
   readonly #sockets = new Sockets();
   #inFlight = 0;
+  #cancels = 0;
   #closed = false;
 
   constructor(etcd3: Etcd3, endpoint: string, { settings, proxyErrors }: ChannelContext) {
@@ -33,6 +41,23 @@ export class AdminChannel {
       return pool;
     });
     this.#pool.catch(() => {}); // every call on this channel reports the error
+  }
+
+  /**
+   * Whether so many calls were canceled that new calls need another channel. This one closes after its last call.
+   * `ResetPacer` does not fit here, because a grpc-js call that awaits its reset keeps the process alive.
+   */
+  get isWornOut(): boolean {
+    return this.#cancels >= resetBurst;
+  }
+
+  /** Counts a call as in flight until it is done. Call this before its login, which may take long. */
+  admit(call: ActiveCall): void {
+    this.#inFlight += 1;
+    call.onDone(() => {
+      this.#inFlight -= 1;
+      this.#closeIfDone();
+    });
   }
 
   async unary(
@@ -84,7 +109,7 @@ export class AdminChannel {
       (pool) => pool.close(),
       () => {},
     );
-    this.#closeSocketsIfIdle();
+    this.#closeIfDone();
   }
 
   async #prepare(service: Service, headers: RequestHeaders): Promise<{ client: Client; metadata: Metadata }> {
@@ -111,16 +136,22 @@ export class AdminChannel {
    */
   #start<R extends Cancellable>(call: ActiveCall, open: () => R): R {
     if (this.#closed) throw closed();
-    this.#inFlight += 1;
-    call.onDone(() => {
-      this.#inFlight -= 1;
-      this.#closeSocketsIfIdle();
-    });
-    return call.start(open);
+    return call.start(() => {
+      const rpc = open();
+      return { rpc, cancel: () => this.#cancel(rpc) };
+    }).rpc;
   }
 
-  #closeSocketsIfIdle(): void {
-    if (this.#closed && this.#inFlight === 0) this.#sockets.close();
+  #cancel(rpc: Cancellable): void {
+    this.#cancels += 1;
+    if (this.#cancels <= maxCancels) rpc.cancel();
+    this.#closeIfDone();
+  }
+
+  #closeIfDone(): void {
+    if (this.#inFlight > 0) return;
+    if (this.#closed) this.#sockets.close();
+    else if (this.isWornOut) this.close();
   }
 }
 

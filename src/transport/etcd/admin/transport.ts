@@ -5,7 +5,7 @@ import { UnsupportedError } from '../../../base/errors.js';
 import type { AdminCalls, AdminMethod, SnapshotPiece } from '../../../store/admin/admin-calls.js';
 import type { AdminTransport, TransportError, UnaryOptions } from '../../../store/transport.js';
 import { authenticated, type Tokens } from '../authenticator.js';
-import { ActiveCalls } from '../calls.js';
+import { type ActiveCall, ActiveCalls } from '../calls.js';
 import { asTransportError, isConnectionFailure } from '../transport-error.js';
 import { AdminChannel, type ChannelContext } from './channel.js';
 import type { Etcd3 } from './pool.js';
@@ -52,7 +52,7 @@ export class EtcdAdmin implements AdminTransport {
     const { rpc, encode, decode }: RpcCodec<AdminCalls[M]['request'], AdminCalls[M]['response']> =
       adminMethods[method];
     return this.#calls.runUntil(signal, endpoint, (call) =>
-      this.#withChannel(etcd3, endpoint, async (channel) => {
+      this.#withChannel(call, { etcd3, endpoint }, async (channel) => {
         const message = encode(request);
         const result = await authenticated(this.#options.loginAt(endpoint), (token) =>
           channel.unary(call, rpc, message, { token, requireLeader }),
@@ -77,7 +77,7 @@ export class EtcdAdmin implements AdminTransport {
     });
     call.onDone(whenAborted(signal, () => call.abort('cancelled', 'canceled by the caller', signal.reason)));
     try {
-      const opening = this.#withChannel(etcd3, endpoint, async (channel) => {
+      const opening = this.#withChannel(call, { etcd3, endpoint }, async (channel) => {
         // Use a fresh token, because this stream would not detect that a stale token was rejected.
         const token = await this.#options.loginAt(endpoint).freshToken();
         return channel.serverStream(call, ['Maintenance', 'snapshot'], {}, { token, requireLeader: false });
@@ -112,19 +112,21 @@ export class EtcdAdmin implements AdminTransport {
 
   /** Runs `work` on the channel of an endpoint, and discards the channel if the connection failed. */
   async #withChannel<T>(
-    etcd3: Etcd3,
-    endpoint: string,
+    call: ActiveCall,
+    { etcd3, endpoint }: { readonly etcd3: Etcd3; readonly endpoint: string },
     work: (channel: AdminChannel) => Promise<T>,
   ): Promise<T> {
     this.#options.loginAt(endpoint); // throws for an unknown endpoint
-    const channel = this.#channels.get(endpoint) ?? new AdminChannel(etcd3, endpoint, this.#options);
+    const current = this.#channels.get(endpoint);
+    const channel = current?.isWornOut === false ? current : new AdminChannel(etcd3, endpoint, this.#options);
     this.#channels.set(endpoint, channel);
+    channel.admit(call);
     try {
       return await work(channel);
     } catch (error) {
       if (isConnectionFailure(asTransportError(error))) {
         channel.close();
-        this.#channels.delete(endpoint);
+        if (this.#channels.get(endpoint) === channel) this.#channels.delete(endpoint);
       }
       throw error;
     }
