@@ -7,6 +7,7 @@ import {
 } from 'node:http2';
 import type { Socket } from 'node:net';
 
+import { systemRuntime } from '../base/runtime.js';
 import { asTransportError, statuses } from '../transport/etcd/transport-error.js';
 import { Splitter } from '../transport/etcd/wire/splitter.js';
 import { TransportError } from '../store/transport.js';
@@ -17,6 +18,11 @@ import type { RpcCaller, Requests, Rpc } from './rpc.js';
 const maxRequestBytes = 2 * 1024 * 1024;
 /** The receive window for flow control, both per stream and per connection. */
 const windowBytes = 8 * 1024 * 1024;
+/** The largest value that Node accepts for a limit on stream resets. */
+const unlimited = 2 ** 32 - 1;
+/** Node closes a connection with 5,000 unsent frames. The rest is for the calls that have already started. */
+const maxUnsentFrames = 1_000;
+const backlogPollMs = 10;
 const contentType = 'application/grpc';
 
 /** Serves gRPC over HTTP/2 without TLS, on sockets accepted by the caller. */
@@ -30,6 +36,9 @@ export class GrpcHandler {
       settings: { initialWindowSize: windowBytes },
       // With the default memory limit, Node refuses new streams while large responses are being sent.
       maxSessionMemory: Number.MAX_SAFE_INTEGER,
+      // By default, Node closes the connection of a client that cancels 1,000 calls. etcd has no such limit.
+      streamResetBurst: unlimited,
+      streamResetRate: unlimited,
     });
     this.#server.on('session', (session) => {
       this.#sessions.add(session);
@@ -39,7 +48,8 @@ export class GrpcHandler {
     });
     this.#server.on('sessionError', () => {});
     this.#server.on('stream', (stream: ServerHttp2Stream, headers) => {
-      serveCall(stream, headers, byPath, flushed);
+      stream.on('error', () => {}); // 'close' is emitted too
+      whenNoBacklog(stream, () => serveCall(stream, headers, byPath, flushed));
     });
   }
 
@@ -54,13 +64,23 @@ export class GrpcHandler {
   }
 }
 
+/**
+ * Delays a call while its connection has many unsent frames, and drops it if it is canceled by then. Node keeps
+ * reading while a write is blocked, and a client that cancels calls sends new ones without waiting for responses.
+ * Node has no event for the end of such a backlog.
+ */
+function whenNoBacklog(stream: ServerHttp2Stream, serve: () => void): void {
+  if (stream.closed) return;
+  if ((stream.session?.state.outboundQueueSize ?? 0) < maxUnsentFrames) serve();
+  else systemRuntime.setTimer(backlogPollMs, () => whenNoBacklog(stream, serve), { background: true });
+}
+
 function serveCall(
   stream: ServerHttp2Stream,
   headers: IncomingHttpHeaders,
   rpcs: ReadonlyMap<string, Rpc>,
   flushed: Flushed,
 ): void {
-  stream.on('error', () => {}); // 'close' is emitted too
   if (!headers['content-type']?.startsWith(contentType)) {
     stream.respond({ ':status': 415 }, { endStream: true });
     return;

@@ -1,10 +1,19 @@
-import { connect as connectHttp2 } from 'node:http2';
+import { once } from 'node:events';
+import {
+  connect as connectHttp2,
+  constants,
+  type ClientHttp2Stream,
+  type IncomingHttpHeaders,
+} from 'node:http2';
 import { connect as connectSocket } from 'node:net';
-import { afterAll, beforeAll, expect, it } from 'vitest';
+import { Duplex, PassThrough } from 'node:stream';
+import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 import { systemRuntime } from '../../src/base/runtime.js';
 import { EtcdTransport } from '../../src/transport/etcd/transport.js';
 import { Writer } from '../../src/transport/etcd/wire/writer.js';
-import { put, type TxnOp } from '../../src/store/model/operations.js';
+import { toFrame, unaryRpcs } from '../../src/transport/etcd/wire/rpcs.js';
+import { get, put, type TxnOp } from '../../src/store/model/operations.js';
+import { settled } from '../store/manual-runtime.js';
 import { type DevServer, devServer } from '../../src/testing/index.js';
 
 let server: DevServer;
@@ -23,6 +32,7 @@ afterAll(async () => {
 });
 
 const options = { signal: new AbortController().signal, requireLeader: true };
+const rangeHeaders = { ':method': 'POST', ':path': unaryRpcs.get.path, 'content-type': 'application/grpc' };
 
 it.each([
   [1.6, 'invalid-argument', 'etcdserver: request is too large'],
@@ -48,6 +58,63 @@ it('keeps serving after receiving malformed bytes', async () => {
   }
   const { header } = await transport.unary(server.address, 'put', put('a', '1'), options);
   expect(header.revision).toBeGreaterThan(0n);
+});
+
+it('keeps the connection of a client that cancels 12,000 calls, as etcd does', async () => {
+  const session = connectHttp2(server.address);
+  onTestFinished(() => session.destroy());
+  const errors: unknown[] = [];
+  session.on('error', (error) => errors.push(error));
+  const roundTrip = (): Promise<unknown> => new Promise((resolve) => session.ping(resolve));
+  await once(session, 'connect');
+
+  for (let canceled = 0; canceled < 12_000 && !session.destroyed; canceled += 500) {
+    const streams = Array.from({ length: 500 }, () => session.request(rangeHeaders).on('error', () => {}));
+    await roundTrip();
+    for (const stream of streams) stream.close(constants.NGHTTP2_CANCEL);
+    await roundTrip();
+  }
+
+  expect(errors).toEqual([]);
+  expect(session.destroyed).toBe(false);
+});
+
+it('keeps the connection of a client that cancels 6,000 calls behind large responses', async () => {
+  await transport.unary(server.address, 'put', put('photo', Buffer.alloc(1_000_000)), options);
+  const socket = connectSocket(Number(new URL(server.address).port), '127.0.0.1').setNoDelay();
+  const responses = socket.pipe(new PassThrough());
+  const session = connectHttp2(server.address, {
+    createConnection: () => Duplex.from({ readable: responses, writable: socket } as never),
+    settings: { initialWindowSize: 2 ** 30 },
+    maxSessionMemory: 1_000,
+  });
+  onTestFinished(() => void socket.destroy());
+  await once(
+    session.on('error', () => {}),
+    'remoteSettings',
+  );
+  session.setLocalWindowSize(2 ** 30);
+  const read = (key: string): ClientHttp2Stream => {
+    const stream = session.request(rangeHeaders).on('error', () => {});
+    return stream.end(toFrame(unaryRpcs.get, get(key))).resume();
+  };
+
+  socket.unpipe(responses); // the server's writes block once the socket's buffers are full
+  for (let i = 0; i < 30; i++) read('photo');
+  for (let canceled = 0; canceled < 6_000; canceled += 100) {
+    const streams = Array.from({ length: 100 }, () => read('none'));
+    await settled();
+    await settled();
+    for (const stream of streams) stream.close(constants.NGHTTP2_CANCEL);
+  }
+  const last = read('none');
+  const statuses: unknown[] = [];
+  last.on('trailers', (trailers: IncomingHttpHeaders) => statuses.push(trailers['grpc-status']));
+  await settled();
+  socket.pipe(responses);
+
+  await once(last, 'close');
+  expect(statuses).toEqual(['0']);
 });
 
 /** Sends raw bytes that no real client would send, and returns the server's error message. */
