@@ -83,10 +83,11 @@ export function inOwnContext<T>(callback: () => T): T {
 }
 
 // A request may be loading this module, and Node has no API for an empty context, so this removes the inherited
-// stores. On a runtime that keeps them elsewhere, `root` has the context of the import.
+// stores: every object under a symbol, because Node's names for them change. On a runtime that keeps them
+// elsewhere, `root` has the context of the import.
 const root = new AsyncResource('conclave:background');
 for (const key of Object.getOwnPropertySymbols(root))
-  if (/^(kResourceStore|context_frame)$/.test(key.description ?? '')) Reflect.set(root, key, undefined);
+  if (typeof Reflect.get(root, key) === 'object') Reflect.set(root, key, undefined);
 
 /** Starts work that callers share, or that outlives its caller, without the store of any `AsyncLocalStorage`. */
 export function detached<T>(work: () => T): T {

@@ -79,8 +79,10 @@ it.each(['password', 'tls'])('a %s function runs in the context of connect', asy
   expect([...seen]).toEqual(['connecting']);
 });
 
-it('background work does not keep the context of a request that imported the library', () => {
-  const program = `
+it.each(['--async-context-frame', '--no-async-context-frame'])(
+  'with %s, background work does not keep the context of a request that imported the library',
+  (flag) => {
+    const program = `
     const tenant = new (require('node:async_hooks').AsyncLocalStorage)();
     tenant.run('importing', async () => {
       const client = await require('conclave').connect('memory:');
@@ -90,5 +92,6 @@ it('background work does not keep the context of a request that imported the lib
       await client.close();
     });`;
 
-  expect(execFileSync(process.execPath, ['-e', program], { encoding: 'utf8' })).toBe('undefined\n');
-});
+    expect(execFileSync(process.execPath, [flag, '-e', program], { encoding: 'utf8' })).toBe('undefined\n');
+  },
+);
