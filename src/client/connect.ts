@@ -1,6 +1,7 @@
 import { addressText, isUrl, normalizeAddresses } from '../base/addresses.js';
 import { UnsupportedError } from '../base/errors.js';
 import { defaultNamespace } from '../base/keys.js';
+import { checkNetworkPermission, isAccessDenied } from '../base/node-permissions.js';
 import type { Reporter } from '../base/reporter.js';
 import { clockOriginMs, type Runtime, sharedClockMs, systemRuntime } from '../base/runtime.js';
 import { checkOptions, raceSignal } from '../base/wait.js';
@@ -89,7 +90,7 @@ const keptRevisions = 10_000;
  *   different clusters and none has a majority. The message lists the endpoints.
  * @throws UnsupportedError if an incompatible version of this package in the same process shares
  *   `memory:<name>`, or if `keepAlive: 'thread'` is used with `memory:` or where the thread cannot start,
- *   such as in a bundle
+ *   such as in a bundle; or if Node runs with `--permission` but without `--allow-net`
  * @throws AuthError for a wrong password, an untrusted certificate, or a role that does not cover the
  *   namespace
  */
@@ -158,6 +159,7 @@ function warnOfIgnored(second: unknown, { namespace = defaultNamespace, reporter
 }
 
 async function connectEtcd(runtime: Runtime, options: ClientOptions): Promise<Conclave> {
+  await checkNetworkPermission('connect to etcd');
   const dialTimeoutMs = options.dialTimeoutMs ?? defaultDialTimeoutMs;
   const resolved = { ...options, runtime, dialTimeoutMs, keepsAlive: true };
   if (options.keepAlive !== 'thread') return openConclave(new EtcdTransport(resolved), resolved);
@@ -173,8 +175,10 @@ async function untilStarted({ started }: Launcher, signal: AbortSignal | undefin
 }
 
 function throwThreadUnsupported(cause: unknown): never {
+  const failure = `keepAlive: 'thread' cannot start its thread: ${cause instanceof Error ? cause.message : String(cause)}`;
+  if (isAccessDenied(cause)) throw new UnsupportedError(failure, { cause }); // Node's message names the flag
   throw new UnsupportedError(
-    `keepAlive: 'thread' cannot start its thread: ${cause instanceof Error ? cause.message : String(cause)}. ` +
+    `${failure}. ` +
       'It requires worker threads and the installed package files. Exclude conclave from your bundle ' +
       '(esbuild: --external:conclave), and omit the option under Jest. Modules preloaded with node --require also run in the thread.',
     { cause },

@@ -1,6 +1,7 @@
 import { createServer, type Server, type Socket } from 'node:net';
 
 import { pathText } from '../base/addresses.js';
+import { checkNetworkPermission } from '../base/node-permissions.js';
 import { checkIntegerRange, warnOfTimestamp } from '../base/numbers.js';
 import { type Runtime, systemRuntime } from '../base/runtime.js';
 import { checkOptions } from '../base/wait.js';
@@ -83,12 +84,14 @@ export class DevServer implements AsyncDisposable {
    * Starts a server.
    *
    * @throws TypeError, RangeError for invalid options; the Node error if the port is unavailable;
-   *   ConflictError, UnavailableError if the data file cannot be used
+   *   ConflictError, UnavailableError if the data file cannot be used; UnsupportedError without Node's
+   *   `--allow-net` permission
    */
   static async open(options: DevServerOptions = {}): Promise<DevServer> {
     checkOptions(options, ['port', 'data', 'runtime', 'progressNotifyMs'], 'devServer');
     const { runtime = systemRuntime, port = 0, data } = options;
     checkIntegerRange(port, 'port', { min: 0, max: 65_535 });
+    await checkNetworkPermission('start the dev server');
     const store = await openBackend(pathText(data), { runtime, keptRevisions });
     const server = new DevServer(store, options);
     try {
