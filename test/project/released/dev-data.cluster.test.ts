@@ -1,42 +1,29 @@
-import { spawn } from 'node:child_process';
+import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { copyFileSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { expect, it, onTestFinished } from 'vitest';
 import { type Conclave, prefix, toText } from '../../../src/index.js';
-import { eventually } from '../../support/eventually.js';
-import { current, type Package, releasesSince } from './released.js';
+import { current, fixtures, releases } from './released.js';
+import { recordedSince } from './stored.js';
 
-const bytes = Uint8Array.from({ length: 256 }, (_, index) => index);
+/** What the released server contained, as printed by dev-data.js in the fixtures. */
+interface Contents {
+  readonly cluster: string;
+  readonly revision: number;
+  readonly compacted: number;
+  readonly lease: string;
+  readonly keys: readonly object[];
+}
 
-it.each(releasesSince('eed2243'))('conclave dev resumes from the --data file of %s', async (_, release) => {
+it.each(recordedSince('eed2243'))('conclave dev resumes from the --data file of %s', async (commit) => {
   const folder = mkdtempSync(join(tmpdir(), 'conclave-released-'));
   onTestFinished(() => rmSync(folder, { recursive: true }));
   const file = join(folder, 'dev.etcd');
 
-  const before = await withDevServer(release, file, async (client) => {
-    const { store } = client;
-    await store.put('k/bytes', bytes);
-    const { header } = await store.put('k/text', 'first');
-    await store.compact(header.revision);
-    // Once the file reaches 1 MiB, it is rewritten without its compacted history.
-    await store.put('filler', 'x'.repeat(1_100_000));
-    await eventually(() => expect(readFileSync(file, 'utf8').includes('{"pair":')).toBe(true));
-    const compacted = (await store.remove('filler')).header.revision;
-    await store.compact(compacted);
-    await store.put('k/text', 'second');
-    const [kept, revoked] = [
-      await store.lease.grant({ ttlSeconds: 600 }),
-      await store.lease.grant({ ttlSeconds: 600 }),
-    ];
-    await store.put('k/leased', 'x', { lease: kept.id });
-    await store.put('k/revoked', 'x', { lease: revoked.id });
-    await store.lease.revoke(revoked.id);
-    await client.queue('mails').enqueue('hello', { id: 'welcome' });
-    return { compacted, lease: kept.id, ...(await store.get(prefix('k/'))) };
-  });
+  const before = JSON.parse(createDataFile(commit, file)) as Contents;
   const kinds = new Set(readFileSync(file, 'utf8').match(/(?<=[[,]\{")\w+/g));
   expect([...kinds].sort()).toEqual([
     'base',
@@ -48,42 +35,59 @@ it.each(releasesSince('eed2243'))('conclave dev resumes from the --data file of 
     'term',
   ]);
 
-  await withDevServer(current, file, async (client) => {
+  await withDevServer(file, async (client) => {
     const { store } = client;
-    const { kvs, header } = await store.get(prefix('k/'));
-    expect(kvs).toEqual(before.kvs);
-    expect(header.clusterId).toBe(before.header.clusterId);
-    expect(header.revision).toBeGreaterThanOrEqual(before.header.revision);
-    const historical = await store.get('k/text', { revision: before.compacted });
+    const { kvs, header } = await store.get(prefix(''));
+    expect(
+      kvs.map(({ key, value, createRevision, modRevision, version, lease }) => ({
+        key: toText(key),
+        base64: Buffer.from(value).toString('base64'),
+        created: Number(createRevision),
+        modified: Number(modRevision),
+        version: Number(version),
+        lease: String(lease),
+      })),
+    ).toEqual(before.keys);
+    expect(String(header.clusterId)).toBe(before.cluster);
+    expect(header.revision).toBeGreaterThanOrEqual(before.revision);
+    const compacted = BigInt(before.compacted);
+    const historical = await store.get('k/text', { revision: compacted });
     expect(historical.kvs.map(({ value }) => toText(value))).toEqual(['first']);
-    await expect(store.get('k/text', { revision: before.compacted - 1n })).rejects.toMatchObject({
+    await expect(store.get('k/text', { revision: compacted - 1n })).rejects.toMatchObject({
       code: 'COMPACTED',
     });
-    await store.lease.revoke(before.lease);
+    await store.lease.revoke(BigInt(before.lease));
     const delivery = await client.queue('mails').receive();
     await delivery.ack(delivery.value);
   });
 
-  await withDevServer(current, file, async (client) => {
+  await withDevServer(file, async (client) => {
     const { kvs } = await client.store.get(prefix('k/'));
     expect(kvs.map(({ key }) => toText(key))).toEqual(['k/bytes', 'k/text']);
     expect(await client.queue('mails').get('welcome')).toEqual({ state: 'completed', result: 'hello' });
   });
 });
 
-/** Runs `conclave dev` and a client of the same version, then kills the server. */
-async function withDevServer<T>(
-  library: Package,
-  file: string,
-  use: (client: Conclave) => Promise<T>,
-): Promise<T> {
-  const args = [join(library.folder, 'dist/cli/main.js'), 'dev', '--port', '0', '--data', file, '--json'];
+/** Has a release's package write the file, or copies the one that was recorded. @returns its `Contents` as JSON */
+function createDataFile(commit: string, file: string): string {
+  const packed = releases.find((each) => each.commit === commit);
+  if (packed)
+    return execFileSync(process.execPath, [join(fixtures, 'dev-data.js'), packed.folder, file], {
+      encoding: 'utf8',
+    });
+  copyFileSync(join(fixtures, `dev-${commit}.etcd`), file);
+  return readFileSync(join(fixtures, `dev-${commit}.json`), 'utf8');
+}
+
+/** Runs `conclave dev` and a client, then kills the server. */
+async function withDevServer<T>(file: string, use: (client: Conclave) => Promise<T>): Promise<T> {
+  const args = [join(current.folder, 'dist/cli/main.js'), 'dev', '--port', '0', '--data', file, '--json'];
   const server = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'inherit'] });
   const exited = once(server, 'exit');
   try {
     for await (const line of createInterface(server.stdout)) {
       const { address } = JSON.parse(line) as { address: string };
-      await using client = await library
+      await using client = await current
         .load('conclave')
         .connect({ endpoints: [address], sessionTtlMs: 60_000 });
       return await use(client);

@@ -11,8 +11,8 @@ import type * as ui from '../../../src/dashboard/ui/index.js';
 import { manual } from '../documents.js';
 import { root } from '../program.js';
 
-/** The releases, oldest first. The README of the fixtures explains how to add one. */
-const commits = ['493d73e', 'eed2243', '5411ad2', '26dedad', '6248ebd', '12a7474'] as const;
+/** The releases whose package is a fixture, oldest first. `stored.ts` lists the later ones. */
+export const commits = ['493d73e', 'eed2243', '5411ad2', '26dedad', '6248ebd', '12a7474'] as const;
 
 export const fixtures: string = join(root, 'test/support/fixtures/released');
 

@@ -3,39 +3,47 @@ import { describe, expect, it, onTestFinished } from 'vitest';
 import { type Delivery, prefix, type Queue, toText } from '../../../src/index.js';
 import type { OutboxRow } from '../../../src/integrations/outbox/index.js';
 import { outcome } from '../../lock/observe.js';
-import { current, type Release, releasesSince } from './released.js';
-import { OldStore, storedBy } from './stored.js';
+import { document } from '../documents.js';
+import { current, releases } from './released.js';
+import { OldStore, type RecordedRelease, recordedSince, storedBy } from './stored.js';
 
 const { jobType } = current.load('conclave');
 const { runCoordinator } = current.load('conclave/node-cron');
 const { instrument } = current.load('conclave/otel');
 const { relayOutbox } = current.load('conclave/outbox');
 
-it.each(releasesSince())('the fixture of %s has every kind of key that its keys.md lists', (_, release) => {
-  const [page = ''] = release.page('keys.md').split('## Parts of keys');
-  const rows = [...page.matchAll(/^\| (`.+?`) \|/gm)].map(([, cell = '']) => cell);
-  const patterns = rows.flatMap((cell) => {
-    const [first = '', ...others] = [...cell.matchAll(/`(.+?)`/g)].map(([, pattern = '']) => pattern);
-    const start = /^.*?<name>/.exec(first)?.[0] ?? '';
-    return [first, ...others.map((each) => each.replace('...', start))];
-  });
-  expect(patterns.length).toBeGreaterThan(50);
-  // The probe is removed immediately, and `<path>/...` is a placeholder for the other kinds.
-  // Only 5411ad2 writes the alert.
-  expect(patterns.filter((each) => !isStored(each, release)).sort()).toEqual([
-    '<ns>/doctor/probe-<pid>',
-    ...(release.isAtLeast('26dedad') ? ['<ns>/queue/<name>/workers/alert'] : []),
-    '<path>/...',
-  ]);
-});
+it.each(recordedSince())(
+  'the fixture of %s has every kind of key that its keys.md lists',
+  (commit, release) => {
+    // A release without a package has the current page. List a kind that is newer than its fixture below.
+    const packed = releases.find((each) => each.commit === commit);
+    const [page = ''] = (packed?.page('keys.md') ?? document('docs/reference/keys.md').text).split(
+      '## Parts of keys',
+    );
+    const rows = [...page.matchAll(/^\| (`.+?`) \|/gm)].map(([, cell = '']) => cell);
+    const patterns = rows.flatMap((cell) => {
+      const [first = '', ...others] = [...cell.matchAll(/`(.+?)`/g)].map(([, pattern = '']) => pattern);
+      const start = /^.*?<name>/.exec(first)?.[0] ?? '';
+      return [first, ...others.map((each) => each.replace('...', start))];
+    });
+    expect(patterns.length).toBeGreaterThan(50);
+    // The probe is removed immediately, and `<path>/...` is a placeholder for the other kinds.
+    // Only 5411ad2 writes the alert.
+    expect(patterns.filter((each) => !isStored(each, release)).sort()).toEqual([
+      '<ns>/doctor/probe-<pid>',
+      ...(release.isAtLeast('26dedad') ? ['<ns>/queue/<name>/workers/alert'] : []),
+      '<path>/...',
+    ]);
+  },
+);
 
-function isStored(pattern: string, release: Release): boolean {
+function isStored(pattern: string, release: RecordedRelease): boolean {
   const start = pattern.replace('<ns>', 'conclave').replace('<path>', '/go/<name>');
   const expression = start.replaceAll('.', '\\.').replace(/<[^>]+>/g, '[^/]+');
   return storedBy(release).keys.some(({ key }) => new RegExp(`^${expression}$`).test(key));
 }
 
-describe.each(releasesSince())('while processes of %s still run, the current version', (_, release) => {
+describe.each(recordedSince())('while processes of %s still run, the current version', (_, release) => {
   it('sees their holds, and waits for them', async () => {
     await using old = await OldStore.open(release);
     const { client, world } = old;
@@ -103,7 +111,7 @@ describe.each(releasesSince())('while processes of %s still run, the current ver
   });
 });
 
-describe.each(releasesSince())('when the processes of %s are gone, the current version', (_, release) => {
+describe.each(recordedSince())('when the processes of %s are gone, the current version', (_, release) => {
   it('runs their waiting, interrupted and delayed jobs in order, and fires their schedules', async () => {
     await using old = await OldStore.open(release);
     const { client, world } = old;
@@ -252,7 +260,7 @@ describe.each(releasesSince())('when the processes of %s are gone, the current v
   });
 });
 
-describe.each(releasesSince('eed2243'))('with the features of %s, the current version', (_, release) => {
+describe.each(recordedSince('eed2243'))('with the features of %s, the current version', (_, release) => {
   it('continues a flow: a job starts when its last dependency completes', async () => {
     await using old = await OldStore.open(release);
     const queue = old.client.queue('flow');
@@ -404,7 +412,7 @@ describe.each(releasesSince('eed2243'))('with the features of %s, the current ve
   });
 });
 
-describe.each(releasesSince('5411ad2'))('with the features of %s, the current version', (_, release) => {
+describe.each(recordedSince('5411ad2'))('with the features of %s, the current version', (_, release) => {
   it('keeps the order of a strict group whose first job waits for a retry', async () => {
     await using old = await OldStore.open(release);
     const queue = old.client.queue('strict', { strictGroupOrder: true });
@@ -466,7 +474,7 @@ describe.each(releasesSince('5411ad2'))('with the features of %s, the current ve
   });
 });
 
-describe.each(releasesSince('26dedad'))('with the features of %s, the current version', (_, release) => {
+describe.each(recordedSince('26dedad'))('with the features of %s, the current version', (_, release) => {
   it('returns the results of once, and takes over from a runner that exits', async () => {
     await using old = await OldStore.open(release);
     const once = (name: string): Promise<unknown> =>
@@ -588,7 +596,7 @@ describe.each(releasesSince('26dedad'))('with the features of %s, the current ve
   });
 });
 
-describe.each(releasesSince('6248ebd'))('with the features of %s, the current version', (_, release) => {
+describe.each(recordedSince('6248ebd'))('with the features of %s, the current version', (_, release) => {
   it('lets a dead letter expire, and then dead-letters its dependent', async () => {
     await using old = await OldStore.open(release);
     const queue = old.client.queue('expiring');
@@ -623,7 +631,7 @@ describe.each(releasesSince('6248ebd'))('with the features of %s, the current ve
   });
 });
 
-describe.each(releasesSince('12a7474'))('with the features of %s, the current version', (_, release) => {
+describe.each(recordedSince('12a7474'))('with the features of %s, the current version', (_, release) => {
   it('extends and ends a reservation that has outlived its process', async () => {
     await using old = await OldStore.open(release);
     await old.endOldProcesses();
@@ -687,6 +695,67 @@ describe.each(releasesSince('12a7474'))('with the features of %s, the current ve
     const [schedule] = (await old.world.store.get('conclave/queue/stepped/schedule/s')).kvs;
     expect(schedule!.modRevision).toBe(schedule!.createRevision);
     expect(await drain(old, queue, ({ id }) => id)).toEqual(['s@2023-11-14T22:15:00.000Z']);
+  });
+});
+
+describe.each(recordedSince('6043595'))('with the features of %s, the current version', (_, release) => {
+  it('lists the recent jobs, and trims their records for its own', async () => {
+    await using old = await OldStore.open(release);
+    const queue = old.client.queue('recent', { keepRecent: 1 });
+    const finishedAt = expect.any(Date) as unknown;
+    expect((await queue.recent()).jobs).toMatchObject([
+      { id: 'dead 3', state: 'dead', value: 3, reason: 'failed', error: 'no', attempts: 1, finishedAt },
+      { id: 'completed 3', state: 'completed', value: 3, result: { sent: 3 }, attempts: 1, finishedAt },
+      { id: 'cancelled 3', state: 'cancelled', value: 3, attempts: 0, finishedAt },
+    ]);
+    expect((await old.client.queue('recent large').recent()).jobs).toMatchObject([
+      { id: 'large', group: 'ann', isValueOmitted: true, isResultOmitted: true },
+    ]);
+    await queue.enqueue(4, { id: 'completed 4' });
+    await drain(old, queue, () => {});
+    expect((await queue.recent()).jobs.map(({ id }) => id)).toEqual(['completed 4', 'dead 3', 'cancelled 3']);
+  });
+
+  it('waits for the turn of a stalled scheduleAll, and then deletes it', async () => {
+    await using old = await OldStore.open(release);
+    const queue = old.client.queue('deploying');
+    const startedAt = old.world.now();
+    await old.world.run(queue.scheduleAll('set', [{ name: 'new', when: { everyMs: 60_000 }, value: 'x' }]));
+    expect(old.world.now() - startedAt).toBeGreaterThanOrEqual(2_000);
+    expect((await queue.schedules()).map(({ name }) => name)).toEqual(['new']);
+    await old.world.settle();
+    expect((await old.world.store.get(prefix('conclave/queue/deploying/schedule-turn/'))).count).toBe(0);
+  });
+
+  it('reads when a reservation and a hold with maxHoldMs end', async () => {
+    await using old = await OldStore.open(release);
+    const reserved = (await old.client.mutex('reserved').inspect()).holder!;
+    expect(Date.parse(reserved.reservedUntil!) - Date.parse(reserved.since!)).toBe(600_000);
+    const client = await old.world.client({ namespace: 'bounded' });
+    const bounded = (await client.mutex('export').inspect()).holder!;
+    expect(Date.parse(bounded.maxHoldUntil!) - Date.parse(bounded.heldSince!)).toBe(1_800_000);
+  });
+
+  it('runs the jobs behind one that has recorded the floor of its group', async () => {
+    await using old = await OldStore.open(release);
+    const queue = old.client.queue('idle group');
+    await queue.enqueue('x', { id: 'fourth', group: 'ann' });
+    expect(await drain(old, queue, ({ id }) => id)).toEqual(['third', 'fourth']);
+  });
+
+  it('reads every unfinished and dead-letter job of every queue', async () => {
+    await using old = await OldStore.open(release);
+    const states = new Set<string>();
+    for (const { key } of storedBy(release).keys) {
+      const [, name, id] = /^conclave\/queue\/([^/]+)\/(?:job|dead)\/([^/]+)$/.exec(key) ?? [];
+      if (name === undefined || id === undefined) continue;
+      const job = await old.client
+        .queue(decodeURIComponent(name))
+        .get(decodeURIComponent(id), { details: true });
+      expect(job, key).toHaveProperty('enqueuedAt', expect.any(Date));
+      states.add(job!.state);
+    }
+    expect([...states].sort()).toEqual(['dead', 'delayed', 'grouped', 'held', 'ready', 'running']);
   });
 });
 

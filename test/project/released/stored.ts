@@ -2,7 +2,28 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Conclave } from '../../../src/index.js';
 import type { World } from '../../../src/testing/index.js';
-import { current, fixtures, type Package, type Release } from './released.js';
+import { commits, current, fixtures, type Package } from './released.js';
+
+/** The releases whose stored data is a fixture, oldest first. The README of the fixtures explains how to add one. */
+const recorded: readonly string[] = [...commits, '6043595'];
+
+export interface RecordedRelease {
+  readonly commit: string;
+  /** Whether this is the given release or a later one. */
+  isAtLeast(commit: string): boolean;
+}
+
+/** Rows for `it.each` and `describe.each`: the given release and all later ones. */
+export function recordedSince(first: string = commits[0]): [commit: string, RecordedRelease][] {
+  return recorded
+    .slice(positionOf(first))
+    .map((commit) => [commit, { commit, isAtLeast: (other) => positionOf(commit) >= positionOf(other) }]);
+}
+
+function positionOf(commit: string): number {
+  if (!recorded.includes(commit)) throw new RangeError(`${commit} is not a release`);
+  return recorded.indexOf(commit);
+}
 
 const leaseSeconds = 600;
 
@@ -22,7 +43,7 @@ interface Stored {
 const parsed = new Map<string, Stored>();
 
 /** Returns everything that a release can store, as written by store.js in the fixtures. */
-export function storedBy({ commit }: Release): Stored {
+export function storedBy({ commit }: RecordedRelease): Stored {
   const path = join(fixtures, `store-${commit}.json`);
   if (!parsed.has(path)) parsed.set(path, JSON.parse(readFileSync(path, 'utf8')) as Stored);
   return parsed.get(path)!;
@@ -48,7 +69,7 @@ export class OldStore implements AsyncDisposable {
   }
 
   /** @param library the package version that provides the World and the client */
-  static async open(release: Release, library: Package = current): Promise<OldStore> {
+  static async open(release: RecordedRelease, library: Package = current): Promise<OldStore> {
     const { put, txn } = library.load('conclave');
     const { World } = library.load('conclave/testing');
     const stored = storedBy(release);
