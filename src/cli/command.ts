@@ -28,7 +28,7 @@ export interface Context {
 
 /** The complete definition of a command. Parsing, usage errors and `--help` are derived from it. */
 interface Definition<Operands extends readonly string[], Own extends Options, Request>
-  extends Syntax<Operands, Own>, Pick<Description, 'description' | 'examples' | 'statuses'> {
+  extends Syntax<Operands, Own>, Pick<Command, 'description' | 'examples' | 'statuses' | 'holdsLease'> {
   /** Overrides for the default mapping from error codes to exit statuses. */
   readonly failures?: StatusByCode;
   /**
@@ -49,6 +49,11 @@ interface Definition<Operands extends readonly string[], Own extends Options, Re
 }
 
 export interface Command extends Description {
+  /**
+   * Whether other processes rely on the command's lease, so that writing output must never block it. Its results then
+   * wait in memory, so they must be few. @default false
+   */
+  readonly holdsLease?: boolean;
   /** Parses and validates the arguments without running the command. @throws Failure if they are invalid */
   readonly prepare: (args: readonly string[]) => Promise<unknown>;
   /** Runs the command and resolves to its exit status. @param withClient lets a test supply the client */

@@ -5,7 +5,11 @@ import { didYouMean } from '../base/did-you-mean.js';
 import { exitAsPid1On } from '../base/process-signals.js';
 import { exitStatus, failureOf, usageError } from './failure.js';
 import { helpOf, overviewOf } from './args/help.js';
+import { crash } from './crash.js';
+import { killCommands } from './exec/command-processes.js';
+import { writeInBackground } from './io/background-output.js';
 import { warn } from './io/printing.js';
+import { limitWaitForStderr, tolerateFailures } from './io/stderr.js';
 import { reportLibraryRetries } from './retrying.js';
 import { Interrupted } from './signals.js';
 
@@ -56,23 +60,29 @@ function print(text: string): number {
 // Node's deprecation warnings about gRPC are irrelevant to users of the CLI.
 process.noDeprecation = true;
 
+const commandLine = process.argv.slice(2);
+if (findCommand(commandLine).command?.holdsLease) writeInBackground();
+tolerateFailures(process.stderr);
+
 // Ignore a pipe that the reader closed, as in `conclave ls | head -1`.
 process.stdout.on('error', (error: NodeJS.ErrnoException) => {
   if (error.code !== 'EPIPE') throw error;
 });
 
+process.on('uncaughtException', (error) => void crash(error));
+process.prependListener('exit', () => void killCommands());
 exitAsPid1On(['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT', 'SIGUSR2']);
 reportLibraryRetries();
 
 // Let the process exit naturally once everything is closed. This flushes the output and exposes leaked
 // handles.
-main(process.argv.slice(2)).then(
-  (status) => {
-    process.exitCode = status;
-  },
-  (error: unknown) => {
+void main(commandLine)
+  .catch((error: unknown) => {
     const failure = failureOf(error);
     if (!(failure instanceof Interrupted)) warn(failure);
-    process.exitCode = failure.status;
-  },
-);
+    return failure.status;
+  })
+  .then((status) => {
+    process.exitCode = status;
+    limitWaitForStderr();
+  });

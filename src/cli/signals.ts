@@ -1,4 +1,5 @@
 import { constants } from 'node:os';
+import tty from 'node:tty';
 import { isDiagnosticSignal } from '../base/process-signals.js';
 import { exitStatus, Failure } from './failure.js';
 
@@ -85,7 +86,8 @@ export class Interrupted extends Failure {
  */
 export function comesFromTerminal(name: NodeJS.Signals): boolean {
   if (process.platform === 'win32') return name === 'SIGINT'; // only a console can send it
-  return process.stdin.isTTY && (name === 'SIGINT' || name === 'SIGQUIT');
+  // `process.stdin` would make a pipe non-blocking under the command.
+  return tty.isatty(0) && (name === 'SIGINT' || name === 'SIGQUIT');
 }
 
 /** Returns the exit status that a shell reports for a process killed by this signal. */

@@ -1,14 +1,14 @@
+import tty from 'node:tty';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
-import { Signals } from '../../src/cli/signals.js';
+import { comesFromTerminal, Signals } from '../../src/cli/signals.js';
 
-const { isTTY } = process.stdin;
 const listeners = new Map<string | symbol, () => void>();
 let signals: Signals;
 let statuses: unknown[];
 
 beforeEach(() => {
   statuses = [];
-  process.stdin.isTTY = true;
+  vi.spyOn(tty, 'isatty').mockReturnValue(true);
   vi.useFakeTimers({ toFake: ['performance'] });
   vi.spyOn(process, 'exit').mockImplementation((status) => statuses.push(status) as never);
   const on = vi.spyOn(process, 'on').mockImplementation((name, listener) => {
@@ -21,7 +21,6 @@ beforeEach(() => {
 });
 
 afterEach(() => {
-  process.stdin.isTTY = isTTY;
   vi.useRealTimers();
   vi.restoreAllMocks();
 });
@@ -53,7 +52,7 @@ it('a request for a diagnostic report stops nothing, but is forwarded to a comma
 
 it('on Windows, SIGINT comes from the console even if stdin is redirected', () => {
   vi.spyOn(process, 'platform', 'get').mockReturnValue('win32');
-  process.stdin.isTTY = false;
+  vi.spyOn(tty, 'isatty').mockReturnValue(false);
   listeners.get('SIGINT')!();
   expect(statuses).toEqual([]);
 });
@@ -61,7 +60,13 @@ it('on Windows, SIGINT comes from the console even if stdin is redirected', () =
 it('a signal that does not come from the keyboard interrupts the cleanup immediately', () => {
   vi.spyOn(process, 'platform', 'get').mockReturnValue('linux');
   listeners.get('SIGTERM')!();
-  process.stdin.isTTY = false;
+  vi.spyOn(tty, 'isatty').mockReturnValue(false);
   listeners.get('SIGINT')!();
   expect(statuses).toEqual([143, 130]);
+});
+
+it('a signal does not open stdin, which would make the pipe of the command non-blocking', () => {
+  const stdin = vi.spyOn(process, 'stdin', 'get');
+  expect(comesFromTerminal('SIGINT')).toBe(true);
+  expect(stdin).not.toHaveBeenCalled();
 });

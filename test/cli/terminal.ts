@@ -30,6 +30,12 @@ export class Terminal implements AsyncDisposable {
     await until(() => this.shown.includes(text), `shows ${text}`);
   }
 
+  /** Closes the terminal without first signaling its process, as a dropped connection does. */
+  async hangUp(): Promise<void> {
+    this.#script.kill('SIGKILL');
+    await this.ended;
+  }
+
   /** Closes the terminal. */
   async [Symbol.asyncDispose](): Promise<void> {
     this.#script.kill();

@@ -40,6 +40,7 @@ while it is still waiting exits with status 64.`,
     timeout,
   },
   statuses: { 75: 'timed out, or another process died while waiting' },
+  holdsLease: true,
   failures,
   async run(conclave, { operands: [name], options }, { print, signals }) {
     const { parties, id, timeout: timeoutMs = Infinity } = options;

@@ -59,6 +59,7 @@ the notification arrives, so the system that it writes to should check the fenci
   statuses: {
     75: 'still held after the deadline, or the holder cannot receive release requests (a reservation, or not a Conclave client)',
   },
+  holdsLease: true,
   prepare(args) {
     for (const option of ['ticket', 'token'] as const)
       if (args.options[option] !== undefined && !args.options.force)

@@ -51,6 +51,7 @@ it.`,
     77: 'etcd rejected the credentials when it first responded',
   },
   startsWithoutEtcd: true,
+  holdsLease: true,
   prepare: ({ options }) => ({ ...options, token: tokenOf(options['token-file']) }),
   async run(
     conclave,

@@ -31,12 +31,11 @@ export interface ChildOptions {
  * accuracy of the clocks. If a release is requested, the command receives one SIGTERM and decides when to
  * exit.
  *
- * Without a terminal, the command's descendants are also signaled and awaited, and they are killed if this
- * process is killed.
+ * The command is killed if this process crashes or is killed. Without a terminal, its descendants are signaled,
+ * awaited and killed with it.
  *
- * Not guaranteed: on a terminal, descendants receive no signals from this process, and the command keeps
- * running if this process is killed with SIGKILL. With or without a terminal, the command keeps running while
- * this process is stopped. Its writes must therefore be fenced with the token.
+ * Not guaranteed: on a terminal, descendants receive no signals from this process. With or without a terminal,
+ * the command keeps running while this process is stopped. Its writes must therefore be fenced with the token.
  *
  * @returns the exit status of the command
  * @throws Failure if the command cannot be started
@@ -73,10 +72,10 @@ export async function runChild(
       return;
     }
     const graceMs = isKnownGone(reason) ? 0 : Math.max(ttlMs / 5, 500);
-    const how = graceMs > 0 ? `SIGTERM (then SIGKILL in ${graceMs} ms)` : 'SIGKILL';
-    warn(`${hold.timeoutError?.message ?? `lost the ${noun}`}; sending ${how} to ${program}`);
     if (wasForceReleased(reason)) processes.killAfterTakeover();
     else killer = stop(processes, graceMs);
+    const how = graceMs > 0 ? `SIGTERM (then SIGKILL in ${graceMs} ms)` : 'SIGKILL';
+    warn(`${hold.timeoutError?.message ?? `lost the ${noun}`}; sending ${how} to ${program}`);
   };
   listeners.push(whenAborted(hold.signal, onLost));
   if (stopSignal) listeners.push(whenAborted(stopSignal, () => processes.kill('SIGTERM')));

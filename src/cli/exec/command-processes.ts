@@ -19,6 +19,13 @@ const takeoverGraceMs = 100;
 /** The interval for checking whether the process group has exited. */
 const pollIntervalMs = 50;
 
+const running = new Set<CommandProcesses>();
+
+/** Kills every running command, because this process is about to exit. Only Windows needs the result awaited. */
+export async function killCommands(): Promise<void> {
+  await Promise.all([...running].map((processes) => processes.abandon()));
+}
+
 /**
  * A command and its descendants. Signaling only the command is not enough: the shell in `sh -c 'a; b'` would
  * exit while `a` kept running.
@@ -36,12 +43,13 @@ export class CommandProcesses implements Disposable {
   readonly #isWindows = process.platform === 'win32';
   #killingTree: Promise<void> | undefined;
   #isTerminating = false;
+  #isAbandoned = false;
 
   constructor(program: string, args: readonly string[], options: SpawnOptions) {
     const batchFile = this.#isWindows ? findBatchFile(program, process.env['PATH'] ?? '') : undefined;
     const detached = !this.#isWindows && !hasTerminal();
     // Start the guard first. That takes a few milliseconds, during which the command would run unguarded.
-    this.#guard = detached ? startGuard() : undefined;
+    this.#guard = this.#isWindows ? undefined : startGuard();
     try {
       this.child =
         batchFile === undefined
@@ -54,9 +62,11 @@ export class CommandProcesses implements Disposable {
       this.#guard?.kill('SIGKILL');
       throw error;
     }
-    if (!detached || this.child.pid === undefined) return;
-    this.#group = this.child.pid;
-    this.#guard?.stdin?.write(`${this.#group}\n`);
+    const { pid } = this.child;
+    if (pid === undefined) return;
+    running.add(this);
+    if (detached) this.#group = pid;
+    this.#guard?.stdin?.write(`${detached ? -pid : pid}\n`);
   }
 
   /** Whether the processes receive the signals that a terminal generates. */
@@ -68,6 +78,16 @@ export class CommandProcesses implements Disposable {
     if (this.#group === undefined || !terminationSignals.includes(name)) return this.#sendToCommand(name);
     this.#isTerminating = true;
     send(-this.#group, name);
+  }
+
+  /**
+   * Kills the processes, and makes `waitForDescendants` wait forever. As after any crash, the hold then expires, so a
+   * lock delay applies, and a job does not use up an attempt.
+   */
+  async abandon(): Promise<void> {
+    this.#isAbandoned = true;
+    this.kill('SIGKILL');
+    await this.#killingTree;
   }
 
   /**
@@ -101,12 +121,16 @@ export class CommandProcesses implements Disposable {
    * left behind, such as a server, keep running.
    */
   async waitForDescendants(): Promise<void> {
+    if (this.#isAbandoned) await new Promise(() => {});
     if (this.#group === undefined) return this.#killingTree;
     if (this.child.signalCode !== null && !this.#isTerminating) this.kill('SIGTERM');
     while (this.#isTerminating && isRunning(this.#group)) await delay(pollIntervalMs);
   }
 
+  /** Kills the command if an error has left it running, because its hold is released next. */
   [Symbol.dispose](): void {
+    if ((this.child.exitCode ?? this.child.signalCode) === null) this.kill('SIGKILL');
+    running.delete(this);
     this.#guard?.kill('SIGKILL');
   }
 }
@@ -122,12 +146,11 @@ function hasTerminal(): boolean {
 }
 
 /**
- * Starts a shell that reads a process group ID from stdin and kills that group when this process exits. A
- * supervisor that kills our process group does not reach the command's group, which would otherwise keep
- * running without its hold.
+ * Starts a shell that reads a process ID or a negated group ID from stdin, and kills it when this process exits.
+ * The command would otherwise keep running without its hold after a fatal signal or an out-of-memory error.
  */
 function startGuard(): ChildProcess {
-  const script = 'read -r group || exit; read -r _; kill -s KILL -- "-$group"';
+  const script = 'read -r target || exit; read -r _; kill -s KILL -- "$target"';
   const shell = spawn('/bin/sh', ['-c', script], {
     stdio: ['pipe', 'ignore', 'ignore'],
     detached: true,

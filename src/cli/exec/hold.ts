@@ -73,10 +73,12 @@ export interface HoldArguments {
 /** The parts of the definition, besides `holdOptions`, that all commands that hold something share. */
 export const holding: {
   readonly child: 'optional';
+  readonly holdsLease: true;
   readonly statuses: Readonly<Record<string, string>>;
   readonly sessionTtlMs: (request: HoldArguments) => number;
 } = {
   child: 'optional',
+  holdsLease: true,
   statuses: {
     75: 'timed out before acquiring',
     76: 'the hold was lost while CMD was running',

@@ -4,7 +4,7 @@ import { oneLine } from '../failure.js';
 import { warn } from '../io/printing.js';
 
 /**
- * Handles a release request: prints the requester, the reason and the reaction to stderr, then calls `react`.
+ * Handles a release request: calls `react`, and prints the requester, the reason and the reaction to stderr.
  *
  * @param reaction a few words that describe what `react` does
  * @returns a function that removes the listener
@@ -15,7 +15,7 @@ export function onReleaseRequest(
   react: () => void,
 ): () => void {
   return whenAborted(releaseRequested, () => {
-    warn(`${oneLine(releaseRequested.reason)}: ${reaction}`);
     react();
+    warn(`${oneLine(releaseRequested.reason)}: ${reaction}`);
   });
 }

@@ -66,6 +66,28 @@ it('--try names no holder if the lock was released in the meantime', async () =>
   });
 });
 
+it('kills the command before it releases the lock, if an error interrupts its supervision', async () => {
+  await using world = await World.open();
+  const client = await world.client();
+  using kill = vi.spyOn(process, 'kill');
+  const forwardTo = (): never => {
+    throw new Error('boom');
+  };
+
+  const running = runHolding(
+    { name: 'a', noun: 'lock', acquire: (wait) => client.mutex('a').acquire(wait), holders: async () => [] },
+    { options: { ttl: ttlMs, timeout: undefined, try: false }, child: ['sleep', '10'] },
+    {
+      ...context,
+      signals: Object.assign({}, context.signals, { forwardTo }),
+      conclave: client,
+    },
+  );
+
+  await expect(running).rejects.toThrow('boom');
+  expect(kill).toHaveBeenCalledExactlyOnceWith(expect.any(Number), 'SIGKILL');
+});
+
 it('a command whose lock has expired gets SIGTERM, then SIGKILL a fifth of the TTL later', async () => {
   const { status, sent } = await expireUnder('');
   vi.advanceTimersByTime(ttlMs / 5 - 1);

@@ -1,22 +1,15 @@
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, it } from 'vitest';
 import { type ConclaveProgram, until } from '../conclave-program.js';
 import { commandLine } from '../fixture.js';
+import { isRunning } from '../running.js';
 import { Terminal } from '../terminal.js';
 
 const cli = commandLine();
 const folder = mkdtempSync(join(tmpdir(), 'conclave-'));
 afterAll(() => rmSync(folder, { recursive: true }));
-
-function isRunning(pid: number): boolean {
-  try {
-    return !/\) [ZX] /.test(readFileSync(`/proc/${pid}/stat`, 'utf8'));
-  } catch {
-    return false;
-  }
-}
 
 /** Starts `conclave lock NAME -- sh -c 'a; b'`, where `a` prints its pid and runs `onTerm` on SIGTERM. */
 function lockFor(onTerm: string): ConclaveProgram {

@@ -35,7 +35,7 @@ SIGTERM, then SIGKILL as soon as another worker could claim the job. If the job 
 
 On the first SIGINT, SIGTERM or SIGHUP, conclave stops claiming jobs and waits for running jobs to finish. (Ctrl-C also
 reaches CMD.) From then on, a failed attempt is not counted, and its job returns to the queue, even on its last attempt.
-The second signal sends SIGTERM to CMD. The third signal exits immediately.`,
+The second signal sends SIGTERM to CMD. The third signal kills CMD and exits immediately.`,
   examples: [
     'conclave queue work mails --concurrency 4 -- ./send.sh',
     'conclave queue work mails --until-empty -- ./send.sh',
@@ -85,6 +85,7 @@ The second signal sends SIGTERM to CMD. The third signal exits immediately.`,
     127: 'CMD not found; the job returns to the queue',
     '128 + N': 'with --until-empty, signal N arrived before the queue was empty',
   },
+  holdsLease: true,
   sessionTtlMs: ({ options }) => options.ttl,
   run: (conclave, { operands: [name], options, child }, { signals }) => {
     const defaults = defined({
