@@ -78,7 +78,7 @@ describe.each(selectVersions(['installed', '3.5', '3.6']))('diverged members of 
   });
 
   it('are a problem if their revisions are equal', async () => {
-    await using cluster = await Cluster.start({ members: 3, version });
+    await using cluster = await Cluster.start({ members: 3, version, mayDiverge: true });
     await writeAndCompact(cluster);
     for (const endpoint of cluster.endpoints) {
       await rejectOnlyOn(endpoint);
