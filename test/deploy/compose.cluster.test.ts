@@ -1,7 +1,7 @@
 import { mkdtempSync, readdirSync, rmSync, utimesSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, beforeAll, beforeEach, expect, it, vi } from 'vitest';
+import { afterAll, afterEach, beforeAll, beforeEach, expect, it, vi } from 'vitest';
 
 import { releases } from '../../scripts/etcd-versions.js';
 import { lacks as lacksTool } from '../evidence/chaos/rig/tools.js';
@@ -32,6 +32,9 @@ beforeAll(async () => {
 });
 beforeEach((context) => {
   if (skipReason !== undefined) context.skip(skipReason);
+});
+afterEach(async () => {
+  if (skipReason === undefined) await conclave.checkSameHashes(members);
 });
 afterAll(async () => {
   if (skipReason !== undefined) return;

@@ -108,6 +108,10 @@ export class Running {
     });
   }
 
+  get isRunning(): boolean {
+    return (this.#child.exitCode ?? this.#child.signalCode) === null;
+  }
+
   /** Resolves with what it printed; rejects, with all of it, if it fails. */
   async done(): Promise<string> {
     const status = await this.ended;

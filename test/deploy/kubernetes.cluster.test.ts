@@ -1,7 +1,7 @@
 import { mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, beforeAll, beforeEach, expect, it, onTestFinished, vi } from 'vitest';
+import { afterAll, afterEach, beforeAll, beforeEach, expect, it, onTestFinished, vi } from 'vitest';
 
 import { lacks as lacksTool } from '../evidence/chaos/rig/tools.js';
 import { root, run } from '../project/program.js';
@@ -39,6 +39,9 @@ beforeAll(async () => {
 });
 beforeEach((context) => {
   if (skipReason !== undefined) context.skip(skipReason);
+});
+afterEach(async () => {
+  if (skipReason === undefined) await conclave.checkSameHashes(members);
 });
 afterAll(async () => {
   if (skipReason !== undefined) return;

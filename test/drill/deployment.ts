@@ -3,6 +3,7 @@ import { onTestFailed, onTestFinished } from 'vitest';
 import { type Conclave, connect } from '../../src/index.js';
 import { ConclaveProgram } from '../cli/conclave-program.js';
 import { startCarrier } from '../examples/service/carrier.js';
+import { checkSameHashes } from '../support/rig/member-hashes.js';
 import { Proxy } from '../support/rig/proxy.js';
 import { Alerts } from './alerts.js';
 import { type EtcdHost, etcdHosts } from './etcd-hosts.js';
@@ -89,6 +90,14 @@ async function startEtcd(operator: Operator): Promise<EtcdHost[]> {
     member.start();
     onTestFinished(() => member.kill());
   }
+  onTestFinished(() => {
+    const etcdctl = (...args: string[]) =>
+      operator.run(`env -u ETCDCTL_ENDPOINTS etcdctl ${args.join(' ')} 2>/dev/null`);
+    return checkSameHashes(
+      etcdctl,
+      hosts.flatMap(({ member, endpoint }) => (member.running ? endpoint : [])),
+    );
+  });
   printOnFailure('etcd', () => hosts.map(({ member }) => member.log));
   await poll(() => operator.run('etcdctl endpoint health'));
   return hosts;
