@@ -546,9 +546,7 @@ export class Hold implements AsyncDisposable {
     this.grant.cancelLimit(this);
     this.#signalEnd();
     const { session } = this.grant.ticket;
-    // A drain lets its releases finish, or `close` would abort `signal` as if the work had been cut off.
-    if (this.#open && session.options.stopping?.aborted) this.#open.isReleasing = true;
-    else this.#open?.ended.abort(undefined);
+    this.#leaveDrain();
     session.options.runtime.probe('hold.release');
     try {
       if (this.#commitsInFlight > 0 && this.grant.isShared) await this.#fenceCommits();
@@ -572,6 +570,20 @@ export class Hold implements AsyncDisposable {
       this.#open?.ended.abort(undefined);
       this.#activity?.end();
     }
+  }
+
+  /**
+   * A drain lets its releases finish, or `close` would abort `signal` as if the work had been cut off. It waits for
+   * only one request, because the work is done and a release can be retried indefinitely.
+   */
+  #leaveDrain(): void {
+    const open = this.#open;
+    if (!open || open.ended.aborted) return;
+    const { options, requestTimeoutMs } = this.session;
+    if (!options.stopping?.aborted) return open.ended.abort(undefined);
+    open.isReleasing = true;
+    const timer = options.runtime.setTimer(requestTimeoutMs, () => open.ended.abort(undefined));
+    open.ended.whenAborted(() => timer.cancel());
   }
 
   /** Makes in-flight commits fail although a shared ticket remains. If the session ends, they fail anyway. */

@@ -21,6 +21,16 @@ async function durationOf(world: World, stop: () => Promise<unknown>): Promise<n
 
 // shutdown.md: drain
 describe('a shutdown', () => {
+  it('without a timeout does not wait indefinitely for a release that etcd denies', async () => {
+    await using world = await open();
+    const client = await world.client();
+    const hold = await client.mutex('m').acquire();
+    world.deny(client, 'conclave/lock/');
+    client.stopping.addEventListener('abort', () => void hold.release().catch(() => {}));
+
+    expect(await durationOf(world, () => client.shutdown({ drainTimeoutMs: Infinity }))).toBeLessThan(15_000);
+  });
+
   it.each<[string, (client: Conclave, world: World) => Promise<unknown>]>([
     ['a released lock', async (client) => (await client.mutex('m').acquire()).release()],
     ['a leadership', (client) => client.election('e').campaign('me')],
