@@ -68,6 +68,27 @@ it('a crash of queue work kills all commands, and fails none of their jobs', asy
   expect(await queue.inspect()).toMatchObject({ dead: 0, running: [{}, {}] });
 });
 
+it('queue work starts no command after a crash', async () => {
+  const queue = cli.other.queue(cli.name);
+  await queue.enqueue('before');
+  const env = onSigurg('throw new Error("x".repeat(900_000))');
+  const options = ['--concurrency', '2', '--ttl', '60s', '--endpoints', cli.cluster.endpoints.join()];
+  await using worker = new ConclaveProgram(
+    ['queue', 'work', cli.name, ...options, '--', 'sh', '-c', script],
+    env,
+  );
+  await worker.printed('ready');
+  const { command } = pidsIn(worker.stdout);
+  worker.child.stderr!.pause();
+  worker.child.kill('SIGURG');
+  await until(() => !isRunning(command), 'the command is killed', 10_000);
+
+  await queue.enqueue('after');
+
+  await until(() => worker.child.exitCode !== null, 'conclave exits');
+  expect(worker.stdout.match(/ready/g)).toHaveLength(1);
+});
+
 it('the third signal to queue work kills its command', async () => {
   await cli.other.queue(cli.name).enqueue('x');
   await using terminal = await onTerminal(`queue work ${cli.name}`, onSigurg('', withoutGuard));

@@ -2,7 +2,7 @@ import type { ChildProcess } from 'node:child_process';
 import { constants } from 'node:os';
 import { whenAborted } from '../../base/cancellation.js';
 import { type Hold, ReleaseRequest, SessionLostError } from '../../index.js';
-import { CommandProcesses } from './command-processes.js';
+import { CommandProcesses, isExiting } from './command-processes.js';
 import { onReleaseRequest } from './release-request.js';
 import { exitStatus, Failure } from '../failure.js';
 import { warn } from '../io/printing.js';
@@ -44,6 +44,7 @@ export async function runChild(
   hold: Hold & { readonly timeoutError?: Error | undefined },
   { command, signals, noun, ttlMs, input, env, stop: stopSignal }: ChildOptions,
 ): Promise<number> {
+  if (isExiting) await new Promise(() => {}); // as after any crash, the hold expires
   hold.assertHeld();
   const [program = '', ...args] = command;
   using processes = new CommandProcesses(program, args, {

@@ -20,9 +20,12 @@ const takeoverGraceMs = 100;
 const pollIntervalMs = 50;
 
 const running = new Set<CommandProcesses>();
+/** Whether `killCommands` was called, after which no command may start. */
+export let isExiting = false;
 
 /** Kills every running command, because this process is about to exit. Only Windows needs the result awaited. */
 export async function killCommands(): Promise<void> {
+  isExiting = true;
   await Promise.all([...running].map((processes) => processes.abandon()));
 }
 
