@@ -117,7 +117,9 @@ export function evaluateVersion(text: string, hasLogin: boolean): readonly Check
       make('version', `etcd ${text}: ${what}`, `upgrade to ${firstFix(fixes, Number(minor))} or newer`),
     ];
   });
-  return found.length > 0 ? found : [ok('version', `etcd ${text} has no known bugs that affect Conclave`)];
+  return found.length > 0
+    ? found
+    : [ok('version', `etcd ${text} has all released fixes for the bugs that affect Conclave`)];
 }
 
 /** Returns the first release with the fix, which is in a later series if this one never got it. */
