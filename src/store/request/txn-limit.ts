@@ -84,8 +84,8 @@ export class TxnLimit {
     options: UnaryOptions,
   ): Promise<WithHeader<TxnResult>> {
     const reads = this.#transport.hasUser ? readsToNest(op) : [];
-    if (reads.length > 0 && !this.#permissions.areChecked(endpoint))
-      await this.#permissions.authorize(endpoint, txn({ then: reads }), options);
+    // Even if this member checks nested reads, others may not during an upgrade, and would apply the writes.
+    if (reads.length > 0) await this.#permissions.authorize(endpoint, txn({ then: reads }), options);
     return this.#sendOriginalFirst(endpoint, op, options);
   }
 

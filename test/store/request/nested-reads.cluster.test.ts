@@ -41,8 +41,8 @@ describe.each(selectVersions(etcdVersions))('the three members of etcd (%s) agre
     app = await etcd.as('app');
   });
   beforeEach(skipWithout(version));
-  afterEach(() => etcd?.cluster.checkSameHashes());
-  afterAll(() => etcd?.[Symbol.asyncDispose]());
+  afterEach(() => (lacks(version) ? undefined : etcd.cluster.checkSameHashes()));
+  afterAll(() => (lacks(version) ? undefined : etcd[Symbol.asyncDispose]()));
 
   it('on a counter whose role has only its key', async () => {
     expect(await countOnEachMember(etcd, 'narrow')).toEqual([30n, 30n, 30n]);
@@ -83,12 +83,16 @@ describe.each(selectVersions(etcdVersions))('the three members of etcd (%s) agre
 });
 
 it.for(selectVersions(['3.5']))(
-  'members agree on such a counter while only one of them checks the permissions of nested reads',
+  'members agree while only one of them checks the permissions of nested reads',
   async (version, context) => {
     skipWithout(version)(context);
     await using etcd = await Secured.start({ members: 3 });
     await etcd.user('narrow', keyOnlyRole('narrow'));
     await etcd.cluster.upgrade(0, version);
+    const { store } = await etcd.as('narrow', { endpoints: etcd.cluster.endpoints[0] });
+    const denied = { then: [put('narrow/session/mine', ''), get('secret')] };
+    // The client learns the member's version in the meantime.
+    for (let i = 0; i < 10; i++) await expect(store.txn(denied)).rejects.toThrow(AuthError);
 
     expect(await countOnEachMember(etcd, 'narrow')).toEqual([30n, 30n, 30n]);
   },

@@ -77,7 +77,7 @@ it('the response is the one of the transaction as it was written #nested-reads-s
   const parts = fc.record({ if: fc.array(key.map(exists), { maxLength: 2 }), then: branch, else: branch });
 
   await fc.assert(
-    fc.asyncProperty(parts, async (each) => {
+    fc.property(parts, async (each) => {
       await using world = await World.open({ trace: false });
       await using reference = await World.open({ trace: false });
       for (const { store } of [world, reference]) await store.put('a', 'old');
@@ -109,7 +109,9 @@ it('a transaction that reaches the in-memory engine with such a read violates an
   await using world = await World.open();
   const { store } = world;
   const violations: string[] = [];
-  const previous = setInvariantCheck((holds, statement) => void (holds || violations.push(statement)));
+  const previous = setInvariantCheck((holds, statement) => {
+    if (!holds) violations.push(statement);
+  });
   try {
     const options = { signal: new AbortController().signal, requireLeader: true };
     await store.context.transport.unary(

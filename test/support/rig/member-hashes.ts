@@ -25,12 +25,15 @@ export async function checkSameHashes(
   timeoutMs = 30_000,
 ): Promise<void> {
   if (endpoints.length < 2) return;
-  for (const end = performance.now() + timeoutMs; ; await delay(100)) {
+  const end = performance.now() + timeoutMs;
+  for (;;) {
     try {
-      return await compare(etcdctl, endpoints);
+      await compare(etcdctl, endpoints);
+      return;
     } catch (error) {
       if (performance.now() > end) throw error;
     }
+    await delay(100);
   }
 }
 
