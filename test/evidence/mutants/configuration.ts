@@ -12,8 +12,8 @@ export const configurationMutants: readonly Mutant[] = [
   {
     name: 'configuration: under a low --max-txn-ops, a response stays nested',
     file: 'src/store/request/txn-limit.ts',
-    find: 'isSmaller ? regrouped.restore(response) : response',
-    replace: 'response',
+    find: 'regrouped.restore(await this.#transmit(endpoint, regrouped.op, options))',
+    replace: 'this.#transmit(endpoint, regrouped.op, options)',
     simulation: { workload: 'burst-queue', size: 'micro', rule: 'I5' },
   },
   {

@@ -56,7 +56,7 @@ export const sharedStateMutants: readonly Mutant[] = [
   {
     name: 'counter: an addition overwrites a concurrent change',
     file: 'src/shared-state/counter/stored-number.ts',
-    find: "if: [compare.modRevision(this.key, '=', modRevision), ...hasValue],",
+    find: "if: [compare.modRevision(this.key, '=', modRevision), ...hasValue, ...mayCount],",
     replace: 'if: [],',
     test: 'counter-1',
     simulation: { workload: 'counter', size: 'micro', rule: 'counter-write' },
