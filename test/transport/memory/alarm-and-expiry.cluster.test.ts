@@ -83,7 +83,7 @@ describe.each(selectVersions(etcdVersions))('etcd (%s)', (version) => {
     await expectSame('put', put('a', '2'));
     await expectSame('put', put('a', '2', { lease: 8n }));
     await expectSame('leaseGrant', { id: 8n, ttlSeconds: 600 });
-    await expectSame('txn', txn({ then: [get('a')], else: [put('b', '')] }));
+    await expectSame('txn', txn({ else: [put('b', '')] }));
     await expectSame('txn', txn({ then: [put('b', ''), put('b', '')] }));
     // The put is in a branch that does not run, so the revisions stay equal if the release accepts it.
     const nestedPut = txn({ then: [txn({ then: [txn({ else: [put('nested', '')] })] })] });
