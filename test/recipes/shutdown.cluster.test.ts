@@ -28,8 +28,8 @@ afterAll(async () => {
 });
 
 it.concurrent.each([
-  { name: 'Express', program: 'guide/shutdown#3', status: 0 },
-  { name: 'Fastify', program: 'guide/shutdown#4', status: 0 },
+  { name: 'Express', program: 'guide/shutdown#4', status: 0 },
+  { name: 'Fastify', program: 'guide/shutdown#5', status: 0 },
   { name: 'NestJS', program: 'guide/nestjs#1', status: null }, // NestJS re-raises the signal
 ])(
   '$name completes a request that is waiting for a lock on SIGTERM, and exits despite keep-alive connections',
