@@ -75,6 +75,7 @@ it.each(['replacing it', 'a restore'])(
     if (repair === 'replacing it') {
       await member.kill();
       await operator.run('rm -r "$DATA_DIR"', variables);
+      await poll(() => operator.run('etcdctl alarm list', { ETCDCTL_ENDPOINTS })); // it may have been the leader
       await operator.runDocumented('replace member', { ...variables, ETCDCTL_ENDPOINTS });
       member.start(['--initial-cluster-state=existing']);
     } else {
