@@ -1,8 +1,6 @@
 import { OutcomeUnknownError } from './errors.js';
-import { warnOfIgnoredOptions } from './ignored-options.js';
 import { nameCall, namedCall } from './name-call.js';
-import { checkSignal } from './wait.js';
-import { warnOnce } from './warnings.js';
+import { checkOptions, checkSignal } from './wait.js';
 
 /** The options of a call that does not wait for other processes, and so needs no timeout of its own. */
 export interface AbortOptions {
@@ -15,38 +13,29 @@ export interface AbortOptions {
 }
 
 /**
- * Returns the signal of a call that had no options in released versions. Programs may pass anything in their
- * place, such as the index from `forEach`, so whatever is not a signal causes at most a warning.
+ * Checks the names of a call's options, and returns its signal.
  *
- * @param call names the call in warnings, such as `counter.add`. It must not contain a job id.
- * @throws the signal's reason if it has already aborted
+ * @throws TypeError for an unknown option; the signal's reason if it has already aborted
  */
-export function signalOf(
+export function checkAbortOptions(
   options: AbortOptions | undefined,
   call: string,
   known: readonly string[] = signalOnly,
 ): AbortSignal | undefined {
-  warnOfIgnoredOptions(options, call, known);
-  const signal: unknown = options?.signal;
-  if (signal instanceof AbortSignal) return checkSignal({ signal }, call);
-  if (options instanceof AbortSignal)
-    warnOnce(`${call} ignores a bare AbortSignal. Pass { signal } instead.`);
-  else if (signal !== undefined && signal !== null)
-    warnOnce(
-      `${call} ignores its signal, which is not an AbortSignal. Pass the signal of an AbortController.`,
-    );
-  return undefined;
+  if (options === undefined) return undefined;
+  checkOptions(options, known, call);
+  return checkSignal(options, call);
 }
 
 const signalOnly = ['signal'];
 
-/** Runs a call that changes nothing, and stops waiting for it when the signal aborts. See `signalOf`. */
+/** Runs a call that changes nothing, and stops waiting for it when the signal aborts. */
 export async function abortableRead<T>(
   options: AbortOptions | undefined,
   call: string,
   read: () => Promise<T>,
 ): Promise<T> {
-  const signal = signalOf(options, call);
+  const signal = checkAbortOptions(options, call);
   return namedCall(call, read(), signal);
 }
 

@@ -1,6 +1,5 @@
 import { addressText, isUrl, normalizeAddresses } from '../base/addresses.js';
 import { UnsupportedError } from '../base/errors.js';
-import { defaultNamespace } from '../base/keys.js';
 import { checkNetworkPermission, isAccessDenied } from '../base/node-permissions.js';
 import type { Reporter } from '../base/reporter.js';
 import { clockOriginMs, type Runtime, sharedClockMs, systemRuntime } from '../base/runtime.js';
@@ -95,14 +94,14 @@ const keptRevisions = 10_000;
  *   namespace
  */
 export function connect(target: string | URL | ConnectOptions): Promise<Conclave>;
-export async function connect(
-  target: string | URL | ConnectOptions,
-  ...ignored: unknown[]
-): Promise<Conclave> {
+export async function connect(target: string | URL | ConnectOptions, second?: unknown): Promise<Conclave> {
+  if (second !== undefined)
+    throw new TypeError(
+      'connect takes one argument. Pass the options as connect({ endpoints, ...options }).',
+    );
   const given = optionsOf(target);
   const runtime = given.runtime ?? systemRuntime;
   const options = { ...given, reporter: reporterFor(given.logger, runtime) };
-  warnOfIgnored(ignored[0], options);
   checkFirstResponseOptions(options);
   const hasThread = maxStallOf(options) !== undefined;
   if (hasThread && runtime !== systemRuntime)
@@ -135,27 +134,6 @@ function optionsOf(target: string | URL | ConnectOptions | null): TextOptions {
   const endpoints = given.map(addressText);
   if (endpoints.every((each) => typeof each === 'string')) return { ...options, endpoints };
   throw new TypeError('endpoints must be a string, a URL or an array of them');
-}
-
-/**
- * Warns that options passed as a second argument are ignored. Throwing would break applications that already
- * pass them. Applying them could change the namespace, so that new replicas would use different keys than old
- * ones.
- */
-function warnOfIgnored(second: unknown, { namespace = defaultNamespace, reporter }: ClientOptions): void {
-  if (typeof second !== 'object' || second === null) return;
-  const names = Object.keys(second).join(', ');
-  if (names === '') return;
-  const wanted = 'namespace' in second ? second.namespace : undefined;
-  const consequence =
-    typeof wanted === 'string' && wanted !== namespace
-      ? `, not ${JSON.stringify(wanted)}. It shares no locks or queues with clients in that namespace, so both ` +
-        'can hold a lock of the same name at once. Stop all clients that share them before you change it'
-      : '';
-  reporter.warn(
-    `connect takes one argument and ignores ${names} in the second. Use connect({ endpoints, ${names} }) instead. ` +
-      `This client uses the namespace ${JSON.stringify(namespace)}${consequence}.`,
-  );
 }
 
 async function connectEtcd(runtime: Runtime, options: ClientOptions): Promise<Conclave> {

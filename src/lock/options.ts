@@ -1,4 +1,4 @@
-import { checkOptions, checkSharedTimeout, type WaitOptions } from '../base/wait.js';
+import { checkOptions, checkTimeout, type WaitOptions } from '../base/wait.js';
 
 export interface AcquireOptions extends WaitOptions {
   /**
@@ -48,10 +48,7 @@ export interface LockOptions extends ReentrantOptions {
 export function checkLockOptions(options: LockOptions, title: string): LockOptions {
   checkOptions(options, ['lockDelayMs', 'reentrant'], title);
   checkReentrant(options, title);
-  if (
-    options.lockDelayMs !== undefined &&
-    checkSharedTimeout(options.lockDelayMs, 'lockDelayMs') === Infinity
-  ) {
+  if (options.lockDelayMs !== undefined && checkTimeout(options.lockDelayMs, 'lockDelayMs') === Infinity) {
     throw new RangeError('lockDelayMs must be finite');
   }
   return options;

@@ -3,7 +3,7 @@ import { toText } from '../../base/bytes.js';
 import { isConclaveError, UnsupportedError } from '../../base/errors.js';
 import { messageKey, type NameOrPath, sessionKey, ticketNameIn } from '../../base/keys.js';
 import { checkInt64 } from '../../base/numbers.js';
-import { checkOptions, checkSharedTimeout, checkSignal, type Wait } from '../../base/wait.js';
+import { checkOptions, checkTimeout, checkSignal, type Wait } from '../../base/wait.js';
 import { compare, type Op, prefix, put, remove } from '../../store/model/operations.js';
 import type { KeyValue } from '../../store/model/results.js';
 import { isDenied } from '../../store/request/rejections.js';
@@ -231,7 +231,7 @@ export function messageOf(
   reason: string,
   deadlineMs: number = Infinity,
 ): ReleaseMessage {
-  const isFinite = checkSharedTimeout(deadlineMs, 'deadlineMs') !== Infinity;
+  const isFinite = checkTimeout(deadlineMs, 'deadlineMs') !== Infinity;
   return { by: options.holder, reason, at: runtime.wallNow(), ...(isFinite && { deadlineMs }) };
 }
 

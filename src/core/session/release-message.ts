@@ -1,5 +1,5 @@
 import { toText } from '../../base/bytes.js';
-import { isoTime, isTime, maxTimerMs } from '../../base/runtime.js';
+import { isoTime, isTime } from '../../base/runtime.js';
 import { describeHolder, type Holder, isHolder } from './holder.js';
 
 /** Describes who requested the release of a ticket or force-released it, and why. */
@@ -77,5 +77,5 @@ export function readMessage(bytes: Uint8Array): ReleaseMessage | undefined {
 }
 
 function isDelay(ms: unknown): ms is number {
-  return typeof ms === 'number' && ms >= 0 && ms <= maxTimerMs;
+  return typeof ms === 'number' && ms >= 0 && Number.isFinite(ms);
 }

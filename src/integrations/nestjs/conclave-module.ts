@@ -2,7 +2,6 @@
 import { type DynamicModule, Inject } from '@nestjs/common';
 import { HttpAdapterHost, ModulesContainer } from '@nestjs/core';
 import { checkOptions } from '../../base/wait.js';
-import { warnOnce } from '../../base/warnings.js';
 import { Conclave, connect } from '../../index.js';
 import { ownerToken } from './binding.js';
 import { ConclaveHealthIndicator } from './health-indicator.js';
@@ -32,8 +31,11 @@ export class ConclaveModule {
    * @param target an endpoint, or the options of `connect` together with the module's own options
    */
   static forRoot(target: string | URL | ConclaveModuleOptions): DynamicModule;
-  static forRoot(target: string | URL | ConclaveModuleOptions, ...ignored: unknown[]): DynamicModule {
-    warnOfIgnored(ignored[0]);
+  static forRoot(target: string | URL | ConclaveModuleOptions, second?: unknown): DynamicModule {
+    if (second !== undefined)
+      throw new TypeError(
+        'ConclaveModule.forRoot takes one argument. Pass the options as forRoot({ endpoints, ...options }).',
+      );
     return ConclaveModule.forRootAsync({ useFactory: () => target });
   }
 
@@ -95,19 +97,6 @@ class ConclaveHandlersModule {}
 /** Injects the `Conclave`. Works even if `Conclave` is imported only as a type. */
 export function InjectConclave(): PropertyDecorator & ParameterDecorator {
   return Inject(Conclave);
-}
-
-/** Applying the options could change the namespace, so that new replicas would not share keys with old ones. */
-function warnOfIgnored(second: unknown): void {
-  const names = typeof second === 'object' && second !== null ? Object.keys(second) : [];
-  if (names.length === 0) return;
-  const consequence = names.includes('namespace')
-    ? ' This application does not share locks or queues with clients that do use that namespace.'
-    : '';
-  warnOnce(
-    `ConclaveModule.forRoot takes one argument and ignores ${names.join(', ')} in the second.${consequence} ` +
-      `Use forRoot({ endpoints, ${names.join(', ')} }) instead.`,
-  );
 }
 
 function connectOnce(

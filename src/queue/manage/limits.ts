@@ -21,7 +21,7 @@ import { retry } from '../../store/request/retry.js';
 import { enableLimits, type LimitOverrides, overridesIn } from '../limits/limits.js';
 import { type PauseInfo, pauseInfoIn, pauseOps, type PauseRequest } from '../limits/pause.js';
 import type { QueueContext } from '../model/context.js';
-import { type GroupFilter, lenientScope } from '../model/group-filter.js';
+import { type GroupFilter, checkScope } from '../model/group-filter.js';
 import { checkName, checkTime, groupToChange } from '../model/options.js';
 import { decode, encode } from '../model/records.js';
 import { announceLimits } from '../worker/idle/wake-up.js';
@@ -75,7 +75,7 @@ export class LimitControl {
   async pause(options: PauseOptions | undefined): Promise<void> {
     const { client, layout } = this.#context;
     const what = `${layout.title}: pause`;
-    const { group, signal } = lenientScope(options, what, ['forMs', 'until']);
+    const { group, signal } = checkScope(options, what, ['forMs', 'until']);
     const end = checkPauseEnd(options ?? {}, client.runtime.wallNow(), what);
     await writeInOrder(client, { key: layout.pauseOf(group), what, signal }, async (wait) => {
       const commit = async (): Promise<unknown> => {
@@ -96,7 +96,7 @@ export class LimitControl {
   async resume(options: GroupScope | undefined): Promise<void> {
     const { client, layout } = this.#context;
     const what = `${layout.title}: resume`;
-    const scope = lenientScope(options, what, []);
+    const scope = checkScope(options, what, []);
     const key = layout.pauseOf(scope.group);
     await writeInOrder(client, { key, what, signal: scope.signal }, async ({ signal }) => {
       const { kvs } = await client.store.get(key, { signal });

@@ -5,7 +5,6 @@ import {
   UnavailableError,
   WaitTimeoutError,
 } from '../../base/errors.js';
-import { warnOfIgnoredOptions } from '../../base/ignored-options.js';
 import { checkInt64, checkNumber, checkIntegerRange } from '../../base/numbers.js';
 import type { Runtime } from '../../base/runtime.js';
 import { checkOptions, Wait } from '../../base/wait.js';
@@ -83,7 +82,7 @@ export class Leases {
    */
   async grant(lease: GrantOptions, options: CallOptions = {}): Promise<Lease> {
     const { ttlSeconds, id: givenId } = lease;
-    warnOfIgnoredOptions(lease, 'the first argument of lease.grant', ['ttlSeconds', 'id']);
+    checkOptions(lease, ['ttlSeconds', 'id'], 'the first argument of lease.grant');
     checkOptions(options, callOptions, 'lease.grant');
     const id = givenId === undefined ? this.#runtime.id() : checkInt64(givenId, 'a lease id');
     checkIntegerRange(ttlSeconds, 'ttlSeconds', { max: maxTtlSeconds });

@@ -1,8 +1,8 @@
 /**
- * The operation builders that applications use. They warn of unknown options, a check that the library's own
+ * The operation builders that applications use. They reject unknown options, a check that the library's own
  * transactions do not pay for.
  */
-import { warnOfIgnoredOptions } from '../../base/ignored-options.js';
+import { checkOptions } from '../../base/wait.js';
 import type { Bytes } from '../../base/bytes.js';
 import * as operations from './operations.js';
 import type {
@@ -35,18 +35,18 @@ export const operationOptions: Readonly<Record<'get' | 'put' | 'remove', readonl
 
 /** Builds an operation that reads a key or a range, for a transaction or `store.do`. */
 export function get(target: RangeLike, options: GetOptions = {}): GetOp {
-  warnOfIgnoredOptions(options, 'get', operationOptions.get);
+  checkOptions(options, operationOptions.get, 'get');
   return operations.get(target, options);
 }
 
 /** Builds an operation that writes a key, for a transaction or `store.do`. */
 export function put(key: Bytes, value: Bytes, options: PutOptions = {}): PutOp {
-  warnOfIgnoredOptions(options, 'put', operationOptions.put);
+  checkOptions(options, operationOptions.put, 'put');
   return operations.put(key, value, options);
 }
 
 /** Builds an operation that deletes a key or a range, for a transaction or `store.do`. */
 export function remove(target: RangeLike, options: RemoveOptions = {}): RemoveOp {
-  warnOfIgnoredOptions(options, 'remove', operationOptions.remove);
+  checkOptions(options, operationOptions.remove, 'remove');
   return operations.remove(target, options);
 }
