@@ -38,7 +38,7 @@ describe.each(networkFaults)('a request %s', (_, inject) => {
   });
 
   it.each(['g', { path: 'conclave/gate/g' }])(
-    'opens the gate at %j, and does not undo a later close #barrier-19',
+    'opens the gate at %j, and does not undo a later close',
     async (place) => {
       await using world = await World.open();
       const [a, b] = [await opened(world, ttlMs), await opened(world, ttlMs)];
@@ -76,7 +76,7 @@ describe.each(networkFaults)('a request %s', (_, inject) => {
     await latch.reset();
   });
 
-  it('resets a latch, and does not reset its successor #barrier-20', async () => {
+  it('resets a latch, and does not reset its successor', async () => {
     await using world = await World.open();
     const [a, b] = [await opened(world, ttlMs), await opened(world, ttlMs)];
     const latch = b.latch('l', { count: 3 });
@@ -327,7 +327,7 @@ describe('a latch', () => {
   });
 
   // guarantees.md: latch-counts-once
-  it('does not count a delayed arrival from a crashed process after a reset #barrier-25', async () => {
+  it('does not count a delayed arrival from a crashed process after a reset', async () => {
     await using world = await World.open();
     const [a, b] = [await opened(world, ttlMs), await opened(world, ttlMs)];
     const latch = b.latch('l', { count: 2 });

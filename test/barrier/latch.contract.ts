@@ -41,7 +41,7 @@ export function latchContract(start: () => Promise<Backend>): void {
       await one.reset();
     });
 
-    it('counts an id once across all clients #barrier-28', async () => {
+    it('counts an id once across all clients', async () => {
       const { one, other } = at(2);
       expect(await one.arrive('a/b')).toBe(true);
       expect(await one.arrive('a/b')).toBe(false);

@@ -17,7 +17,7 @@ function measured(offsetMs: number, delaysMs: readonly number[]) {
   );
 }
 
-it('the bounds contain the offset, however long either side is paused #clock-offset-bounds', async () => {
+it('the bounds contain the offset, however long either side is paused', async () => {
   const delays = fc.array(fc.nat(60_000), { minLength: 1 });
   await fc.assert(
     fc.property(fc.integer(), delays, async (offsetMs, delaysMs) => {

@@ -96,7 +96,7 @@ describe('close', () => {
     expect((await world.store.lease.list()).leases).toEqual([]);
   });
 
-  it('preserves the margin of a callback whose session is lost while draining #lock-6', async () => {
+  it('preserves the margin of a callback whose session is lost while draining', async () => {
     await using world = await World.open();
     const client = await world.client({ sessionTtlMs: 10_000 });
     const other = await world.client();
@@ -138,7 +138,7 @@ describe('close', () => {
   });
 
   // guarantees.md: process-crash
-  it('deletes the tickets before it revokes the lease #lock-56', async () => {
+  it('deletes the tickets before it revokes the lease', async () => {
     await using world = await World.open();
     const client = await world.client();
     const names = ['a', 'b', 'c'];
@@ -155,7 +155,7 @@ describe('close', () => {
     expect(sent).toEqual(['txn', 'txn', 'leaseRevoke']);
   });
 
-  it('aborts a running callback and waits for it while its ticket still exists #lock-57', async () => {
+  it('aborts a running callback and waits for it while its ticket still exists', async () => {
     await using world = await World.open();
     const client = await world.client();
     const seen: unknown[] = [];
@@ -173,7 +173,7 @@ describe('close', () => {
     expect(await ticketsOf(world, 'm')).toEqual([]);
   });
 
-  it('keeps the ticket of a callback that does not stop until its lease expires #lock-58', async () => {
+  it('keeps the ticket of a callback that does not stop until its lease expires', async () => {
     await using world = await World.open();
     const client = await world.client({ sessionTtlMs: 5_000 });
     let held: Hold | undefined;

@@ -42,7 +42,7 @@ export function duplicateContract(backend: Backend): void {
   });
 
   // guarantees.md: proxy-retry
-  describe('a write that a proxy resends is applied once, and reported truthfully or as unknown #duplicate-1', () => {
+  describe('a write that a proxy resends is applied once, and reported truthfully or as unknown', () => {
     for (const write of writes) it.concurrent(write.name, () => duplicateEach(backend, write));
   });
 }

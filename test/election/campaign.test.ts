@@ -94,7 +94,7 @@ describe('a candidate', () => {
     expect(await waiting).toMatchObject({ code: 'SESSION_LOST', reason: 'stalled' });
   });
 
-  it('whose session is in doubt is elected only after a renewal succeeds #election-1', async () => {
+  it('whose session is in doubt is elected only after a renewal succeeds', async () => {
     await using world = await World.open();
     const [leader, other] = [await world.client(), await world.client()];
     const leadership = await leader.election('e').campaign('a');

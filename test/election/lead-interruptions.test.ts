@@ -4,7 +4,7 @@ import type { Leadership } from '../../src/index.js';
 import { World } from '../../src/testing/index.js';
 import { Observer } from './fixture.js';
 
-it('lead does not report a callback that rethrows the reason it was stopped with #lead-rethrown-reason', async () => {
+it('lead does not report a callback that rethrows the reason it was stopped with', async () => {
   await using world = await World.open();
   const stop = new AbortController();
   const errors: unknown[] = [];

@@ -761,7 +761,7 @@ describe('inside a lead callback', () => {
 
   // guarantees.md: one-leader-callback
   it.for(['resign', 'release'] as const)(
-    '%s aborts the callback, and the next leader waits for it #resign-in-lead',
+    '%s aborts the callback, and the next leader waits for it',
     async (method) => {
       await using world = await World.open();
       const [client, other] = [await world.client(), await world.client()];

@@ -145,7 +145,7 @@ describe('observe', () => {
 
   // guarantees.md: election-compaction
   // guarantees.md: observers-complete
-  it('may skip compacted changes, but reports only real states #election-28', async () => {
+  it('may skip compacted changes, but reports only real states', async () => {
     await using world = await World.open();
     const [one, partitioned] = [await world.client({ sessionTtlMs: 600_000 }), await world.client()];
     const leadership = await one.election('e').campaign('a');

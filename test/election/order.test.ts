@@ -72,7 +72,7 @@ describe('candidates with equal priority', () => {
   });
 
   // guarantees.md: candidate-order
-  it('lead in order if the leader resigns while they are yielding #first-out-of-turn', async () => {
+  it('lead in order if the leader resigns while they are yielding', async () => {
     await using world = await World.open();
     const [fixture, leadership] = await Fixture.open(world);
     await fixture.join('w1');
@@ -90,7 +90,7 @@ describe('candidates with equal priority', () => {
   });
 
   // guarantees.md: candidate-order
-  it('lead in order if one of them is first by the time it finds its ticket #found-out-of-turn', async () => {
+  it('lead in order if one of them is first by the time it finds its ticket', async () => {
     await using world = await World.open();
     const [fixture, leadership] = await Fixture.open(world);
     const client = await fixture.join('w1');
@@ -108,7 +108,7 @@ describe('candidates with equal priority', () => {
 
 describe('a transfer', () => {
   // guarantees.md: atomic-transfer
-  it('goes to a target whose yield is still in flight #transfer-fences-yield', async () => {
+  it('goes to a target whose yield is still in flight', async () => {
     await using world = await World.open();
     const [fixture, leadership] = await Fixture.open(world);
     const fault = world.delayRequest(await fixture.join('target'), { ...yielding, ms: 500, isSilent: true });
@@ -121,7 +121,7 @@ describe('a transfer', () => {
     expect(fixture.leaders).toEqual(['target', 'high']);
   });
 
-  it('goes to a target that yields just before the confirmation #confirmation-is-guarded', async () => {
+  it('goes to a target that yields just before the confirmation', async () => {
     await using world = await World.open();
     const [fixture, leadership] = await Fixture.open(world);
     world.delayRequest(await fixture.join('target'), { ...yielding, ms: 200, isSilent: true });
@@ -192,7 +192,7 @@ describe('a transfer', () => {
     expect(fixture.leaders).toEqual(['target', 'first']);
   });
 
-  it('confirms nothing after the leader has lost its ticket #confirmation-needs-leader', async () => {
+  it('confirms nothing after the leader has lost its ticket', async () => {
     await using world = await World.open();
     const [fixture, leadership] = await Fixture.open(world);
     const target = await fixture.join('target');

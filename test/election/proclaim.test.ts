@@ -73,7 +73,7 @@ describe('proclaim', () => {
   });
 
   // guarantees.md: proclaim-keeps-position
-  it('does not overwrite a newer value if it arrives late #election-36', async () => {
+  it('does not overwrite a newer value if it arrives late', async () => {
     await using world = await World.open();
     const { client, leadership } = await leading(world);
     const fault = world.delayRequest(client, { ...rewrite, ms: 20_000 });
@@ -105,7 +105,7 @@ describe('proclaim', () => {
   });
 
   // guarantees.md: proclaim-keeps-position
-  it('does not restore a resigned leader if it arrives late #election-37', async () => {
+  it('does not restore a resigned leader if it arrives late', async () => {
     await using world = await World.open();
     const { client, leadership } = await leading(world);
     world.delayRequest(client, { ...rewrite, ms: 20_000 });

@@ -210,7 +210,7 @@ describe('transferTo', () => {
   });
 
   // guarantees.md: leader-crash
-  it('waits for the lease of a crashed candidate ahead of the target to expire #election-49', async () => {
+  it('waits for the lease of a crashed candidate ahead of the target to expire', async () => {
     await using world = await World.open();
     const { leadership } = await leader(world);
     const b = await candidate(world, 'b');
@@ -492,7 +492,7 @@ describe('a transfer request', () => {
 describe('transferTo from within lead', () => {
   // guarantees.md: atomic-transfer
   // guarantees.md: one-leader-callback
-  it('aborts the callback and resolves, and the leadership passes when the callback finishes #election-53', async () => {
+  it('aborts the callback and resolves, and the leadership passes when the callback finishes', async () => {
     await using world = await World.open();
     const client = await world.client();
     let held: Leadership | undefined;

@@ -13,7 +13,7 @@ function turns(): { readonly order: string[]; runLocked: (client: Conclave, name
 // All tasks of a process share one position in the wait queue.
 describe('a task that stops waiting', () => {
   // guarantees.md: lock-fifo
-  it('passes the position of its process to the next local task #lock-7', async () => {
+  it('passes the position of its process to the next local task', async () => {
     await using world = await World.open();
     const [holder, client, other] = [await world.client(), await world.client(), await world.client()];
     const hold = await holder.mutex('m').acquire();
@@ -102,7 +102,7 @@ describe('a task that stops waiting', () => {
     expect(next.isHeld()).toBe(true);
   });
 
-  it('leaves the wait queue if it is the last local task, and a concurrent caller gets a new ticket #lock-9', async () => {
+  it('leaves the wait queue if it is the last local task, and a concurrent caller gets a new ticket', async () => {
     await using world = await World.open();
     const [holder, client] = [await world.client(), await world.client()];
     const hold = await holder.mutex('m').acquire();
@@ -136,7 +136,7 @@ describe.each([
   }
 
   // A process keeps up to 16 tickets in a wait queue, and only a task without a seat can inherit a ticket.
-  it('does not admit it, although the response to its creation arrives later #lock-129', async () => {
+  it('does not admit it, although the response to its creation arrives later', async () => {
     await using world = await World.open();
     const [client, other] = [await opened(world, 60_000), await opened(world, 60_000)];
     await lockOf(client).run(() => {});
@@ -158,7 +158,7 @@ describe.each([
   });
 });
 
-it('a task does not inherit the ticket of a release that was sent before its call #lock-130', async () => {
+it('a task does not inherit the ticket of a release that was sent before its call', async () => {
   await using world = await World.open();
   const [client, other] = [await opened(world, 60_000), await opened(world, 60_000)];
   const first = await client.mutex('m').acquire();

@@ -223,7 +223,7 @@ describe('a multi-lock waiter', () => {
 
 describe('a multi-lock hold', () => {
   // guarantees.md: multi-lock-atomic
-  it('detects any deleted ticket through the periodic resync, and releases the others #lock-70', async () => {
+  it('detects any deleted ticket through the periodic resync, and releases the others', async () => {
     for (const name of ['a', 'b', 'c']) {
       await using world = await World.open();
       const client = await world.client({ sessionTtlMs: 3_000 });

@@ -135,7 +135,7 @@ export function multiLockContract(start: () => Promise<Backend>): void {
       for (const place of [a, b, c]) await untilTickets(place, 0); // the other tickets are released
     });
 
-    it('guards with all of its tickets #lock-71', async () => {
+    it('guards with all of its tickets', async () => {
       const [a, b] = [newPlace(), newPlace()];
       await using hold = await harness.one.multiLock([a, b]).acquire();
       expect(hold.guard()).toEqual(
@@ -143,7 +143,7 @@ export function multiLockContract(start: () => Promise<Backend>): void {
       );
     });
 
-    it('releases its remaining tickets and reports the loss #lock-72', async () => {
+    it('releases its remaining tickets and reports the loss', async () => {
       const [a, b, c] = [newPlace(), newPlace(), newPlace()];
       const hold = await harness.one.multiLock([a, b, c]).acquire();
       await harness.other.store.remove(hold.keys[0]!);

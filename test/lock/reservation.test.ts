@@ -30,7 +30,7 @@ async function unusedLeases(world: World) {
 
 describe('a reservation', () => {
   // guarantees.md: reservation-excludes
-  it('excludes holds and other owners until any process unreserves it #reservation-owner', async () => {
+  it('excludes holds and other owners until any process unreserves it', async () => {
     await using world = await World.open();
     const { other, here, there } = await open(world);
     const hold = await there.acquire();
@@ -85,7 +85,7 @@ describe('a reservation', () => {
     expect(await world.run(Promise.all(starts))).toEqual([5_000 + ttlMs, 5_000 + ttlMs]);
   });
 
-  it('is only extended if the call has a fencingToken #reservation-token', async () => {
+  it('is only extended if the call has a fencingToken', async () => {
     await using world = await World.open();
     const { here } = await open(world);
     const { fencingToken } = (await here.tryReserve(first))!;
@@ -226,7 +226,7 @@ describe('concurrent calls on a reservation', () => {
     return { mutexes, results };
   }
 
-  it('admit one of several owners #reservation-race', async () => {
+  it('admit one of several owners', async () => {
     await using world = await World.open();
 
     const { results } = await race(world, (i) => ({ ...first, owner: `run/${i}` }));
@@ -349,7 +349,7 @@ describe('contended extensions', () => {
     expect(grantsOf(world, client) - 1).toBe(1);
   });
 
-  it('name the contention if the faster ones are shorter #reservation-shorter', async () => {
+  it('name the contention if the faster ones are shorter', async () => {
     await using world = await World.open();
     const { here, run } = await besideFastExtender(world, { ...first, ttlMs: 59_000 });
 
@@ -386,7 +386,7 @@ describe('contended extensions', () => {
     );
   });
 
-  it('do not share a lease that is older than the call #reservation-older-lease', async () => {
+  it('do not share a lease that is older than the call', async () => {
     await using world = await World.open();
     const { client, other, here, there } = await open(world);
     await Promise.all([here.run(() => {}), there.run(() => {})]);
@@ -406,7 +406,7 @@ describe('contended extensions', () => {
     expect(await ticketsOf(world, 'm')).toHaveLength(1);
   });
 
-  it('do not share an extension that may have expired before its response #reservation-cover-expired', async () => {
+  it('do not share an extension that may have expired before its response', async () => {
     await using world = await World.open();
     const short = { ...first, ttlMs: 2_000 };
     const { client, other, here, reservation } = await besideFastExtender(world, short);
@@ -468,7 +468,7 @@ describe('faults in the requests of a reservation', () => {
   });
 
   it.each(['extension', 'unreserve'])(
-    'the late %s of a crashed process spares a later extension #reservation-late',
+    'the late %s of a crashed process spares a later extension',
     async (call) => {
       await using world = await World.open();
       const { client, here, there } = await open(world);
@@ -487,7 +487,7 @@ describe('faults in the requests of a reservation', () => {
     },
   );
 
-  it('an extension with an unknown outcome does not end the reservation #reservation-unknown', async () => {
+  it('an extension with an unknown outcome does not end the reservation', async () => {
     await using world = await World.open();
     const { client, here, there } = await open(world);
     const reservation = await here.tryReserve(first);
@@ -501,7 +501,7 @@ describe('faults in the requests of a reservation', () => {
   });
 
   it.each(['pause', 'suspend'] as const)(
-    'a response after a %s beyond the TTL is no grant #reservation-expired',
+    'a response after a %s beyond the TTL is no grant',
     async (freeze) => {
       await using world = await World.open();
       const { client, here, there } = await open(world);

@@ -128,7 +128,7 @@ export function roundTrips(start: () => Promise<Backend>): void {
       await hold?.release();
     });
 
-    it('costs 1 and writes nothing if the lock is held #lock-96', async () => {
+    it('costs 1 and writes nothing if the lock is held', async () => {
       const name = randomUUID();
       await using hold = await other.conclave.mutex(name).acquire();
       const before = await revision();

@@ -58,7 +58,7 @@ describe.each(networkFaults)('a downgrade %s', (_, inject) => {
     expect(next.isHeld()).toBe(true);
   });
 
-  it("invalidates the writer's guard but not the reader's #lock-99", async () => {
+  it("invalidates the writer's guard but not the reader's", async () => {
     await using world = await World.open();
     const client = await opened(world, 60_000);
     const writer = await client.rwLock('l').write.acquire();
@@ -205,7 +205,7 @@ describe('a downgrade', () => {
     expect(await modes(world)).toEqual([]);
   });
 
-  it('is seen by readers whose watches lag or were compacted #lock-102', async () => {
+  it('is seen by readers whose watches lag or were compacted', async () => {
     await using world = await World.open();
     const [client, lagging, broken] = [await opened(world), await opened(world), await opened(world)];
     const writer = await client.rwLock('l').write.acquire();
@@ -240,7 +240,7 @@ describe('a downgrade', () => {
 });
 
 describe('a ticket that was downgraded', () => {
-  it('still ends with its session #lock-103', async () => {
+  it('still ends with its session', async () => {
     await using world = await World.open();
     const client = await opened(world);
     const reader = await (await client.rwLock('l').write.acquire()).downgrade();
@@ -371,7 +371,7 @@ describe('an upgrade', () => {
     expect(await modes(world)).toEqual(['read', 'read']);
   });
 
-  it('is applied once if it is requested twice concurrently #lock-106', async () => {
+  it('is applied once if it is requested twice concurrently', async () => {
     await using world = await World.open();
     const client = await opened(world);
     const reader = await client.rwLock('l').read.acquire();
@@ -480,32 +480,29 @@ describe('a release during an upgrade', () => {
   it.each([
     ['that succeeds', false],
     ['that fails', true],
-  ])(
-    '%s removes the current ticket without reporting a loss, and ends the upgrade #lock-110',
-    async (_, isShared) => {
-      for (let atMs = 0; atMs <= 250; atMs += stepMs) {
-        await using world = await World.open();
-        const [client, other] = [await opened(world), await opened(world)];
-        const reader = await client.rwLock('l').read.acquire();
-        const second = isShared ? await other.rwLock('l').read.acquire() : undefined;
-        world.latency(client, { requestMs: 100, replyMs: 100 });
-        const upgrading = outcome(reader.tryUpgrade());
-        await world.advance(atMs);
-        const released = outcome(reader.release());
+  ])('%s removes the current ticket without reporting a loss, and ends the upgrade', async (_, isShared) => {
+    for (let atMs = 0; atMs <= 250; atMs += stepMs) {
+      await using world = await World.open();
+      const [client, other] = [await opened(world), await opened(world)];
+      const reader = await client.rwLock('l').read.acquire();
+      const second = isShared ? await other.rwLock('l').read.acquire() : undefined;
+      world.latency(client, { requestMs: 100, replyMs: 100 });
+      const upgrading = outcome(reader.tryUpgrade());
+      await world.advance(atMs);
+      const released = outcome(reader.release());
 
-        const [upgraded] = await world.run(Promise.all([upgrading, released]));
+      const [upgraded] = await world.run(Promise.all([upgrading, released]));
 
-        expect(await released).toBeUndefined();
-        const isDone = !isShared && atMs >= 200; // the upgrade had completed, so the release did nothing
-        if (isDone) expect((upgraded as WriteHold).isHeld()).toBe(true);
-        else if (atMs < 200) expect(upgraded).toMatchObject({ code: 'HOLD_LOST' });
-        const left = isDone ? ['write'] : [];
-        expect(await modes(world)).toEqual(isShared ? ['read'] : left);
-        if (isDone) await world.run((upgraded as WriteHold).release());
-        await second?.release();
-      }
-    },
-  );
+      expect(await released).toBeUndefined();
+      const isDone = !isShared && atMs >= 200; // the upgrade had completed, so the release did nothing
+      if (isDone) expect((upgraded as WriteHold).isHeld()).toBe(true);
+      else if (atMs < 200) expect(upgraded).toMatchObject({ code: 'HOLD_LOST' });
+      const left = isDone ? ['write'] : [];
+      expect(await modes(world)).toEqual(isShared ? ['read'] : left);
+      if (isDone) await world.run((upgraded as WriteHold).release());
+      await second?.release();
+    }
+  });
 
   it('whose response is lost leaves no ticket', async () => {
     await using world = await World.open();

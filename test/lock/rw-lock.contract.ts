@@ -36,7 +36,7 @@ export function rwLockContract(start: () => Promise<Backend>): void {
       waiters: waiters.map(({ mode }) => mode),
     });
 
-    it('is shared by readers, and a writer waits for all of them #lock-113', async () => {
+    it('is shared by readers, and a writer waits for all of them', async () => {
       const { one, other, untilTickets } = at();
       const mine = await one.read.acquire();
       const alsoMine = await one.read.acquire();
@@ -59,7 +59,7 @@ export function rwLockContract(start: () => Promise<Backend>): void {
       await writer.release();
     });
 
-    it('does not let a reader overtake a waiting writer #lock-114', async () => {
+    it('does not let a reader overtake a waiting writer', async () => {
       const { one, other, untilTickets } = at();
       const reader = await one.read.acquire();
       const order = new Order();
@@ -139,7 +139,7 @@ export function rwLockContract(start: () => Promise<Backend>): void {
       expect(order.seen).toEqual(['reader', 'writer', 'last']);
     });
 
-    it('upgrades a sole reader to a writer with a larger token and a new key #lock-115', async () => {
+    it('upgrades a sole reader to a writer with a larger token and a new key', async () => {
       const { one, other, untilTickets } = at();
       const reader = await one.read.acquire();
 
@@ -170,7 +170,7 @@ export function rwLockContract(start: () => Promise<Backend>): void {
       expect(modes(await one.inspect())).toEqual({ holders: ['read', 'read'], waiters: [] });
     });
 
-    it('does not upgrade a reader while a writer waits behind it #lock-116', async () => {
+    it('does not upgrade a reader while a writer waits behind it', async () => {
       const { one, other, untilTickets } = at();
       // The writer's key sorts first in one iteration and last in the other.
       for (const [own, others] of [

@@ -83,7 +83,7 @@ describe.each(networkFaults)('a request for permits %s', (_, inject) => {
 const longTtlMs = 12_000;
 
 describe.each(networkFaults)('a resize %s', (_, inject) => {
-  it('is applied when it resolves, and is not applied again after a later resize #lock-119', async () => {
+  it('is applied when it resolves, and is not applied again after a later resize', async () => {
     await using world = await World.open();
     const [client, other] = [await opened(world, longTtlMs), await opened(world, longTtlMs)];
     await client.semaphore('s').resize(4); // leaves a receipt in the slot that the next one uses
@@ -216,7 +216,7 @@ describe('a resize', () => {
     expect(await stored(world, 'limit')).toBe('2');
   });
 
-  it('uses the permits held when it is applied, not when it read the state #lock-120', async () => {
+  it('uses the permits held when it is applied, not when it read the state', async () => {
     await using world = await World.open();
     const [client, other] = [await opened(world), await opened(world)];
     const semaphore = other.semaphore('s');
@@ -351,7 +351,7 @@ describe('a waiter for permits', () => {
     expect(hold.isHeld() && next.isHeld()).toBe(true);
   });
 
-  it('counts a foreign ticket without a permit count as holding all permits #lock-122', async () => {
+  it('counts a foreign ticket without a permit count as holding all permits', async () => {
     await using world = await World.open();
     const client = await opened(world);
     await client.semaphore('s').resize(5);
@@ -479,7 +479,7 @@ describe('tryAcquire of permits', () => {
   });
 
   // guarantees.md: permit-limit
-  it('does not overtake a resize that it has not seen #lock-124', async () => {
+  it('does not overtake a resize that it has not seen', async () => {
     await using world = await World.open();
     const [client, other] = [await opened(world), await opened(world)];
     await using hold = await other.semaphore('s', { limit: 2 }).acquire();

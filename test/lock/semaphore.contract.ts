@@ -63,7 +63,7 @@ export function semaphoreContract(start: () => Promise<Backend>): void {
       await untilTickets(0);
     });
 
-    it('grants several permits atomically #lock-126', async () => {
+    it('grants several permits atomically', async () => {
       const { one, other } = at({ limit: 5 });
       await using three = await one.acquire({ permits: 3 });
       expect(await other.tryAcquire({ permits: 3 })).toBeUndefined();
@@ -121,7 +121,7 @@ export function semaphoreContract(start: () => Promise<Backend>): void {
     });
 
     it.each(['acquire', 'tryAcquire'] as const)(
-      'rejects %s with a mismatched limit and leaves no ticket #lock-128',
+      'rejects %s with a mismatched limit and leaves no ticket',
       async (method) => {
         const place = newPlace();
         await using hold = await harness.one.semaphore(place, { limit: 2 }).acquire();

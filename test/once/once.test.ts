@@ -58,7 +58,7 @@ async function keysIn(world: World, folder: string): Promise<string[]> {
 
 describe('races', () => {
   // guarantees.md: once-one-result
-  it('does not run in a waiter whose watch has not reported the result #once-read-under-hold', async () => {
+  it('does not run in a waiter whose watch has not reported the result', async () => {
     await using world = await World.open();
     const run = await startRun(await world.client());
     const waiter = await world.client();
@@ -73,7 +73,7 @@ describe('races', () => {
   });
 
   // guarantees.md: once-guarded
-  it('stores nothing if the ticket is gone #once-guard', async () => {
+  it('stores nothing if the ticket is gone', async () => {
     await using world = await World.open();
     const run = await startRun(await world.client());
     await world.store.remove(run.hold.key);

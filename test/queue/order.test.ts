@@ -56,7 +56,7 @@ describe('the order of a lane', () => {
   });
 });
 
-it('the order holds for a producer whose last known revision is stale, at the cost of one more request #queue-15', async () => {
+it('the order holds for a producer whose last known revision is stale, at the cost of one more request', async () => {
   await using world = await World.open({ trace: false });
   const [one, other] = [await world.client(), await world.client()];
   await one.queue('q').enqueue(0);
@@ -107,7 +107,7 @@ describe('a job that is returned to the queue', () => {
     ]);
   });
 
-  it('is delivered next even if the floor has moved past its position #queue-16', async () => {
+  it('is delivered next even if the floor has moved past its position', async () => {
     await using world = await World.open({ trace: false });
     const client = await world.client();
     const queue = client.queue('q');

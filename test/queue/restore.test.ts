@@ -162,7 +162,7 @@ describe.each(restoreKinds)('after a restore (%s)', (kind) => {
     expect(await end()).toEqual(unknownOutcome);
   });
 
-  it('waitFor does not report the outcome of an earlier run #wait-for-revived-outcome', async () => {
+  it('waitFor does not report the outcome of an earlier run', async () => {
     await soon(queue.enqueue(1, { id: 'x' }));
     await soon(complete(queue, 'earlier'));
     await save();
@@ -201,7 +201,7 @@ describe.each(restoreKinds)('after a restore (%s)', (kind) => {
     expect(await end()).toEqual({ state: 'completed', result: 'done' });
   });
 
-  it('waitFor continues if the deletion that it saw was undone #deletion-undone', async () => {
+  it('waitFor continues if the deletion that it saw was undone', async () => {
     await soon(queue.enqueue(1, { id: 'x' }));
     await save();
     const end = await startWaiting();
@@ -246,7 +246,7 @@ describe.each(restoreKinds)('after a restore (%s)', (kind) => {
     await stream.return();
   });
 
-  it('an ack without a response does not succeed if the claim was erased #ack-erased-claim', async () => {
+  it('an ack without a response does not succeed if the claim was erased', async () => {
     await soon(queue.enqueue(1));
     await save();
     const delivery = await soon(queue.receive());
@@ -341,7 +341,7 @@ describe.each(restoreKinds)('after a restore (%s)', (kind) => {
     expect(running).toBe(3);
   });
 
-  it('a trim deletes nothing if the record that it cuts at was erased #trim-after-restore', async () => {
+  it('a trim deletes nothing if the record that it cuts at was erased', async () => {
     const keeping = client.queue('q', { keepRecent: 10 });
     const { layout } = Queue.contextOf(keeping);
     const finish = (id: string): Promise<unknown> =>
@@ -370,7 +370,7 @@ describe.each(['behind', 'overtaken'] as const)('after a restore (%s) and a reus
     ['job', 'is waiting'],
     ['job', 'has finished'],
     ['next run', 'is waiting'],
-  ])('waitFor rejects for an erased %s while the later job %s #wait-for-later-job', async (erased, later) => {
+  ])('waitFor rejects for an erased %s while the later job %s', async (erased, later) => {
     await save();
     await soon(queue.enqueue(1, { id: 'x' }));
     if (erased === 'next run') {
@@ -401,14 +401,11 @@ describe('a search', () => {
     return search;
   }
 
-  it.each(restoreKinds)(
-    'that is in flight restarts at the restored floor (%s) #restored-floor',
-    async (kind) => {
-      const search = await searchAhead();
-      restoreBefore(/floor/, kind);
-      expect((await soon(search.first(1, signal))).jobs.map(({ id }) => id)).toEqual(['x']);
-    },
-  );
+  it.each(restoreKinds)('that is in flight restarts at the restored floor (%s)', async (kind) => {
+    const search = await searchAhead();
+    restoreBefore(/floor/, kind);
+    expect((await soon(search.first(1, signal))).jobs.map(({ id }) => id)).toEqual(['x']);
+  });
 
   it('is not misled by a late response from before the restore', async () => {
     const search = await searchAhead();
@@ -443,7 +440,7 @@ describe('a search', () => {
     expect((await client.store.get(floorKey)).kvs[0]?.version).toBe(floor!.version + 1n);
   });
 
-  it('moves no floor past the restored revision #head-after-restore', async () => {
+  it('moves no floor past the restored revision', async () => {
     await soon(queue.enqueue(1, { id: 'low' }).then(() => queue.cancel('low')));
     await soon(queue.enqueue(1, { priority: 1 }));
     await save();

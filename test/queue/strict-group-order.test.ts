@@ -57,21 +57,18 @@ it.each([
 it.each([
   ['becomes due', (queue: Queue) => queue.change('a', { delayMs: 0 })],
   ['is canceled', (queue: Queue) => queue.cancel('a')],
-])(
-  'a job whose slot an older release gave away leaves it alone when it %s #strict-slot-lost',
-  async (_name, act) => {
-    await using world = await World.open();
-    const queue = await failFirst(world);
-    await world.store.remove(slot);
-    await queue.enqueue('c', { group: 'g' });
-    expect((await world.run(queue.receive())).id).toBe('b');
+])('a job whose slot an older release gave away leaves it alone when it %s', async (_name, act) => {
+  await using world = await World.open();
+  const queue = await failFirst(world);
+  await world.store.remove(slot);
+  await queue.enqueue('c', { group: 'g' });
+  expect((await world.run(queue.receive())).id).toBe('b');
 
-    await act(queue);
-    await world.settle();
+  await act(queue);
+  await world.settle();
 
-    expect(await queue.inspect()).toMatchObject({ ready: 0 });
-  },
-);
+  expect(await queue.inspect()).toMatchObject({ ready: 0 });
+});
 
 it('strictGroupOrder requires a groupConcurrency of 1', async () => {
   await using world = await World.open();

@@ -116,7 +116,7 @@ describe.each(networkFaults)('a proposal %s', (_, inject) => {
 });
 
 describe.each(networkFaults)('a withdrawal %s', (_, inject) => {
-  it('does not break the round or affect a later ticket #barrier-2', async () => {
+  it('does not break the round or affect a later ticket', async () => {
     await using world = await World.open();
     const [a, b, c] = await three(world);
     const waiting = watched(world, b.barrier.wait());
@@ -210,7 +210,7 @@ describe('a round', () => {
   });
 
   // guarantees.md: barrier-agreement
-  it('includes a party that aborts after the round tripped #barrier-5', async () => {
+  it('includes a party that aborts after the round tripped', async () => {
     await using world = await World.open();
     const [a, b] = await two(world);
     const stop = new AbortController();
@@ -229,7 +229,7 @@ describe('a round', () => {
   });
 
   // guarantees.md: barrier-agreement
-  it('does not trip if a party aborts while the proposal is in flight #barrier-6', async () => {
+  it('does not trip if a party aborts while the proposal is in flight', async () => {
     await using world = await World.open();
     const [a, b, c] = await three(world, 2);
     const stop = new AbortController();
@@ -291,37 +291,34 @@ describe('a round', () => {
   it.each([
     ['another party crashed', 1, 'BROKEN_BARRIER'],
     ['another party withdrew', 0, undefined],
-  ])(
-    'is decided from the remaining keys if a party missed all events: %s #barrier-8',
-    async (_, dying, code) => {
-      await using world = await World.open();
-      const [a, b, c] = await three(world, 4);
-      const stop = new AbortController();
-      const first = watched(world, outcome(a.barrier.wait()));
-      const second = outcome(b.barrier.wait({ signal: stop.signal }));
-      const third = c.wait();
-      await world.settle();
-      world.lagWatches(a.client, 100_000);
-      world.compactUnderWatches(a.client);
-      world.partition(a.client, { refuses: true });
-      world.partition(c.client, { refuses: true }); // c misses the events too
-      stop.abort('enough');
-      await second;
-      if (dying) await world.expireSession(b.client).catch(() => {});
-      if (dying) await world.expireSession(c.client);
-      world.compactUnderWatches(a.client);
-      world.lagWatches(a.client, 0);
-      world.heal(a.client);
-      world.heal(c.client);
-      await world.advance(5_000);
+  ])('is decided from the remaining keys if a party missed all events: %s', async (_, dying, code) => {
+    await using world = await World.open();
+    const [a, b, c] = await three(world, 4);
+    const stop = new AbortController();
+    const first = watched(world, outcome(a.barrier.wait()));
+    const second = outcome(b.barrier.wait({ signal: stop.signal }));
+    const third = c.wait();
+    await world.settle();
+    world.lagWatches(a.client, 100_000);
+    world.compactUnderWatches(a.client);
+    world.partition(a.client, { refuses: true });
+    world.partition(c.client, { refuses: true }); // c misses the events too
+    stop.abort('enough');
+    await second;
+    if (dying) await world.expireSession(b.client).catch(() => {});
+    if (dying) await world.expireSession(c.client);
+    world.compactUnderWatches(a.client);
+    world.lagWatches(a.client, 0);
+    world.heal(a.client);
+    world.heal(c.client);
+    await world.advance(5_000);
 
-      expect(first.isResolved).toBe(code !== undefined);
-      if (code) expect(await first.promise).toMatchObject({ code, party: 'client-3' });
-      await a.client.close();
-      await first.promise;
-      void third;
-    },
-  );
+    expect(first.isResolved).toBe(code !== undefined);
+    if (code) expect(await first.promise).toMatchObject({ code, party: 'client-3' });
+    await a.client.close();
+    await first.promise;
+    void third;
+  });
 
   // guarantees.md: barrier-outage
   it('completes despite compactions, broken streams and lagging watches', async () => {

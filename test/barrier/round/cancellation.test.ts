@@ -101,26 +101,23 @@ async function interruptAt({ scenario, mode, lagMs }: Case, points: Points, nth:
 
 describe.each(['close', 'abort'] as const)('%s at any point', (mode) => {
   // guarantees.md: barrier-close
-  it.each(Object.entries(scenarios))(
-    'of %s leaves the parties in agreement #barrier-sweep',
-    async (name, scenario) => {
-      const seen = new Set<string>();
-      for (const lagMs of [-2, 4]) {
-        for (const points of [inFlight, afterProbes(0), afterProbes(4)]) {
-          for (let nth = 0; ; nth++) {
-            const log = await interruptAt({ scenario, mode, lagMs }, points, nth);
-            if (log === undefined) break;
-            seen.add(log);
-          }
+  it.each(Object.entries(scenarios))('of %s leaves the parties in agreement', async (name, scenario) => {
+    const seen = new Set<string>();
+    for (const lagMs of [-2, 4]) {
+      for (const points of [inFlight, afterProbes(0), afterProbes(4)]) {
+        for (let nth = 0; ; nth++) {
+          const log = await interruptAt({ scenario, mode, lagMs }, points, nth);
+          if (log === undefined) break;
+          seen.add(log);
         }
       }
-      const passed =
-        name === 'wait'
-          ? ['passed | passed']
-          : ['passed,CLOSED | passed,BROKEN_BARRIER', 'passed,left | passed,left'];
-      expect([...seen].sort()).toEqual(['CLOSED | ', ...passed]);
-    },
-  );
+    }
+    const passed =
+      name === 'wait'
+        ? ['passed | passed']
+        : ['passed,CLOSED | passed,BROKEN_BARRIER', 'passed,left | passed,left'];
+    expect([...seen].sort()).toEqual(['CLOSED | ', ...passed]);
+  });
 });
 
 async function inside(world: World) {
@@ -133,7 +130,7 @@ async function inside(world: World) {
 
 describe('a party that stops waiting to leave', () => {
   // guarantees.md: barrier-close
-  it('completes the round if it closes as the last party inside #barrier-last-closes', async () => {
+  it('completes the round if it closes as the last party inside', async () => {
     await using world = await World.open({ trace: false });
     const { a, mine, theirs } = await inside(world);
     const leaving = theirs.leave();
@@ -170,7 +167,7 @@ describe('a party that stops waiting to leave', () => {
     expect(await keysBelow(world, doubleAt('b'))).toEqual([]);
   });
 
-  it('accepts an outcome that is written while its own is in flight #barrier-leave-once', async () => {
+  it('accepts an outcome that is written while its own is in flight', async () => {
     await using world = await World.open({ trace: false });
     const { a, mine, theirs } = await inside(world);
     world.delayRequest(a, { method: 'txn', where: isProposal, ms: 1_000, isSilent: true });
@@ -180,7 +177,7 @@ describe('a party that stops waiting to leave', () => {
     await world.run(Promise.all([theirs.leave(), leaving]));
   });
 
-  it.each(networkFaults)('breaks the round once with a request %s #barrier-leave-late', async (_, inject) => {
+  it.each(networkFaults)('breaks the round once with a request %s', async (_, inject) => {
     await using world = await World.open({ trace: false });
     const { a, mine, theirs } = await inside(world);
     const fault = inject(world, a, { method: 'txn', where: isProposal });

@@ -46,7 +46,7 @@ describe.each(networkFaults)('a request %s', (_, inject) => {
     await expectClean(world, all);
   });
 
-  it('lets all parties leave if it is the proposal, and does not affect a later round #barrier-late-proposal', async () => {
+  it('lets all parties leave if it is the proposal, and does not affect a later round', async () => {
     await using world = await World.open();
     const all = await inside(world, 3);
     const [a, b, c] = all as [(typeof all)[0], (typeof all)[0], (typeof all)[0]];
@@ -63,7 +63,7 @@ describe.each(networkFaults)('a request %s', (_, inject) => {
 
 describe('a round inside a double barrier', () => {
   // guarantees.md: round-closed
-  it('reports an unobserved crash on leave, and names only the crashed party #barrier-13', async () => {
+  it('reports an unobserved crash on leave, and names only the crashed party', async () => {
     await using world = await World.open();
     const all = await inside(world, 4);
     const [a, b, c, d] = all as [(typeof all)[0], (typeof all)[0], (typeof all)[0], (typeof all)[0]];
@@ -235,7 +235,7 @@ describe('a round inside a double barrier', () => {
   });
 
   // guarantees.md: round-closed
-  it('cannot be joined, and is unaffected by attempts to join #barrier-18', async () => {
+  it('cannot be joined, and is unaffected by attempts to join', async () => {
     await using world = await World.open();
     const all = await inside(world, 2);
     const [a, b] = all as [(typeof all)[0], (typeof all)[0]];

@@ -37,7 +37,7 @@ describe.each(arrivals)('a %s barrier over quota', (kind, arriveAt) => {
     expect(await waiting.promise).toMatchObject({ index: 0 });
   });
 
-  it('rejects a delayed proposal that counts a party that gave up #barrier-quota-proposal', async () => {
+  it('rejects a delayed proposal that counts a party that gave up', async () => {
     await using world = await World.open();
     const [a, b] = await clients(world);
     const stop = new AbortController();
@@ -134,7 +134,7 @@ describe.each(arrivals)('a %s barrier over quota', (kind, arriveAt) => {
   });
 
   it.each(['waits', 'has an id', 'aborts', 'closes'])(
-    'lets a party that %s pass if its round trips before it gets the quota error #barrier-quota-arrival',
+    'lets a party that %s pass if its round trips before it gets the quota error',
     async (how) => {
       await using world = await World.open();
       const [a, b] = await clients(world);

@@ -17,28 +17,25 @@ describe.each(arrivals)('a party id at a %s barrier', (kind, arriveAt) => {
   const arrive = (client: Conclave, id?: string): Promise<unknown> => outcome(arriveAt(client, 3, { id }));
 
   // guarantees.md: barrier-party-id
-  it.each(networkFaults)(
-    'counts a restarted process once, with a request %s #barrier-id',
-    async (_, inject) => {
-      for (const where of [isEntry, isEviction]) {
-        await using world = await World.open();
-        const [other, crashed, restarted] = await clients(world);
-        const waiting = watched(world, arrive(other, 'a/b'));
-        void arrive(crashed, 'a');
-        await world.settle();
-        world.crash(crashed);
-        const fault = inject(world, restarted, { method: 'txn', where });
+  it.each(networkFaults)('counts a restarted process once, with a request %s', async (_, inject) => {
+    for (const where of [isEntry, isEviction]) {
+      await using world = await World.open();
+      const [other, crashed, restarted] = await clients(world);
+      const waiting = watched(world, arrive(other, 'a/b'));
+      void arrive(crashed, 'a');
+      await world.settle();
+      world.crash(crashed);
+      const fault = inject(world, restarted, { method: 'txn', where });
 
-        const again = arrive(restarted, 'a');
-        await world.advance(2 * ttlMs);
+      const again = arrive(restarted, 'a');
+      await world.advance(2 * ttlMs);
 
-        expect([fault.hasFired, waiting.isResolved]).toEqual([true, false]);
-        expect((await world.store.get(`${start}left`)).kvs).toMatchObject([{ version: 2n }]);
-        const passed = await world.run(Promise.all([waiting.promise, again, arrive(other)]));
-        expect(passed).toMatchObject([{ index: 0 }, { index: 1 }, { index: 2 }]);
-      }
-    },
-  );
+      expect([fault.hasFired, waiting.isResolved]).toEqual([true, false]);
+      expect((await world.store.get(`${start}left`)).kvs).toMatchObject([{ version: 2n }]);
+      const passed = await world.run(Promise.all([waiting.promise, again, arrive(other)]));
+      expect(passed).toMatchObject([{ index: 0 }, { index: 1 }, { index: 2 }]);
+    }
+  });
 
   it('rejects all but one of several live callers', async () => {
     await using world = await World.open();

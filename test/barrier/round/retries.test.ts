@@ -100,7 +100,7 @@ describe.each(arrivals)('a retry at a %s barrier', (kind, arriveAt) => {
   };
 
   // guarantees.md: barrier-retry
-  it.each(Object.entries(rejections))('counts once after %s #barrier-retry', async (_, reject) => {
+  it.each(Object.entries(rejections))('counts once after %s', async (_, reject) => {
     await using world = await World.open({ trace: false });
     const client = await opened(world, ttlMs);
     await reject(world, client);
@@ -108,7 +108,7 @@ describe.each(arrivals)('a retry at a %s barrier', (kind, arriveAt) => {
     await world.advance(2 * ttlMs);
   });
 
-  it('fences the lease extension that requested the ticket #barrier-retry-extension', async () => {
+  it('fences the lease extension that requested the ticket', async () => {
     await using world = await World.open({ trace: false });
     const client = await world.client({ sessionTtlMs: ttlMs, keysPerLease: 1 });
     await client.mutex('fills the first lease').acquire();
@@ -200,7 +200,7 @@ describe('a double barrier', () => {
     await world.run(Promise.all([(await world.run(entering)).leave(), theirs.leave()]));
   });
 
-  it('starts no callback after a suspension that outlasted the lease #barrier-doubt', async () => {
+  it('starts no callback after a suspension that outlasted the lease', async () => {
     await using world = await World.open({ trace: false });
     const [client, other] = [await opened(world, ttlMs), await opened(world, ttlMs)];
     let hasRun = false;
@@ -217,7 +217,7 @@ describe('a double barrier', () => {
     expect(hasRun).toBe(false);
   });
 
-  it('starts no callback after another one computed past the deadline #barrier-deadline', async () => {
+  it('starts no callback after another one computed past the deadline', async () => {
     await using world = await World.open({ trace: false });
     const { transport, runtime } = world.peer();
     let computedMs = 0;

@@ -14,7 +14,7 @@ const keysIn = (world: World, folder: string): Promise<string[]> =>
   keysBelow(world, `${cyclicAt('b')}${folder}/`);
 
 describe('a ticket with a reused name at a cyclic barrier', () => {
-  it('keeps its id despite a late eviction of the previous ticket #barrier-reuse-marker', async () => {
+  it('keeps its id despite a late eviction of the previous ticket', async () => {
     await using world = await World.open();
     const [a, b, twin] = [await opened(world), await opened(world), await opened(world)];
     void arrive(a, { id: 'a' });

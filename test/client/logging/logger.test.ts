@@ -173,23 +173,20 @@ describe('the lines of a job', () => {
     expect(jobs('job-dead')).toEqual(['a acme mail', 'b bolt mail', 'c core report']);
   });
 
-  it.each([{}, { types }])(
-    'have no undeclared type, with the options %j #log-undeclared-type',
-    async (options) => {
-      await using world = await World.open();
-      const { client, log } = await logged(world);
-      for (const value of [{ type: secret }, { type: 'toString' }, null])
-        await client.queue('q').enqueue(value, { expiresAt: 0 });
-      void client.queue('q', options as object).work(() => {});
-      await world.advance(1_000);
+  it.each([{}, { types }])('have no undeclared type, with the options %j', async (options) => {
+    await using world = await World.open();
+    const { client, log } = await logged(world);
+    for (const value of [{ type: secret }, { type: 'toString' }, null])
+      await client.queue('q').enqueue(value, { expiresAt: 0 });
+    void client.queue('q', options as object).work(() => {});
+    await world.advance(1_000);
 
-      expect(log.of('job-dead').map((line) => 'type' in line || 'group' in line)).toEqual([
-        false,
-        false,
-        false,
-      ]);
-    },
-  );
+    expect(log.of('job-dead').map((line) => 'type' in line || 'group' in line)).toEqual([
+      false,
+      false,
+      false,
+    ]);
+  });
 });
 
 describe.each(['work', 'prefetch', 'workBatches'])('the one warning per minute of %s', (method) => {
@@ -387,7 +384,7 @@ describe('values and secrets', () => {
     'a getter that throws': Object.defineProperty(new Error(), 'message', { get: throwing(secret) }),
   };
 
-  it('are not logged, whatever a handler throws #log-thrown-values', async () => {
+  it('are not logged, whatever a handler throws', async () => {
     for (const [name, thrown] of Object.entries(thrownValues)) {
       await using world = await World.open();
       const { client, log } = await logged(world);

@@ -62,7 +62,7 @@ describe.each(Object.entries(starts))('a callback that %s', (_, start) => {
   };
 
   describe.each(Object.entries(owners))('and owns a lock from %s', (_, own) => {
-    it('delays no drain, and keeps the lock until it has lost it #given-up-keeps-lock', async () => {
+    it('delays no drain, and keeps the lock until it has lost it', async () => {
       await using world = await open();
       const [client, other] = [await world.client(), await world.client()];
       let hold: Hold | undefined;
@@ -145,7 +145,7 @@ describe.each(Object.entries(starts))('a callback that %s', (_, start) => {
 describe('a handler that outlasts the stop of its worker', () => {
   const jobIn = async (world: World) => (await world.client()).queue('q').get('a');
 
-  it('keeps its job through a shutdown, and counts no crash #given-up-keeps-job', async () => {
+  it('keeps its job through a shutdown, and counts no crash', async () => {
     await using world = await open();
     const client = await world.client();
     await world.run((await stoppedWorker(world, client, hang)).working);

@@ -74,7 +74,7 @@ describe.each(Object.entries(holds))('a %s acquired', (_, acquire) => {
       expect((await world.store.lease.list()).leases).toEqual([]);
     });
 
-    it('stays until the lease expires if the wait runs out #close-late-owner', async () => {
+    it('stays until the lease expires if the wait runs out', async () => {
       await using world = await open();
       const { client, hold } = await start(world, (client) => world.sleep(client, 20_000));
 
@@ -101,7 +101,7 @@ describe.each(Object.entries(holds))('a %s acquired', (_, acquire) => {
     });
   });
 
-  it('outside any callback stays only while close waits for callbacks #close-waits-first', async () => {
+  it('outside any callback stays only while close waits for callbacks', async () => {
     await using world = await open();
     const client = await world.client();
     const hold = await world.run(acquire(client));
@@ -201,7 +201,7 @@ describe('close', () => {
   });
 
   it.each(['work', 'workBatches'] as const)(
-    'keeps the lock of a handler that %s has given up on #close-detached-handler',
+    'keeps the lock of a handler that %s has given up on',
     async (method) => {
       await using world = await open();
       const client = await world.client();

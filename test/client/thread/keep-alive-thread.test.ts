@@ -38,19 +38,16 @@ function expectLoss(cause: object): void {
 
 // guarantees.md: thread-keeps-lock
 describe('a process that blocks its event loop', () => {
-  it.each([500, 60_000])(
-    'keeps its lock for a minute while checking it every %i ms #session-4',
-    async (stepMs) => {
-      for (let ms = 0; ms < 60_000; ms += stepMs) {
-        await compute(stepMs);
-        expect(hold.isHeld()).toBe(true);
-      }
-      expect(await rival.mutex('m').tryAcquire()).toBeUndefined();
-      world.resume(client);
-      await world.advance(5_000);
-      await hold.release();
-    },
-  );
+  it.each([500, 60_000])('keeps its lock for a minute while checking it every %i ms', async (stepMs) => {
+    for (let ms = 0; ms < 60_000; ms += stepMs) {
+      await compute(stepMs);
+      expect(hold.isHeld()).toBe(true);
+    }
+    expect(await rival.mutex('m').tryAcquire()).toBeUndefined();
+    world.resume(client);
+    await world.advance(5_000);
+    await hold.release();
+  });
 
   it('completes a tryAcquire whose request was in flight', async () => {
     world.latency(client, { requestMs: 1, replyMs: 1 });
@@ -63,7 +60,7 @@ describe('a process that blocks its event loop', () => {
     expect((await world.run(trying))?.isHeld()).toBe(true);
   });
 
-  it('keeps its lock through repeated stalls just below the limit #session-5', async () => {
+  it('keeps its lock through repeated stalls just below the limit', async () => {
     for (let i = 0; i < 3; i++) {
       await world.advance(990);
       await compute(89_990);
@@ -80,14 +77,14 @@ describe('a process that blocks its event loop', () => {
     expect([hold, ...holds].map((each) => each.isHeld())).toEqual([true, true, true]);
   });
 
-  it('keeps its lock across an etcd leader change #session-6', async () => {
+  it('keeps its lock across an etcd leader change', async () => {
     await compute(5_000);
     world.leaderChange();
     await compute(5_000);
     expect(hold.isHeld()).toBe(true);
   });
 
-  it('switches away from a deposed leader that only its main thread detected #session-7', async () => {
+  it('switches away from a deposed leader that only its main thread detected', async () => {
     await world.advance(1_100);
     world.leaderChange();
     for (const { method, endpoint } of world.calls(client))
@@ -179,7 +176,7 @@ describe('a request whose response arrives after a stall', () => {
 });
 
 // guarantees.md: thread-stall-limit
-it('a hung process loses its lock after maxStallMs, however often it checks, and before another process acquires it #session-9', async () => {
+it('a hung process loses its lock after maxStallMs, however often it checks, and before another process acquires it', async () => {
   const next = rival.mutex('m').acquire();
   while (hold.isHeld() && world.now() < 100_000) await compute(250);
   expect(world.now()).toBe(91_000);
@@ -198,14 +195,14 @@ it('a hung process loses its lock after maxStallMs, however often it checks, and
 describe('during a blocking computation, a holder', () => {
   beforeEach(() => compute(10_000));
 
-  it('that is partitioned and checks only at its deadline detects the loss before the lease expires #session-10', async () => {
+  it('that is partitioned and checks only at its deadline detects the loss before the lease expires', async () => {
     world.partition(client);
     await compute(2_400);
     expectLoss({ reason: 'expired' });
     expect(await exists(hold)).toBe(true);
   });
 
-  it('that is paused past its deadline loses the lock, even though the thread renews the lease #session-11', async () => {
+  it('that is paused past its deadline loses the lock, even though the thread renews the lease', async () => {
     world.pause(client);
     await world.advance(2_800);
     world.resume(client);
@@ -243,7 +240,7 @@ describe('during a blocking computation, a holder', () => {
     expect(await exists(hold)).toBe(true);
   });
 
-  it('immediately detects a revoked lease #session-13', async () => {
+  it('immediately detects a revoked lease', async () => {
     await world.expireSession(client);
     expectLoss({ reason: 'revoked' });
   });
@@ -296,7 +293,7 @@ describe('the thread', () => {
   });
 
   it.each(['thread', 'main thread'])(
-    'renews new sessions after the %s detects a replaced cluster #session-17',
+    'renews new sessions after the %s detects a replaced cluster',
     async (actor) => {
       world.leaderChange();
       await world.advance(1_100);
@@ -320,7 +317,7 @@ describe('the thread', () => {
   });
 });
 
-it('a thread whose clock may lag reports the latest time at which a response can have arrived #thread-clock-lag', async () => {
+it('a thread whose clock may lag reports the latest time at which a response can have arrived', async () => {
   const { runtime, transport } = world.peer();
   const session = await rival.withSession();
   const lateByMs: number[] = [];
@@ -368,7 +365,7 @@ describe('when the two threads learn of a new term in different orders, renewals
     return { peer, session, emit, renew, term: world.engine.raftTerm, [Symbol.asyncDispose]: close };
   }
 
-  it('extend the session only until the new term is known #session-19', async () => {
+  it('extend the session only until the new term is known', async () => {
     await using script = await scripted();
     const { peer, session, renew, term } = script;
     world.stall(peer);
@@ -382,7 +379,7 @@ describe('when the two threads learn of a new term in different orders, renewals
     expect([session.isValid(), session.signal.aborted]).toEqual([false, true]);
   });
 
-  it('by the main thread do not clear a doubt raised by an unread message #session-20', async () => {
+  it('by the main thread do not clear a doubt raised by an unread message', async () => {
     await using script = await scripted();
     world.latency(script.peer, { replyMs: 100 });
     await world.advance(1_050);
@@ -391,7 +388,7 @@ describe('when the two threads learn of a new term in different orders, renewals
     expect(script.session.isValid()).toBe(false);
   });
 
-  it('that were superseded do not validate a later renewal from the old term #session-21', async () => {
+  it('that were superseded do not validate a later renewal from the old term', async () => {
     await using script = await scripted();
     await world.advance(1_100);
     script.renew(script.term + 1n, 500);

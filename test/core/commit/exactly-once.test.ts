@@ -82,7 +82,7 @@ describe('an exactly-once transaction', () => {
     expect(result.responses).toMatchObject([{ kind: 'put' }, { kind: 'get', count: 1 }]);
   });
 
-  it('is applied although an operator deleted the previous receipt #receipt-deleted', async () => {
+  it('is applied although an operator deleted the previous receipt', async () => {
     await using world = await World.open();
     await using at = await harness(world);
     await commitExactlyOnceAcrossSessions(at.context, { if: [], then: [put('other', 'x')] }, never);
@@ -94,7 +94,7 @@ describe('an exactly-once transaction', () => {
     await expectOnce(world);
   });
 
-  it('is not repeated if its response is lost and its receipt is deleted #receipt-deleted-in-flight', async () => {
+  it('is not repeated if its response is lost and its receipt is deleted', async () => {
     await using world = await World.open();
     await using at = await harness(world);
     await commitExactlyOnceAcrossSessions(at.context, { if: [], then: [put('other', 'x')] }, never);
@@ -163,7 +163,7 @@ describe('a transaction that the network duplicates', () => {
   });
 
   // guarantees.md: recipe-queue-once
-  it('is applied once, even if it is undone before the duplicate arrives #hold-1', async () => {
+  it('is applied once, even if it is undone before the duplicate arrives', async () => {
     await using world = await World.open();
     await using at = await harness(world);
     await commitExactlyOnceAcrossSessions(at.context, { if: [], then: [put('other', 'x')] }, never); // leaves a receipt under the key
@@ -180,7 +180,7 @@ describe('a transaction that the network duplicates', () => {
     expect(await times(world)).toBe(0);
   });
 
-  it('is reported as applied, even if the response belongs to the duplicate #hold-2', async () => {
+  it('is reported as applied, even if the response belongs to the duplicate', async () => {
     await using world = await World.open();
     await using at = await harness(world);
     const { engine } = world;
@@ -206,7 +206,7 @@ const endings: readonly (readonly [string, (world: World, at: Harness) => Promis
 ];
 
 describe.each(endings)('a transaction whose session %s while its outcome is unknown', (_, end) => {
-  it('is reported as applied if it was applied #hold-3', async () => {
+  it('is reported as applied if it was applied', async () => {
     await using world = await World.open();
     await using at = await harness(world);
     world.dropReply(at.peer, { method: 'txn', where: isWork, isSilent: true });
@@ -245,7 +245,7 @@ describe.each(endings)('a transaction whose session %s while its outcome is unkn
     await expectOnce(world);
   });
 
-  it('is reported as applied if its receipt is in the oldest retained revision #hold-4', async () => {
+  it('is reported as applied if its receipt is in the oldest retained revision', async () => {
     await using world = await World.open();
     await using at = await harness(world);
     world.dropReply(at.peer, { method: 'txn', where: isWork, isSilent: true });
@@ -260,7 +260,7 @@ describe.each(endings)('a transaction whose session %s while its outcome is unkn
     await expectOnce(world);
   });
 
-  it('has an unknown outcome if the last revision of the session is compacted #hold-5', async () => {
+  it('has an unknown outcome if the last revision of the session is compacted', async () => {
     await using world = await World.open();
     await using at = await harness(world);
     world.dropReply(at.peer, { method: 'txn', where: isWork, isSilent: true });
@@ -279,7 +279,7 @@ describe.each(endings)('a transaction whose session %s while its outcome is unkn
 
 describe('a transaction whose session passes its deadline while its outcome is unknown', () => {
   // guarantees.md: resize-once
-  it('is not applied twice if it arrives after the deadline but before the lease expires #hold-6', async () => {
+  it('is not applied twice if it arrives after the deadline but before the lease expires', async () => {
     await using world = await World.open();
     await using at = await harness(world);
     world.delayRequest(at.peer, { method: 'txn', where: isWork, isSilent: true, ms: 10_000 });
@@ -440,7 +440,7 @@ describe('an abandoned transaction', () => {
     expect(await times(world)).toBe(0);
   });
 
-  it('keeps its receipt key, so that a late duplicate does not overwrite another receipt #hold-9', async () => {
+  it('keeps its receipt key, so that a late duplicate does not overwrite another receipt', async () => {
     await using world = await World.open();
     await using at = await harness(world);
     const dropBump = { method: 'txn', where: isBump, isSilent: true } as const;

@@ -56,7 +56,7 @@ async function revokeLeases({ store }: World): Promise<void> {
 
 // guarantees.md: proxy-retry
 describe('behind a proxy that may resend writes', () => {
-  it('transactions that compute the same value are each applied once #duplicate-2', async () => {
+  it('transactions that compute the same value are each applied once', async () => {
     await using world = await World.open();
     const all = [await proxied(world), await proxied(world)];
     for (const { resend } of all) resend();
@@ -158,7 +158,7 @@ describe('behind a proxy that may resend writes', () => {
     expect(await stored(world)).toEqual(['140']);
   });
 
-  it('an aborted acquire leaves no ticket if the epoch advances between the duplicates #duplicate-8', async () => {
+  it('an aborted acquire leaves no ticket if the epoch advances between the duplicates', async () => {
     await using world = await World.open();
     const { client, resend } = await proxied(world);
     await client.mutex('opens the session').run(() => {});
@@ -260,7 +260,7 @@ describe('behind a proxy that may resend writes', () => {
     await expect(hold.commit([put('n', '')])).rejects.toMatchObject({ code: 'FENCED_OUT' });
   });
 
-  it('a release reports a force-release that the watch has not delivered #duplicate-3', async () => {
+  it('a release reports a force-release that the watch has not delivered', async () => {
     await using world = await World.open();
     const { client } = await proxied(world);
     const hold = await client.mutex('m').acquire();
@@ -270,7 +270,7 @@ describe('behind a proxy that may resend writes', () => {
     await expect(hold.release()).rejects.toMatchObject({ code: 'HOLD_LOST' });
   });
 
-  it('the outcome is unknown if the receipt was deleted with its lease #duplicate-7', async () => {
+  it('the outcome is unknown if the receipt was deleted with its lease', async () => {
     await using world = await World.open();
     const { client, resend } = await proxied(world);
     await atomically(client.store, addTen);
@@ -282,7 +282,7 @@ describe('behind a proxy that may resend writes', () => {
     expect(await stored(world)).toEqual(['120']);
   });
 
-  it('a put whose duplicate finds no leader has an unknown outcome #duplicate-4', async () => {
+  it('a put whose duplicate finds no leader has an unknown outcome', async () => {
     await using world = await World.open();
     const { client, resend } = await proxied(world);
     resend(noLeader);
@@ -312,26 +312,23 @@ describe('behind a proxy that may resend writes', () => {
     ['txn', ({ store }) => store.txn({ if: [compare.value('n', '=', '100')], then: [put('n', '')] })],
     ['remove', ({ store }) => store.remove('n')],
     ['grant', ({ store }) => store.lease.grant({ id: 7n, ttlSeconds: 5 })],
-  ])(
-    'a %s that reveals the proxy and fails its retry has an unknown outcome #duplicate-9',
-    async (_, write) => {
-      await using world = await World.open();
-      const { client } = await proxied(world);
-      const transport = Object.assign<object, object>(world['peers'].at(-1)!.transport, {
-        mayDuplicate: false,
-      });
-      onNextWrite(world, async (send) => {
-        await send();
-        Object.assign(transport, { mayDuplicate: true });
-        return noLeader();
-      });
+  ])('a %s that reveals the proxy and fails its retry has an unknown outcome', async (_, write) => {
+    await using world = await World.open();
+    const { client } = await proxied(world);
+    const transport = Object.assign<object, object>(world['peers'].at(-1)!.transport, {
+      mayDuplicate: false,
+    });
+    onNextWrite(world, async (send) => {
+      await send();
+      Object.assign(transport, { mayDuplicate: true });
+      return noLeader();
+    });
 
-      await expect(world.run(write(client))).rejects.toMatchObject({
-        code: 'OUTCOME_UNKNOWN',
-        message: expect.stringContaining('no leader') as unknown,
-      });
-    },
-  );
+    await expect(world.run(write(client))).rejects.toMatchObject({
+      code: 'OUTCOME_UNKNOWN',
+      message: expect.stringContaining('no leader') as unknown,
+    });
+  });
 
   it('a commit that only reads writes no receipt', async () => {
     await using world = await World.open();
@@ -379,7 +376,7 @@ describe('behind a proxy that may resend writes', () => {
     expect(await world.run(receiving, { limitMs: 5_000 })).toMatchObject({ value: 'job' });
   });
 
-  it('a delete whose receipt crosses the quota is not reported as a miss #duplicate-10', async () => {
+  it('a delete whose receipt crosses the quota is not reported as a miss', async () => {
     await using world = await World.open();
     const { client } = await proxied(world);
     await using hold = await client.mutex('m').acquire();
@@ -403,7 +400,7 @@ describe('behind a proxy that may resend writes', () => {
     expect(await stored(world)).toEqual([]);
   });
 
-  it('deletes work over quota, and a resent one is not reported as a miss #duplicate-5', async () => {
+  it('deletes work over quota, and a resent one is not reported as a miss', async () => {
     await using world = await World.open();
     const { client, resend } = await proxied(world);
     const queue = client.queue('q');
@@ -417,7 +414,7 @@ describe('behind a proxy that may resend writes', () => {
     await expect(world.run(queue.unschedule('s'))).rejects.toMatchObject({ code: 'OUTCOME_UNKNOWN' });
   });
 
-  it('maintenance fires schedules, promotes jobs and records the ages of results #duplicate-6', async () => {
+  it('maintenance fires schedules, promotes jobs and records the ages of results', async () => {
     await using world = await World.open({ trace: false });
     const { client, resend } = await proxied(world);
     resend();

@@ -108,7 +108,7 @@ const starts: Record<string, (client: Conclave, work: (hold: Hold) => void) => P
 // guarantees.md: callback-starts-valid
 describe.each(Object.entries(starts))('%s', (_, start) => {
   it.each(['now', 'wallNow'] as const)(
-    'starts no callback under an invalid hold after %s() advanced in another callback #callback-checks-clock',
+    'starts no callback under an invalid hold after %s() advanced in another callback',
     async (clock) => {
       await using world = await World.open();
       world.allowKeys('conclave/');

@@ -6,7 +6,7 @@ import { outcome } from '../../lock/observe.js';
 import { isWriteTo } from '../../lock/wait-queues.js';
 
 describe('a hold', () => {
-  it('is marked as lost when its commit is rejected #lock-18', async () => {
+  it('is marked as lost when its commit is rejected', async () => {
     await using world = await World.open();
     const client = await world.client();
     const hold = await client.mutex('m').acquire();
@@ -34,7 +34,7 @@ describe('a hold', () => {
     world.allowKeys('data');
   });
 
-  it('is not held from the moment its release starts #lock-20', async () => {
+  it('is not held from the moment its release starts', async () => {
     await using world = await World.open();
     const hold = await (await world.client()).mutex('m').acquire();
 

@@ -6,7 +6,7 @@ import { outcome } from '../../lock/observe.js';
 describe('a holder', () => {
   // guarantees.md: process-pause
   // ttl.md: ttl
-  it('that was paused past its deadline detects the loss on its first check, before reading any response #lock-37', async () => {
+  it('that was paused past its deadline detects the loss on its first check, before reading any response', async () => {
     await using world = await World.open();
     const stopped = await world.client({ sessionTtlMs: 3_000 });
     const other = await world.client();
@@ -30,7 +30,7 @@ describe('a holder', () => {
 
   // guarantees.md: process-crash
   // guarantees.md: network-partition
-  it('is notified of the loss before etcd can grant the lock to another client #lock-38', async () => {
+  it('is notified of the loss before etcd can grant the lock to another client', async () => {
     await using world = await World.open();
     const crashed = await world.client({ sessionTtlMs: 3_000 });
     const hold = await crashed.mutex('m').acquire();
@@ -52,7 +52,7 @@ describe('a holder', () => {
   });
 
   // guarantees.md: process-pause
-  it('does not compute its deadline from the arrival of a late response #lock-39', async () => {
+  it('does not compute its deadline from the arrival of a late response', async () => {
     await using world = await World.open();
     const client = await world.client({ sessionTtlMs: 10_000 });
     const hold = await client.mutex('m').acquire();
@@ -69,7 +69,7 @@ describe('a holder', () => {
   });
 
   // guarantees.md: network-partition
-  it('is not kept alive by a member with an old Raft term #lock-40', async () => {
+  it('is not kept alive by a member with an old Raft term', async () => {
     await using world = await World.open({ members: 3 });
     const client = await world.client({ sessionTtlMs: 3_000 });
     const hold = await client.mutex('m').acquire();
@@ -86,7 +86,7 @@ describe('a holder', () => {
   // guarantees.md: clock-jump
   // ttl.md: ttl
   // runbooks.md: runbooks
-  it('is in doubt but not aborted after a wall clock jump, until a renewal succeeds #lock-41', async () => {
+  it('is in doubt but not aborted after a wall clock jump, until a renewal succeeds', async () => {
     await using world = await World.open();
     const client = await world.client({ sessionTtlMs: 9_000 });
     await using hold = await client.mutex('m').acquire();
@@ -104,7 +104,7 @@ describe('a holder', () => {
   });
 
   // guarantees.md: clock-jump
-  it('with a slow clock on a briefly suspended machine loses its lock before etcd grants it to another client #lock-42', async () => {
+  it('with a slow clock on a briefly suspended machine loses its lock before etcd grants it to another client', async () => {
     await using world = await World.open();
     const other = await world.client({ sessionTtlMs: 60_000 });
     await (await other.mutex('warm-up').acquire()).release();
@@ -128,7 +128,7 @@ describe('a holder', () => {
   });
 
   // guarantees.md: clock-jump
-  it('is not granted a lock while its session is in doubt #lock-43', async () => {
+  it('is not granted a lock while its session is in doubt', async () => {
     await using world = await World.open();
     const client = await world.client({ sessionTtlMs: 9_000 });
     await (await client.mutex('warm-up').acquire()).release();
@@ -151,7 +151,7 @@ describe('a holder', () => {
   // guarantees.md: etcd-leader-change
   // guarantees.md: force-release
   // versions.md: versions
-  it('detects a revoked lease through its watch, even if keep-alives still get responses #lock-44', async () => {
+  it('detects a revoked lease through its watch, even if keep-alives still get responses', async () => {
     await using world = await World.open();
     const client = await world.client();
     const hold = await client.mutex('m').acquire();
@@ -164,7 +164,7 @@ describe('a holder', () => {
 
   // guarantees.md: force-release
   // versions.md: versions
-  it('detects a deleted ticket through the periodic resync #lock-45', async () => {
+  it('detects a deleted ticket through the periodic resync', async () => {
     await using world = await World.open();
     const client = await world.client({ sessionTtlMs: 3_000 });
     const hold = await client.mutex('m').acquire();

@@ -42,7 +42,7 @@ describe.each(exclusiveLocks)('maxHoldMs on %s', (_, lock) => {
     ['run', 'remote', 50_000, 1_000 + marginMs],
     ['tryRun', 'local', 50_000, 1_000 + marginMs],
   ] as const)(
-    '%s passes to a %s waiter if it takes %d ms, after %d ms #hold-margin',
+    '%s passes to a %s waiter if it takes %d ms, after %d ms',
     async (method, where, workMs, ms) => {
       await using world = await World.open();
       const client = await world.client();
@@ -91,7 +91,7 @@ describe.each(exclusiveLocks)('maxHoldMs on %s', (_, lock) => {
 
 describe('maxHoldMs and a blocked event loop', () => {
   // guarantees.md: hold-limit
-  it('is checked synchronously #hold-limit-check', async () => {
+  it('is checked synchronously', async () => {
     await using world = await World.open();
     const client = await world.client();
     const [checked, released] = await Promise.all(
@@ -221,7 +221,7 @@ describe('maxHoldMs and other holds', () => {
     await holds[1]!.release();
   });
 
-  it('survives an upgrade and a downgrade #hold-limit-upgrade', async () => {
+  it('survives an upgrade and a downgrade', async () => {
     await using world = await World.open();
     const lock = (await world.client()).rwLock('l');
     const reader = await lock.read.acquire(limit);
@@ -268,40 +268,34 @@ describe.each([
   ['a mutex', (client: Conclave) => client.mutex('m', { lockDelayMs: 5_000 })],
   ['a multi-lock', (client: Conclave) => client.multiLock(['m', 'n'], { lockDelayMs: 5_000 })],
 ])('the lock delay of %s after maxHoldMs', (_, lock) => {
-  it.each(['a local waiter', 'a remote waiter', 'a later local call'])(
-    'applies to %s #hold-limit-delay',
-    async (who) => {
-      await using world = await World.open();
-      const client = await world.client();
-      // The hold is short enough for its ticket name to be reusable.
-      const running = outcome(lock(client).run(({ signal }) => once(signal, 'abort'), { maxHoldMs: 100 }));
-      await (who === 'a later local call' ? world.run(running) : world.settle());
+  it.each(['a local waiter', 'a remote waiter', 'a later local call'])('applies to %s', async (who) => {
+    await using world = await World.open();
+    const client = await world.client();
+    // The hold is short enough for its ticket name to be reusable.
+    const running = outcome(lock(client).run(({ signal }) => once(signal, 'abort'), { maxHoldMs: 100 }));
+    await (who === 'a later local call' ? world.run(running) : world.settle());
 
-      const next = startOf(world, lock(who === 'a remote waiter' ? await world.client() : client));
+    const next = startOf(world, lock(who === 'a remote waiter' ? await world.client() : client));
 
-      expect(await world.run(next)).toBe(5_100);
-      await world.advance(1_000); // the lease of the marker expires
-    },
-  );
+    expect(await world.run(next)).toBe(5_100);
+    await world.advance(1_000); // the lease of the marker expires
+  });
 });
 
 describe('within the margin of maxHoldMs', () => {
   // guarantees.md: close-keeps-holds
-  it.each([0, 10_000])(
-    'close with a drain timeout of %d keeps the ticket #hold-limit-close',
-    async (drainTimeoutMs) => {
-      await using world = await World.open();
-      const [client, other] = [await world.client(), await world.client()];
-      const running = outcome(client.mutex('m').run(() => world.sleep(client, 3_000), limit));
-      await world.advance(1_500);
-      const next = startOf(world, other.mutex('m'));
+  it.each([0, 10_000])('close with a drain timeout of %d keeps the ticket', async (drainTimeoutMs) => {
+    await using world = await World.open();
+    const [client, other] = [await world.client(), await world.client()];
+    const running = outcome(client.mutex('m').run(() => world.sleep(client, 3_000), limit));
+    await world.advance(1_500);
+    const next = startOf(world, other.mutex('m'));
 
-      await world.run(client.close({ drainTimeoutMs }));
+    await world.run(client.close({ drainTimeoutMs }));
 
-      expect(await world.run(next)).toBeGreaterThanOrEqual(3_000);
-      expect(await running).toMatchObject(exceeded);
-    },
-  );
+    expect(await world.run(next)).toBeGreaterThanOrEqual(3_000);
+    expect(await running).toMatchObject(exceeded);
+  });
 
   it.each(['a force-release', 'a session loss'])('%s leaves the next holder alone', async (fault) => {
     await using world = await World.open();

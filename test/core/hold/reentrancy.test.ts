@@ -68,7 +68,7 @@ describe.each(kinds)('a callback that holds %s', (_, lockOf) => {
     await own.close();
   });
 
-  it('does not affect another process #lock-82', async () => {
+  it('does not affect another process', async () => {
     await using world = await World.open();
     const [client, other] = [await world.client(), await world.client()];
     await client.mutex('elsewhere').run(async () => {
@@ -82,7 +82,7 @@ describe.each(kinds)('a callback that holds %s', (_, lockOf) => {
     });
   });
 
-  it('waits normally after it has released the lock #lock-83', async () => {
+  it('waits normally after it has released the lock', async () => {
     await using world = await World.open();
     const client = await world.client();
     await lockOf(client).run(async (hold) => {
@@ -174,7 +174,7 @@ describe.each(kinds)('a callback that holds %s', (_, lockOf) => {
     });
 
     // guarantees.md: reentrancy
-    it('releases the lock with the last of its holds, in any order #lock-84', async () => {
+    it('releases the lock with the last of its holds, in any order', async () => {
       await using world = await World.open();
       const client = await world.client();
       const lock = lockOf(client, true);
@@ -193,7 +193,7 @@ describe.each(kinds)('a callback that holds %s', (_, lockOf) => {
       expect(await tickets(world)).toEqual([]);
     });
 
-    it('cancels the in-flight commits of an inner hold when that hold is released #lock-85', async () => {
+    it('cancels the in-flight commits of an inner hold when that hold is released', async () => {
       await using world = await World.open();
       const client = await world.client({ sessionTtlMs: 60_000 });
       const lock = lockOf(client, true);
@@ -273,7 +273,7 @@ describe.each(kinds)('a callback that holds %s', (_, lockOf) => {
       expect(await running).toMatchObject({ code: 'HOLD_LOST' });
     });
 
-    it('is not granted another hold while its session is in doubt #lock-86', async () => {
+    it('is not granted another hold while its session is in doubt', async () => {
       await using world = await World.open();
       const client = await world.client({ sessionTtlMs: 9_000 });
       const lock = lockOf(client, true);
@@ -329,7 +329,7 @@ describe.each(kinds)('a callback that holds %s', (_, lockOf) => {
 });
 
 describe('nested acquisition', () => {
-  it('rejects a mutex inside a multi-lock that contains it #lock-88', async () => {
+  it('rejects a mutex inside a multi-lock that contains it', async () => {
     await using world = await World.open();
     const client = await world.client();
     await client.multiLock(['a', 'b']).run(async () => {
@@ -354,7 +354,7 @@ describe('nested acquisition', () => {
     expect(await storedTickets(world, mutexPrefix('a'))).toEqual([]);
   });
 
-  it('rejects a multi-lock inside a partly overlapping multi-lock #lock-89', async () => {
+  it('rejects a multi-lock inside a partly overlapping multi-lock', async () => {
     await using world = await World.open();
     const client = await world.client();
     await client.multiLock(['a', 'b']).run(async () => {
@@ -382,7 +382,7 @@ describe('nested acquisition', () => {
   });
 
   it.each(['read', 'write'] as const)(
-    'rejects a reader inside a writer and the reverse: %s first #lock-90',
+    'rejects a reader inside a writer and the reverse: %s first',
     async (first) => {
       await using world = await World.open();
       const client = await world.client();
@@ -460,7 +460,7 @@ describe('a hold that is upgraded or downgraded inside its callback', () => {
     expect(await storedTickets(world, rwLockPrefix('l'))).toEqual([]);
   });
 
-  it('does not change mode while inner holds depend on it #lock-92', async () => {
+  it('does not change mode while inner holds depend on it', async () => {
     await using world = await World.open();
     const client = await world.client();
     const lock = client.rwLock('l', { reentrant: true });
@@ -476,7 +476,7 @@ describe('a hold that is upgraded or downgraded inside its callback', () => {
     });
   });
 
-  it('cannot be reentered while the change is in flight #lock-93', async () => {
+  it('cannot be reentered while the change is in flight', async () => {
     await using world = await World.open();
     const client = await world.client();
     const lock = client.rwLock('l', { reentrant: true });

@@ -28,7 +28,7 @@ describe.each<[string, Locks]>([
     await nextHold.release();
   });
 
-  it('reports a loss if the lease is revoked before the request arrives #lock-94', async () => {
+  it('reports a loss if the lease is revoked before the request arrives', async () => {
     await using world = await World.open();
     const client = await world.client();
     const hold = await lock(client).acquire();
@@ -54,7 +54,7 @@ describe.each<[string, Locks]>([
     expect(await world.run(running)).toMatchObject({ code: 'HOLD_LOST' });
   });
 
-  it('reports a loss if the machine was suspended and etcd is unreachable #lock-95', async () => {
+  it('reports a loss if the machine was suspended and etcd is unreachable', async () => {
     await using world = await World.open();
     const client = await world.client();
     const hold = await lock(client).acquire();

@@ -5,7 +5,7 @@ import { outcome, ticketsOf } from '../../lock/observe.js';
 
 describe('a release', () => {
   // guarantees.md: lost-response
-  it('succeeds without reporting a loss if its response is lost #lock-31', async () => {
+  it('succeeds without reporting a loss if its response is lost', async () => {
     await using world = await World.open();
     const client = await world.client();
     const hold = await client.mutex('m').acquire();
@@ -17,7 +17,7 @@ describe('a release', () => {
   });
 
   // guarantees.md: lost-response
-  it('does not delete a newer ticket if it arrives late #lock-32', async () => {
+  it('does not delete a newer ticket if it arrives late', async () => {
     await using world = await World.open();
     const client = await world.client();
     const hold = await client.mutex('m').acquire();
@@ -31,7 +31,7 @@ describe('a release', () => {
     expect(next.isHeld()).toBe(true);
   });
 
-  it('does not admit a local successor before etcd has responded #lock-33', async () => {
+  it('does not admit a local successor before etcd has responded', async () => {
     await using world = await World.open();
     const client = await world.client();
     const hold = await client.mutex('m').acquire();
@@ -51,7 +51,7 @@ describe('a release', () => {
     expect(nextHold.fencingToken).toBeGreaterThan(hold.fencingToken);
   });
 
-  it('leaves no orphaned ticket if its handover is applied just before etcd goes over quota #lock-34', async () => {
+  it('leaves no orphaned ticket if its handover is applied just before etcd goes over quota', async () => {
     await using world = await World.open();
     const client = await world.client();
     const hold = await client.mutex('m').acquire();
@@ -86,7 +86,7 @@ describe('a release', () => {
   });
 
   // guarantees.md: force-release
-  it('reports a loss if the ticket was deleted #lock-36', async () => {
+  it('reports a loss if the ticket was deleted', async () => {
     await using world = await World.open();
     const client = await world.client();
     const hold = await client.mutex('m').acquire();
@@ -114,7 +114,7 @@ describe('a handover within a process', () => {
   const isRequeue = ({ then }: RequestTo<'txn'>): boolean =>
     then.some(({ kind }) => kind === 'remove') && then.some(({ kind }) => kind === 'put');
 
-  it('leaves no ticket if a duplicate request arrives late #lock-15', async () => {
+  it('leaves no ticket if a duplicate request arrives late', async () => {
     await using world = await World.open();
     const client = await world.client();
     const hold = await client.mutex('m').acquire();

@@ -129,24 +129,21 @@ describe('the unused tokens of a block', () => {
     expect(world.now()).toBe(0);
   });
 
-  it.each(networkFaults)(
-    'stay returned after a request that keeps the block %s #rate-late-keep',
-    async (_, inject) => {
-      await using world = await World.open();
-      const client = await world.client({ sessionTtlMs: 60_000 });
-      const fast = client.rateLimiter('api', { max: 100, perMs: 60_000 });
-      await fast.take();
-      const fault = inject(world, client, {
-        method: 'txn',
-        where: (request) => request.if.some(({ target }) => target === 'lease'),
-      });
-      await world.run(fast.take());
-      await world.run(fast.take({ tokens: 2 })); // returns the spare token of the second block
-      await world.advance(30_000);
-      expect(fault.hasFired).toBe(true);
-      expect(await reserved(world)).toBe(4);
-    },
-  );
+  it.each(networkFaults)('stay returned after a request that keeps the block %s', async (_, inject) => {
+    await using world = await World.open();
+    const client = await world.client({ sessionTtlMs: 60_000 });
+    const fast = client.rateLimiter('api', { max: 100, perMs: 60_000 });
+    await fast.take();
+    const fault = inject(world, client, {
+      method: 'txn',
+      where: (request) => request.if.some(({ target }) => target === 'lease'),
+    });
+    await world.run(fast.take());
+    await world.run(fast.take({ tokens: 2 })); // returns the spare token of the second block
+    await world.advance(30_000);
+    expect(fault.hasFired).toBe(true);
+    expect(await reserved(world)).toBe(4);
+  });
 });
 
 describe('the tokens of a process that is gone', () => {
@@ -230,7 +227,7 @@ describe('the tokens of a process that is gone', () => {
     await hold.release();
   });
 
-  it('are not confused with a newer ticket of the same name #rate-overdue-guard', async () => {
+  it('are not confused with a newer ticket of the same name', async () => {
     await using world = await World.open();
     await exhaust(world, 'crashed');
     const other = await world.client();

@@ -37,7 +37,7 @@ describe('the epoch of a session', () => {
     expect(guard()).toMatchObject({ target: 'modRevision', result: '=', operand: 9n });
   });
 
-  it('ends when the session key is replaced or deleted #session-2', async () => {
+  it('ends when the session key is replaced or deleted', async () => {
     let notifications = 0;
     const { observe: learn } = bound(await epoch(() => notifications++));
     expect([learn(kv(8n, 8n)), learn(undefined)]).toEqual([false, false]);

@@ -199,7 +199,7 @@ describe('a lock on an extension', () => {
 });
 
 describe('a session and its extensions', () => {
-  it.each([0, 9])('are lost together if the lease of lock %i is revoked #pool-lost-together', async (i) => {
+  it.each([0, 9])('are lost together if the lease of lock %i is revoked', async (i) => {
     const events = sessionEvents();
     const holds = await acquire(10);
     const waiting = client.mutex('m5').acquire();
@@ -213,7 +213,7 @@ describe('a session and its extensions', () => {
     await world.advance(marginMs);
   });
 
-  it('give the holders of healthy leases the safety margin to stop, and no more #pool-margin', async () => {
+  it('give the holders of healthy leases the safety margin to stop, and no more', async () => {
     const holds = await acquire(10);
     await world.store.lease.revoke(await leaseOf(holds[0]));
     await world.advance(marginMs - 10);
@@ -226,7 +226,7 @@ describe('a session and its extensions', () => {
   it.each([
     { expired: 'first lease', runMs: 0, pauseMs: 4_000 },
     { expired: 'extension', runMs: 1_500, pauseMs: 3_500 },
-  ])('are lost after a pause past the deadline of the $expired #pool-pause', async (row) => {
+  ])('are lost after a pause past the deadline of the $expired', async (row) => {
     const [first] = await fill();
     await world.advance(1_000);
     const extended = await client.mutex('m').acquire();
@@ -277,7 +277,7 @@ describe('a session and its extensions', () => {
     expect(await leaseCount()).toBe(0);
   });
 
-  it('leave nothing behind if the session is lost while an extension is being opened #pool-orphan', async () => {
+  it('leave nothing behind if the session is lost while an extension is being opened', async () => {
     const [hold] = await fill();
     world.delayReply(client, { method: 'leaseGrant', ms: 500 });
     const acquiring = client.mutex('m').acquire();

@@ -17,7 +17,7 @@ it('a lost session leaves no timer after close', async () => {
 });
 
 describe('a lost session', () => {
-  it('is revoked only once its TTL has elapsed, even if a leader change extended the lease #lock-22', async () => {
+  it('is revoked only once its TTL has elapsed, even if a leader change extended the lease', async () => {
     await using world = await World.open();
     const client = await world.client({ sessionTtlMs: 5_000 });
     const hold = await client.mutex('m').acquire();

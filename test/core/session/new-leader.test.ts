@@ -4,7 +4,7 @@ import { World } from '../../../src/testing/index.js';
 const sessionTtlMs = 3_000;
 
 // guarantees.md: etcd-leader-change
-it('a hold is in doubt from the moment a new etcd leader is detected until that leader renews its lease #session-new-leader', async () => {
+it('a hold is in doubt from the moment a new etcd leader is detected until that leader renews its lease', async () => {
   await using world = await World.open();
   const holder = await world.client({ sessionTtlMs });
   const hold = await holder.mutex('m').acquire();
@@ -56,7 +56,7 @@ it('no lock is granted while the lease renewal is in doubt', async () => {
 });
 
 // guarantees.md: etcd-leader-change
-it('a downgrade does not complete while the lease renewal is in doubt #lock-suspect-downgrade', async () => {
+it('a downgrade does not complete while the lease renewal is in doubt', async () => {
   await using world = await World.open();
   const client = await world.client({ sessionTtlMs });
   const writer = await client.rwLock('rw').write.acquire();

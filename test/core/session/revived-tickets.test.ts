@@ -140,7 +140,7 @@ describe('after a restore that the session survives', () => {
       () => waiting((signal) => client.doubleBarrier('b', { parties: 2 }).enter({ signal })),
     ],
     ['worker', () => waiting((signal) => client.queue('q').work(() => {}, { signal }))],
-  ])('the released ticket of a %s is removed, and a held lock stays #revived-removed', async (_, create) => {
+  ])('the released ticket of a %s is removed, and a held lock stays', async (_, create) => {
     const kept = await client.mutex('kept').acquire();
     const created = await soon(create());
     await undo(async () => created[Symbol.asyncDispose]());
@@ -203,7 +203,7 @@ describe('after a restore that the session survives', () => {
   });
 
   it.each(['acquire', 'tryAcquire'] as const)(
-    '%s does not adopt a revived ticket whose name it reuses #revived-not-adopted',
+    '%s does not adopt a revived ticket whose name it reuses',
     async (method) => {
       const hold = await client.mutex('m').acquire();
       await undo(() => hold.release());
@@ -213,7 +213,7 @@ describe('after a restore that the session survives', () => {
     },
   );
 
-  it('a local waiter does not inherit a revived ticket #revived-not-inherited', async () => {
+  it('a local waiter does not inherit a revived ticket', async () => {
     const mutex = client.mutex('m');
     const [first, second, third, fourth] = [
       mutex.acquire(),
@@ -239,7 +239,7 @@ describe('after a restore that the session survives', () => {
     await party[Symbol.asyncDispose]();
   });
 
-  it('a ticket that reuses the name during the sweep stays #revived-reused', async () => {
+  it('a ticket that reuses the name during the sweep stays', async () => {
     const hold = await client.mutex('m').acquire();
     await undo(() => hold.release());
     beforeNext('get', async () => {
@@ -251,7 +251,7 @@ describe('after a restore that the session survives', () => {
     expect(tickets()).toEqual([hold.key]);
   });
 
-  it('a delayed removal spares a newer key, and the name is not reused #revived-late', async () => {
+  it('a delayed removal spares a newer key, and the name is not reused', async () => {
     const hold = await client.mutex('m').acquire();
     const lease = (await client.store.get(hold.key)).kvs[0]?.lease ?? 0n;
     await undo(() => hold.release());
@@ -287,21 +287,18 @@ describe('after a restore that the session survives', () => {
     expect(tickets()).toEqual([old.key]);
   });
 
-  it.each(['acquire', 'commit'])(
-    '%s ends a session whose epoch was rolled back #epoch-restored',
-    async (call) => {
-      const hold = await client.mutex('m').acquire();
-      await undo(() => hold.session.epoch.fenceThenRead([]));
-      let requests = 0;
-      onRequest = () => {
-        if (++requests === 20) throw new Error('the call retries forever');
-      };
-      const calling = call === 'commit' ? hold.commit([put('k', '')]) : client.mutex('n').acquire();
-      calling.catch(() => {});
-      await pass(1_000);
-      expect(hold.signal.reason).toMatchObject({ cause: { reason: 'revoked' } });
-    },
-  );
+  it.each(['acquire', 'commit'])('%s ends a session whose epoch was rolled back', async (call) => {
+    const hold = await client.mutex('m').acquire();
+    await undo(() => hold.session.epoch.fenceThenRead([]));
+    let requests = 0;
+    onRequest = () => {
+      if (++requests === 20) throw new Error('the call retries forever');
+    };
+    const calling = call === 'commit' ? hold.commit([put('k', '')]) : client.mutex('n').acquire();
+    calling.catch(() => {});
+    await pass(1_000);
+    expect(hold.signal.reason).toMatchObject({ cause: { reason: 'revoked' } });
+  });
 });
 
 it('the sweep costs one request per resync, and none before the first release', async () => {

@@ -29,7 +29,7 @@ describe('a session', () => {
     expect(hold.isHeld()).toBe(true);
   });
 
-  it('computes its first deadline from the first attempt of the grant #lock-48', async () => {
+  it('computes its first deadline from the first attempt of the grant', async () => {
     await using world = await World.open();
     const client = await world.client({ sessionTtlMs: 10_000 });
     const t0 = world.now();
@@ -44,7 +44,7 @@ describe('a session', () => {
     await world.advance(10_000);
   });
 
-  it('is never reused after a loss, and the next call opens a new one #lock-49', async () => {
+  it('is never reused after a loss, and the next call opens a new one', async () => {
     await using world = await World.open();
     const client = await world.client();
     const before = await client.mutex('m').acquire();

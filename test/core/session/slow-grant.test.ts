@@ -27,7 +27,7 @@ afterEach(async () => {
   engine.close();
 });
 
-it('a session whose grant response arrives late is renewed immediately, before its deadline #session-23', async () => {
+it('a session whose grant response arrives late is renewed immediately, before its deadline', async () => {
   transport.onResponse = (method) => {
     if (method === 'leaseGrant') runtime.advance(2_000);
   };

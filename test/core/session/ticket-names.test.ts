@@ -61,7 +61,7 @@ describe('ticket names', () => {
     expect(names.size).toBe(2);
   });
 
-  it('are not reused while a request that refers to them may still arrive #lock-75', async () => {
+  it('are not reused while a request that refers to them may still arrive', async () => {
     await using world = await World.open();
     const client = await opened(world);
     const first = await client.mutex('m').acquire();
@@ -73,7 +73,7 @@ describe('ticket names', () => {
     expect(next.key).not.toBe(first.key);
   });
 
-  it('are not reused once an operator may have read them in order to force a release #names-seen', async () => {
+  it('are not reused once an operator may have read them in order to force a release', async () => {
     await using world = await World.open();
     const client = await opened(world);
     const first = await client.mutex('m').acquire();

@@ -11,7 +11,7 @@ import { isTicketCreation, opened } from '../../lock/wait-queues.js';
 
 describe('ticket creation', () => {
   // The tickets of idle workers read nothing, so no read keeps them out of the same group commit.
-  it('gives each ticket its own revision, even if it does not read the wait queue #ticket-own-revision', async () => {
+  it('gives each ticket its own revision, even if it does not read the wait queue', async () => {
     await using world = await World.open();
     const { client } = Queue.contextOf((await world.client()).queue('q'));
     const request: TicketRequest = {
@@ -55,7 +55,7 @@ describe('ticket creation', () => {
   });
 
   // guarantees.md: lost-response
-  it('leaves no ticket if it arrives after its retry was granted and released #lock-28', async () => {
+  it('leaves no ticket if it arrives after its retry was granted and released', async () => {
     await using world = await World.open();
     const client = await world.client();
     await (await client.mutex('warm-up').acquire()).release();
@@ -68,7 +68,7 @@ describe('ticket creation', () => {
     expect(await ticketsOf(world, 'm')).toEqual([]);
   });
 
-  it('leaves no ticket if it arrives after the wait timed out #lock-29', async () => {
+  it('leaves no ticket if it arrives after the wait timed out', async () => {
     await using world = await World.open();
     const client = await world.client();
     await (await client.mutex('warm-up').acquire()).release();
@@ -82,7 +82,7 @@ describe('ticket creation', () => {
     expect(await ticketsOf(world, 'm')).toEqual([]);
   });
 
-  it('leaves no ticket if it is aborted in flight #lock-30', async () => {
+  it('leaves no ticket if it is aborted in flight', async () => {
     await using world = await World.open();
     const client = await world.client();
     await (await client.mutex('warm-up').acquire()).release();

@@ -81,7 +81,7 @@ describe('a release that hands the mutex over', () => {
     },
   );
 
-  it('does not admit a waiter whose ticket was deleted #hand-over-ticket-gone', async () => {
+  it('does not admit a waiter whose ticket was deleted', async () => {
     await using world = await World.open();
     const { hold, ticket, first, granted } = await contended(world);
     await world.store.remove(ticket);
@@ -92,7 +92,7 @@ describe('a release that hands the mutex over', () => {
     await expect(first).rejects.toMatchObject({ code: 'CONFLICT' });
   });
 
-  it('does not skip a ticket of another program #hand-over-foreign', async () => {
+  it('does not skip a ticket of another program', async () => {
     await using world = await World.open();
     const foreign = `${mutexPrefix('m')}694d7a3b`;
     const { hold, granted } = await contended(world, { before: () => world.store.put(foreign, '{}') });
@@ -106,7 +106,7 @@ describe('a release that hands the mutex over', () => {
     expect(await granted()).toEqual([true, false]);
   });
 
-  it('does not admit a multi-lock that was deleted from its other wait queue #hand-over-multi', async () => {
+  it('does not admit a multi-lock that was deleted from its other wait queue', async () => {
     await using world = await World.open();
     const acquire = (next: Conclave): Promise<Hold> => next.multiLock(['m', 'n']).acquire();
     const { hold, ticket, granted } = await contended(world, { acquire });
@@ -204,7 +204,7 @@ describe('a release that hands the mutex over', () => {
 });
 
 describe('a hand-over notice that is delivered late', () => {
-  it('is ignored after a second, although no event reports the force-release yet #hand-over-age', async () => {
+  it('is ignored after a second, although no event reports the force-release yet', async () => {
     await using world = await World.open();
     const { operator, hold, next, first } = await contended(world);
     world.lagWatches(next, 1_000);
@@ -244,7 +244,7 @@ describe('a hand-over notice that is delivered late', () => {
     expect(await world.run(outcome(first))).toMatchObject({ code: 'CONFLICT' });
   });
 
-  it('is ignored if the force-release is already known #hand-over-forced', async () => {
+  it('is ignored if the force-release is already known', async () => {
     await using world = await World.open();
     const acquire = (next: Conclave): Promise<Hold> => {
       world.delayReply(next, { method: 'txn', ms: 50 });
@@ -289,7 +289,7 @@ describe('a hand-over notice that is delivered late', () => {
     expect(late.signal.reason).toMatchObject({ code: 'HOLD_LOST' });
   });
 
-  it('does not admit a later ticket with the same name #hand-over-reused-name', async () => {
+  it('does not admit a later ticket with the same name', async () => {
     await using world = await World.open();
     const acquire = (next: Conclave): Promise<Hold> => next.mutex('m').acquire({ timeoutMs: 10 });
     const { operator, hold, next, ticket, granted } = await contended(world, { acquire });

@@ -60,7 +60,7 @@ describe('a lock delay', () => {
     await (await shortWait.promise).release();
   });
 
-  it('delays a client that arrives after the crash, counting from its arrival #lock-60', async () => {
+  it('delays a client that arrives after the crash, counting from its arrival', async () => {
     await using world = await World.open();
     await crashed(world);
     await world.advance(60_000);
@@ -117,7 +117,7 @@ describe('a lock delay', () => {
     await (await next.promise).release();
   });
 
-  it('does not apply after a waiter crashes without ever holding the lock #lock-62', async () => {
+  it('does not apply after a waiter crashes without ever holding the lock', async () => {
     await using world = await World.open();
     const [holder, waiter] = [await opened(world), await opened(world)];
     const hold = await holder.mutex('m').acquire(); // writes no marker
@@ -168,7 +168,7 @@ describe('a lock delay', () => {
     await (await third.promise).release();
   });
 
-  it('is honored only by clients that configure it, and only they remove its marker #lock-63', async () => {
+  it('is honored only by clients that configure it, and only they remove its marker', async () => {
     await using world = await World.open();
     const { key } = await crashed(world);
     const client = await opened(world);
@@ -228,7 +228,7 @@ describe('a lock delay', () => {
     },
   );
 
-  it('does not grant the lock while the session is in doubt #lock-65', async () => {
+  it('does not grant the lock while the session is in doubt', async () => {
     await using world = await World.open();
     await crashed(world);
     const client = await opened(world, 9_000);
@@ -305,7 +305,7 @@ describe('a lock delay that no caller waits out', () => {
 
   // guarantees.md: lock-delay
   it.each(Object.entries(attempts))(
-    'ends on time for a process that uses %s, although elections restart leases #delay-own-clock',
+    'ends on time for a process that uses %s, although elections restart leases',
     async (_, attempt) => {
       await using world = await World.open();
       await crashed(world);
@@ -357,7 +357,7 @@ describe('a lock delay that no caller waits out', () => {
     await (await world.run(mutex(client).acquire())).release();
   });
 
-  it("leaves the next holder's marker alone if its requests arrive late #delay-late-change", async () => {
+  it("leaves the next holder's marker alone if its requests arrive late", async () => {
     await using world = await World.open();
     await crashed(world);
     const [slow, next] = [await opened(world, 60_000), await opened(world, 60_000)];
@@ -471,7 +471,7 @@ describe.each(networkFaults)('a marker write %s', (_, inject) => {
     expect(await marker(world)).toBe(next.key);
   });
 
-  it('leaves no keys if it is aborted, even if it arrives late #lock-68', async () => {
+  it('leaves no keys if it is aborted, even if it arrives late', async () => {
     await using world = await World.open();
     const [client, other] = [await opened(world, 60_000), await opened(world, 60_000)];
     const hold = await mutex(other).acquire();
@@ -630,20 +630,17 @@ describe('a task with a lock delay queued behind a local task without one', () =
 
 // guarantees.md: lock-delay
 describe('a multi-lock that loses one name', () => {
-  it.each(['force-released', 'deleted'])(
-    'keeps the delay of the others if it was %s #lost-keeps-markers',
-    async (mode) => {
-      await using world = await World.open();
-      const [holder, client] = [await opened(world), await opened(world)];
-      const hold = await holder.multiLock(['from', 'to'], { lockDelayMs }).acquire();
-      const starts = ['from', 'to'].map((name) => mutex(client, name).run(() => world.now()));
-      await world.settle();
-      const lostAt = world.now();
+  it.each(['force-released', 'deleted'])('keeps the delay of the others if it was %s', async (mode) => {
+    await using world = await World.open();
+    const [holder, client] = [await opened(world), await opened(world)];
+    const hold = await holder.multiLock(['from', 'to'], { lockDelayMs }).acquire();
+    const starts = ['from', 'to'].map((name) => mutex(client, name).run(() => world.now()));
+    await world.settle();
+    const lostAt = world.now();
 
-      if (mode === 'deleted') await world.store.remove(hold.key).then(() => outcome(hold.commit([])));
-      else await client.forceRelease('mutex', 'from');
+    if (mode === 'deleted') await world.store.remove(hold.key).then(() => outcome(hold.commit([])));
+    else await client.forceRelease('mutex', 'from');
 
-      expect(await world.run(Promise.all(starts))).toEqual([lostAt + lockDelayMs, lostAt + lockDelayMs]);
-    },
-  );
+    expect(await world.run(Promise.all(starts))).toEqual([lostAt + lockDelayMs, lostAt + lockDelayMs]);
+  });
 });

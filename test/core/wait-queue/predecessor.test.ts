@@ -6,7 +6,7 @@ import { outcome } from '../../lock/observe.js';
 
 /** A mutex waiter watches only the ticket immediately ahead of its own. */
 describe('the removal of the preceding ticket', () => {
-  it('does not grant the lock while an earlier ticket still holds it #lock-77', async () => {
+  it('does not grant the lock while an earlier ticket still holds it', async () => {
     await using world = await World.open();
     const [holder, between, last] = [await opened(world), await opened(world), await opened(world)];
     await using hold = await holder.mutex('m').acquire();
@@ -26,7 +26,7 @@ describe('the removal of the preceding ticket', () => {
     await (await third.promise).release();
   });
 
-  it('is detected even if it happens before the watch starts #lock-78', async () => {
+  it('is detected even if it happens before the watch starts', async () => {
     await using world = await World.open();
     const [holder, waiter] = [await opened(world), await opened(world)];
     const hold = await holder.mutex('m').acquire();
@@ -151,7 +151,7 @@ it('a key that equals the prefix of a wait queue is not a ticket', async () => {
 });
 
 describe('a multi-lock', () => {
-  it('is not granted its other locks after losing one ticket #lock-79', async () => {
+  it('is not granted its other locks after losing one ticket', async () => {
     await using world = await World.open();
     const [holder, client] = [await opened(world), await opened(world)];
     const hold = await holder.mutex('a').acquire();

@@ -89,7 +89,7 @@ describe('a ticket creation without a response', () => {
     expect(kvs.filter(({ key }) => Buffer.from(key).includes('/ask/'))).toEqual([]);
   });
 
-  it('cannot take effect after the call has failed #abandon-after-fence', async () => {
+  it('cannot take effect after the call has failed', async () => {
     await using world = await World.open();
     const client = await opened(world);
     world.delayRequest(client, { method: 'txn', where: isTicketCreation, ms: 20_000 });

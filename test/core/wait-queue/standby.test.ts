@@ -272,7 +272,7 @@ describe('a waiter on standby', () => {
     expect(admitted(slow)).toBe(1);
   });
 
-  it.each(networkFaults)('is woken by a mark %s, which is written once #standby-mark', async (_, inject) => {
+  it.each(networkFaults)('is woken by a mark %s, which is written once', async (_, inject) => {
     await using world = await World.open({ trace: false });
     const { waiters, semaphore } = await addWaiters(world, 13, 1);
     for (const { client } of waiters.slice(1, 12)) world.pause(client);

@@ -123,7 +123,7 @@ describe('a waiter that reuses the watch on its predecessor', () => {
     await (await waiting.promise).release();
   });
 
-  it('is not granted the lock if its ticket is gone, although no event reports that #turns-ticket-gone', async () => {
+  it('is not granted the lock if its ticket is gone, although no event reports that', async () => {
     await using world = await World.open();
     const { waiter, hold, dropEventsOf } = await secondTurn(world);
     const waiting = outcome(waiter.mutex('m').acquire());
@@ -151,7 +151,7 @@ describe('a waiter that reuses the watch on its predecessor', () => {
     await (await waiting.promise).release();
   });
 
-  it('is not granted the lock while another process holds it #turns-second-in-line', async () => {
+  it('is not granted the lock while another process holds it', async () => {
     await using world = await World.open();
     const { waiter, hold } = await secondTurn(world);
 

@@ -47,26 +47,23 @@ describe('a waiter', () => {
       (client: Conclave) => client.rwLock('m').write,
       (client: Conclave) => client.rwLock('m').read,
     ],
-  ])(
-    'whose ticket was deleted is not granted %s when the holder releases #lock-25',
-    async (_, held, wanted) => {
-      await using world = await World.open();
-      const holder = await world.client();
-      const other = await world.client();
-      const hold = await held(holder).acquire();
-      const waiting = outcome(wanted(other).acquire());
-      await world.settle();
-      const range = prefix(hold.key.slice(0, hold.key.lastIndexOf('/') + 1));
-      const [, mine] = (await world.store.get(range, { sort: ['create', 'ascend'] })).kvs;
-      world.lagWatches(other, 1_000); // it sees both tickets disappear together
+  ])('whose ticket was deleted is not granted %s when the holder releases', async (_, held, wanted) => {
+    await using world = await World.open();
+    const holder = await world.client();
+    const other = await world.client();
+    const hold = await held(holder).acquire();
+    const waiting = outcome(wanted(other).acquire());
+    await world.settle();
+    const range = prefix(hold.key.slice(0, hold.key.lastIndexOf('/') + 1));
+    const [, mine] = (await world.store.get(range, { sort: ['create', 'ascend'] })).kvs;
+    world.lagWatches(other, 1_000); // it sees both tickets disappear together
 
-      await world.store.remove(mine?.key ?? '');
-      await hold.release();
-      await world.advance(2_000);
+    await world.store.remove(mine?.key ?? '');
+    await hold.release();
+    await world.advance(2_000);
 
-      expect(await waiting).toMatchObject({ code: 'CONFLICT' });
-    },
-  );
+    expect(await waiting).toMatchObject({ code: 'CONFLICT' });
+  });
 
   // guarantees.md: force-release
   it('rejects as soon as its session is revoked, while the lock is still held', async () => {
@@ -101,7 +98,7 @@ describe('a waiter', () => {
   });
 
   // guarantees.md: etcd-compaction
-  it('acquires the lock even if its watch was compacted while it waited #lock-27', async () => {
+  it('acquires the lock even if its watch was compacted while it waited', async () => {
     await using world = await World.open();
     const holder = await world.client({ sessionTtlMs: 60_000 });
     const waiter = await world.client({ sessionTtlMs: 60_000 });
@@ -153,7 +150,7 @@ describe('a waiter', () => {
 });
 
 describe.each(waits)('a waiter %s', (_, lockOf, keyPrefix) => {
-  it('waits behind an older ticket regardless of key order #lock-10', async () => {
+  it('waits behind an older ticket regardless of key order', async () => {
     await using world = await World.open();
     const [low, high] = [
       await world.client({ sessionTtlMs: 60_000 }),
@@ -175,7 +172,7 @@ describe.each(waits)('a waiter %s', (_, lockOf, keyPrefix) => {
     await (await waiting).release();
   });
 
-  it('sees changes made between creating its ticket and starting its watch #lock-11', async () => {
+  it('sees changes made between creating its ticket and starting its watch', async () => {
     await using world = await World.open();
     const [holder, waiter] = [await world.client(), await world.client()];
     const hold = await lockOf(holder).acquire();

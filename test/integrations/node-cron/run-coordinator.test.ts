@@ -21,7 +21,7 @@ async function replica(world: World, name: string) {
 }
 
 // guarantees.md: cron-at-most-once
-it('grants an occurrence to exactly one concurrent caller and records the winner #node-cron-1', async () => {
+it('grants an occurrence to exactly one concurrent caller and records the winner', async () => {
   await using world = await World.open();
   const all = await Promise.all(['a', 'b', 'c'].map((name) => replica(world, name)));
   const responses = await world.run(Promise.all([...all, ...all].map((each) => each.shouldRun(key(0)))));
@@ -61,7 +61,7 @@ it('keeps 100 keys and rejects an occurrence that is older than all of them', as
   });
 });
 
-it('rejects a delayed claim that arrives after its occurrence has run and been pruned #node-cron-3', async () => {
+it('rejects a delayed claim that arrives after its occurrence has run and been pruned', async () => {
   await using world = await World.open();
   const [a, b] = [await replica(world, 'a'), await replica(world, 'b')];
   const fault = world.delayRequest(a.client, { ...claim, ms: 100, isSilent: true });

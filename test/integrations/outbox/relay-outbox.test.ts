@@ -69,7 +69,7 @@ describe('exactly-once relay', () => {
     },
   );
 
-  it('does not apply a delayed request from a leader that has stopped #outbox-2', async () => {
+  it('does not apply a delayed request from a leader that has stopped', async () => {
     await using shop = await Shop.open();
     const fault = shop.world.delayRequest(await shop.relay(), { ...commit, ms: 2_000 });
     shop.insert(1);
@@ -79,7 +79,7 @@ describe('exactly-once relay', () => {
     expect([fault.hasFired, shop.rows.length]).toEqual([true, 1]);
   });
 
-  it('does not apply a duplicate request, even if its sender is still the leader #outbox-3', async () => {
+  it('does not apply a duplicate request, even if its sender is still the leader', async () => {
     await using shop = await Shop.open();
     shop.insert(1);
     const leader = await shop.relay();
@@ -210,7 +210,7 @@ describe('rows that the queue rejects', () => {
     expect(shop.errors.at(-1)).toMatch(/^ConflictError: .*\b1040\b/);
   });
 
-  it('wait while the queue is full, even if another producer has just filled it #outbox-7', async () => {
+  it('wait while the queue is full, even if another producer has just filled it', async () => {
     await using shop = await Shop.open();
     const { world } = shop;
     shop.insert(1);

@@ -121,7 +121,7 @@ describe('a replace that is overtaken', () => {
     });
   });
 
-  it('still writes after a change #replace-after-change', async () => {
+  it('still writes after a change', async () => {
     expect(await race(debounced, (queue) => queue.change(id, { priority: 1 }))).toMatchObject({
       value: 'slow',
     });
@@ -132,14 +132,14 @@ describe('a replace that is overtaken', () => {
     expect(await race(debounced, enqueueAgain)).toMatchObject({ value: 'slow' });
   });
 
-  it('still sets the due time if the later call has none #replace-due-time', async () => {
+  it('still sets the due time if the later call has none', async () => {
     expect(await race({ delayMs: 0 }, (queue) => queue.enqueue('later', latest))).toMatchObject({
       state: 'ready',
     });
   });
 });
 
-it('replaces a job that was copied from a cluster with higher revisions #replace-copied', async () => {
+it('replaces a job that was copied from a cluster with higher revisions', async () => {
   await using world = await World.open();
   const client = await world.client();
   await client.queue('q').enqueue('copied', debounced);

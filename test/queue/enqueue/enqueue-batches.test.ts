@@ -67,7 +67,7 @@ describe('the transactions of a producer', () => {
     expect(await transactionSizes(world)).toEqual([100, 100]);
   });
 
-  it('leave a job alone that has a generated id of theirs, and create the others #enqueue-flat-taken', async () => {
+  it('leave a job alone that has a generated id of theirs, and create the others', async () => {
     await using world = await World.open({ trace: false });
     const queue = (await world.client()).queue('q');
     const id = '00000000000000ff';
@@ -162,7 +162,7 @@ describe('a producer that has conflicted with another', () => {
     expect(sent.filter(({ method, request }) => method === 'txn' && isEnqueue(request))).toHaveLength(6);
   });
 
-  it('keeps the order if etcd was restored to before its latest claim #enqueue-witness', async () => {
+  it('keeps the order if etcd was restored to before its latest claim', async () => {
     await using world = await World.open();
     const { queue, theirs } = await afterConflict(world);
     const session = await Queue.contextOf(queue).client.session();

@@ -33,7 +33,7 @@ it('a job is ready immediately even if its group was busy a moment ago', async (
   expect(await world.run(queue.inspect())).toMatchObject({ ready: 1, grouped: 0 });
 });
 
-it('a stale producer enqueues behind the ready jobs with one retry and no fill #idle-group-order', async () => {
+it('a stale producer enqueues behind the ready jobs with one retry and no fill', async () => {
   await using world = await World.open();
   const client = await world.client();
   const [stale, other] = [client.queue('q'), (await world.client()).queue('q')];
@@ -49,7 +49,7 @@ it('a stale producer enqueues behind the ready jobs with one retry and no fill #
   expect(await completeAll(other, 3)).toEqual(['a', 'b', 'c']);
 });
 
-it('a job that arrives while the ack is in flight gets the slot in one write #idle-group-arrival', async () => {
+it('a job that arrives while the ack is in flight gets the slot in one write', async () => {
   await using world = await World.open();
   const worker = await world.client();
   const queue = (await world.client()).queue('q');
@@ -121,7 +121,7 @@ it.each([
   { knowledge: 'reads', priority: 5 },
   { knowledge: 'reads', priority: 6 },
 ])(
-  'a producer that $knowledge the floors leaves a free slot to a waiting job of priority $priority #idle-group-waiting',
+  'a producer that $knowledge the floors leaves a free slot to a waiting job of priority $priority',
   async ({ knowledge, priority }) => {
     await using world = await World.open();
     const [queue, other] = [(await world.client()).queue('q'), (await world.client()).queue('q')];
@@ -139,7 +139,7 @@ it.each([
   },
 );
 
-it('a producer finds a waiting job below the floor that it remembers #idle-group-lower-floor', async () => {
+it('a producer finds a waiting job below the floor that it remembers', async () => {
   await using world = await World.open();
   const queue = (await world.client()).queue('q');
   for (let i = 0; i < 5; i++) await world.store.put('elsewhere', '');
@@ -185,7 +185,7 @@ it.each([0, 5])('a job of priority %i does not visit the finished jobs of its gr
 it.each([
   { where: 'below the assumed floor', priority: 5 },
   { where: 'in another lane', priority: 4 },
-])('a settlement fills its slot with a job that waits $where #idle-check-waiting', async ({ priority }) => {
+])('a settlement fills its slot with a job that waits $where', async ({ priority }) => {
   await using world = await World.open();
   const [queue, stale] = [(await world.client()).queue('q'), (await world.client()).queue('q')];
   if (priority === 5) await findIdle(stale, 5);

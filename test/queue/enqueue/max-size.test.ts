@@ -6,7 +6,7 @@ import { outcome } from '../../lock/observe.js';
 const isDone = (result: unknown): boolean =>
   typeof result === 'object' && result !== null && 'created' in result;
 
-it('concurrent producers that set `maxSize` fill the queue exactly to that limit #queue-13', async () => {
+it('concurrent producers that set `maxSize` fill the queue exactly to that limit', async () => {
   await using world = await World.open({ trace: false });
   const clients = await Promise.all(Array.from({ length: 8 }, () => world.client()));
   clients.forEach((client, i) => world.latency(client, { requestMs: 1 + (i % 7) }));

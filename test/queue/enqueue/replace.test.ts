@@ -33,7 +33,7 @@ async function leaveNextRunPending(world: World, queue: Queue): Promise<void> {
 
 // guarantees.md: latest-replace-wins
 describe('the latest replace wins', () => {
-  it('over a next run that has not been started yet #replace-pending', async () => {
+  it('over a next run that has not been started yet', async () => {
     await using world = await World.open();
     const queue = (await world.client()).queue('q');
     await leaveNextRunPending(world, queue);
@@ -210,7 +210,7 @@ describe('a replaced job', () => {
     expect(delivery.signal.reason).toMatchObject({ code: 'WAIT_TIMEOUT' });
   });
 
-  it('frees the slot of its old group, and waits for a slot of its new one #replace-group', async () => {
+  it('frees the slot of its old group, and waits for a slot of its new one', async () => {
     await using world = await World.open();
     const queue = (await world.client()).queue('q');
     await queue.enqueueAll([

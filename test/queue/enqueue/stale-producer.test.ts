@@ -92,7 +92,7 @@ it.each([0, pauseMs])(
 );
 
 it.each([2, 3, 14, 15, 62, 63, 254, 255, 300])(
-  'a stale producer enqueues behind a job that came %i revisions later #stale-steps',
+  'a stale producer enqueues behind a job that came %i revisions later',
   async (distance) => {
     await using world = await World.open({ trace: false });
     const client = await world.client();

@@ -70,7 +70,7 @@ describe.each(kinds)('%s', (_, of) => {
       expect(await one.keysBelow('q/')).toEqual([]);
     });
 
-    it('dequeues each item exactly once and loses none #queue-24', async () => {
+    it('dequeues each item exactly once and loses none', async () => {
       await using world = await World.open();
       await using one = await simulatedClient(world, 60_000);
       await using other = await simulatedClient(world, 60_000);
@@ -353,7 +353,7 @@ describe.each(kinds)('%s', (_, of) => {
     expect(await world.run(dequeued)).toBe('b');
   });
 
-  it('returns the new value of an item that was rewritten concurrently #queue-30', async () => {
+  it('returns the new value of an item that was rewritten concurrently', async () => {
     await using world = await World.open();
     await using one = await simulatedClient(world, 60_000);
     await of(one).enqueue('a');
@@ -421,7 +421,7 @@ describe.each(kinds)('%s', (_, of) => {
 });
 
 describe('two items whose generated keys collide', () => {
-  it('are both stored #queue-33', async () => {
+  it('are both stored', async () => {
     await using world = await World.open();
     await using one = await simulatedClient(world);
     let calls = 0;
@@ -436,7 +436,7 @@ describe('two items whose generated keys collide', () => {
 
 describe('a priority queue', () => {
   // guarantees.md: recipe-queue-once
-  it('never assigns a sequence number twice while items are being dequeued #queue-34', async () => {
+  it('never assigns a sequence number twice while items are being dequeued', async () => {
     await using world = await World.open();
     await using one = await simulatedClient(world, 60_000);
     await using other = await simulatedClient(world, 60_000);
@@ -457,7 +457,7 @@ describe('a priority queue', () => {
     expect(dequeued).toEqual(['a', 'c', 'late']);
   });
 
-  it('does not overwrite an item that was written without the guard key #queue-35', async () => {
+  it('does not overwrite an item that was written without the guard key', async () => {
     await using world = await World.open();
     await using one = await simulatedClient(world, 60_000);
     world.latency(one.peer, { requestMs: 20, replyMs: 20 });

@@ -213,44 +213,38 @@ describe("a group's concurrency", () => {
     expect(t.values).toEqual(upTo(50));
   });
 
-  it.each(['producer', 'override'])(
-    'is 1 on a strict worker despite the %s #workers-concurrency',
-    async (source) => {
-      await using t = await Tenants.open();
-      await t.worker({ strictGroupOrder: true }, { jobMs: 50 });
-      if (source === 'override') await t.queue.setLimits({ group: 'a', concurrency: 4 });
-      for (const value of upTo(30)) {
-        await t.operator.queue('q', { groupConcurrency: 4 }).enqueue(value, { group: 'a' });
-        await t.world.advance(value);
-      }
-      await t.world.advance(2_000);
-      expect(t.starts).toMatchObject(upTo(30).map((value) => ({ value, running: 1 })));
-    },
-  );
+  it.each(['producer', 'override'])('is 1 on a strict worker despite the %s', async (source) => {
+    await using t = await Tenants.open();
+    await t.worker({ strictGroupOrder: true }, { jobMs: 50 });
+    if (source === 'override') await t.queue.setLimits({ group: 'a', concurrency: 4 });
+    for (const value of upTo(30)) {
+      await t.operator.queue('q', { groupConcurrency: 4 }).enqueue(value, { group: 'a' });
+      await t.world.advance(value);
+    }
+    await t.world.advance(2_000);
+    expect(t.starts).toMatchObject(upTo(30).map((value) => ({ value, running: 1 })));
+  });
 });
 
 it.each([
   ['pause', 0, (t: Tenants) => t.queue.pause({ group: 'a' })],
   ['concurrency', 1, (t: Tenants) => t.queue.setLimits({ group: 'a', concurrency: 1 })],
   ['rate', 2, (t: Tenants) => t.queue.setLimits({ group: 'a', rate: perHour(2) })],
-])(
-  'a new %s covers ready jobs, even if its caller is lost #limit-covers-ready',
-  async (_, allowed, limit) => {
-    await using t = await Tenants.open();
-    const options = { groupConcurrency: 3 };
-    await t.operator
-      .queue('q', options)
-      .enqueueAll(['a', 'a', 'a', 'b'].map((group) => ({ value: group, group })));
-    await t.world.settle();
-    t.world.latency(t.operator, { requestMs: 5 });
-    await t.world.run(limit(t));
-    t.world.crash(t.operator);
+])('a new %s covers ready jobs, even if its caller is lost', async (_, allowed, limit) => {
+  await using t = await Tenants.open();
+  const options = { groupConcurrency: 3 };
+  await t.operator
+    .queue('q', options)
+    .enqueueAll(['a', 'a', 'a', 'b'].map((group) => ({ value: group, group })));
+  await t.world.settle();
+  t.world.latency(t.operator, { requestMs: 5 });
+  await t.world.run(limit(t));
+  t.world.crash(t.operator);
 
-    await t.worker(options, { jobMs: 10_000 });
+  await t.worker(options, { jobMs: 10_000 });
 
-    expect(t.values.sort()).toEqual([...upTo(allowed).map(() => 'a'), 'b']);
-  },
-);
+  expect(t.values.sort()).toEqual([...upTo(allowed).map(() => 'a'), 'b']);
+});
 
 it('an idle worker ends the first pause of a queue on time', async () => {
   await using t = await Tenants.open();
@@ -318,7 +312,7 @@ describe('a job of higher priority', () => {
     expect(t.values).toEqual([1, 0]);
   });
 
-  it('takes the slot of the last job, even if priorities change concurrently #yield-after-change', async () => {
+  it('takes the slot of the last job, even if priorities change concurrently', async () => {
     await using t = await Tenants.open();
     const queue = t.operator.queue('q', { groupConcurrency: 2 });
     await queue.enqueue('first', { group: 'a' });
@@ -344,7 +338,7 @@ describe('a job of higher priority', () => {
   });
 });
 
-it('a late fill does not pass a job that has yielded its slot #late-fill-order', async () => {
+it('a late fill does not pass a job that has yielded its slot', async () => {
   await using t = await Tenants.open();
   await t.enqueue(1, 'a');
   const producer = await t.world.client();

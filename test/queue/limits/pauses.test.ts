@@ -39,25 +39,22 @@ describe.each([
     [60_000, 1_000],
     [1_000, Infinity],
     [Infinity, 1_000],
-  ])(
-    'for %d ms and a postponement by %d ms last for the longer time #longer-pause-wins',
-    async (forMs, delayMs) => {
-      await using t = await Tenants.open();
-      await t.enqueue(2, 'a');
-      const job = await t.queue.receive();
-      await t.queue.pause({ ...scope, forMs });
-      await job.postpone({ delayMs, pause });
-      await t.worker();
+  ])('for %d ms and a postponement by %d ms last for the longer time', async (forMs, delayMs) => {
+    await using t = await Tenants.open();
+    await t.enqueue(2, 'a');
+    const job = await t.queue.receive();
+    await t.queue.pause({ ...scope, forMs });
+    await job.postpone({ delayMs, pause });
+    await t.worker();
 
-      await t.world.advance(59_800);
-      expect(t.values).toEqual([]);
-      await t.world.advance(200);
-      expect(t.values.includes(1)).toBe(forMs + delayMs < Infinity);
-      await t.queue.resume(scope);
-      await t.world.advance(50);
-      expect(t.values).toContain(1);
-    },
-  );
+    await t.world.advance(59_800);
+    expect(t.values).toEqual([]);
+    await t.world.advance(200);
+    expect(t.values.includes(1)).toBe(forMs + delayMs < Infinity);
+    await t.queue.resume(scope);
+    await t.world.advance(50);
+    expect(t.values).toContain(1);
+  });
 
   it('is not stored by a worker that has lost its job', async () => {
     await using t = await Tenants.open();

@@ -5,7 +5,7 @@ import { perHour, perSecond, Tenants, upTo } from './tenants.js';
 
 // guarantees.md: limits-at-claim
 describe("a queue's stored concurrency", () => {
-  it('counts the jobs that were running before it #unpermitted-jobs', async () => {
+  it('counts the jobs that were running before it', async () => {
     await using t = await Tenants.open();
     await t.enqueue(20);
     await t.worker({}, { concurrency: 2, jobMs: 5_000 });
@@ -33,22 +33,19 @@ describe("a queue's stored concurrency", () => {
     expect(t.starts.slice(6)).toMatchObject([{ running: 1 }, { running: 1 }]);
   });
 
-  it.each([null, 9])(
-    'fails a claim that was sent under a limit of %s #claim-compares-limits',
-    async (concurrency) => {
-      await using t = await Tenants.open();
-      await t.queue.setLimits({ concurrency });
-      const worker = await t.worker({}, { jobMs: 10_000 });
-      await t.enqueue(1);
-      await t.world.advance(100);
-      t.world.delayRequest(worker, { method: 'txn', where: isClaim, ms: 100, isSilent: true });
-      await t.enqueue(1);
-      await t.world.advance(50);
-      await t.queue.setLimits({ concurrency: 1 });
-      await t.world.advance(1_000);
-      expect(t.starts).toHaveLength(1);
-    },
-  );
+  it.each([null, 9])('fails a claim that was sent under a limit of %s', async (concurrency) => {
+    await using t = await Tenants.open();
+    await t.queue.setLimits({ concurrency });
+    const worker = await t.worker({}, { jobMs: 10_000 });
+    await t.enqueue(1);
+    await t.world.advance(100);
+    t.world.delayRequest(worker, { method: 'txn', where: isClaim, ms: 100, isSilent: true });
+    await t.enqueue(1);
+    await t.world.advance(50);
+    await t.queue.setLimits({ concurrency: 1 });
+    await t.world.advance(1_000);
+    expect(t.starts).toHaveLength(1);
+  });
 });
 
 describe("a queue's stored rate", () => {
@@ -106,7 +103,7 @@ it('a worker stops prefetching under a stored limit, and resumes after it', asyn
   expect(await claimed()).toBeGreaterThan(2);
 });
 
-it('concurrent changes of different limits are both kept #limits-merge', async () => {
+it('concurrent changes of different limits are both kept', async () => {
   await using t = await Tenants.open();
   const other = await t.world.client();
   for (const client of [t.operator, other]) t.world.latency(client, { requestMs: 1 });

@@ -83,7 +83,7 @@ describe('a group without jobs', () => {
   });
 
   it.each(['delayed', 'waiting'])(
-    'is not removed if it gets a %s job just before the removal #queue-3',
+    'is not removed if it gets a %s job just before the removal',
     async (mode) => {
       await using world = await World.open();
       const maintainer = await startMaintainer(world);

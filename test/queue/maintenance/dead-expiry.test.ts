@@ -96,7 +96,7 @@ describe('a dead letter', () => {
     await world.run(expectNothing(queue));
   });
 
-  it('has the setting of the worker that crashed #keep-dead-crash', async () => {
+  it('has the setting of the worker that crashed', async () => {
     await using world = await World.open();
     await maintain(world, { keepDeadMs: 1_000 });
     for (const ms of [0, minute, Infinity]) {
@@ -111,7 +111,7 @@ describe('a dead letter', () => {
     expect(await keys(world, 'dead/')).toEqual(['Infinity']);
   });
 
-  it('survives the late drop of an earlier death #keep-dead-late-drop', async () => {
+  it('survives the late drop of an earlier death', async () => {
     await using world = await World.open();
     const [hasty, client] = await open(world, { keepDeadMs: 0 });
     const [queue] = await open(world);
@@ -319,7 +319,7 @@ describe('a dead letter', () => {
 describe('a dependent', () => {
   const flow = [...jobsOf(['a', 'b']), { id: 'c', value: null, after: ['a', 'b'] }];
 
-  it('dies when its dependency expires, even after a retry #keep-dead-dependent', async () => {
+  it('dies when its dependency expires, even after a retry', async () => {
     await using world = await World.open();
     const [queue] = await open(world, { keepDeadMs, keepMs: 1_000 });
     await queue.enqueueFlow(flow);
@@ -441,7 +441,7 @@ describe('a dependent', () => {
     expect(await keys(world, 'job/')).toEqual([]);
   });
 
-  it('keeps the tombstone of a later death from a late removal #keep-dead-late-removal', async () => {
+  it('keeps the tombstone of a later death from a late removal', async () => {
     await using world = await World.open();
     const [, leader] = await maintain(world, { keepDeadMs });
     const [queue] = await open(world, { keepDeadMs: year });
@@ -458,7 +458,7 @@ describe('a dependent', () => {
     expect([fault.hasFired, await keys(world, 'expiry/died/')]).toEqual([true, ['a']]);
   });
 
-  it('keeps a tombstone that maintenance reads before it sees the dependent #keep-dead-sweep', async () => {
+  it('keeps a tombstone that maintenance reads before it sees the dependent', async () => {
     await using world = await World.open();
     const [, leader] = await maintain(world, { keepDeadMs });
     const sweep = world.delayRequest(leader, {
@@ -478,7 +478,7 @@ describe('a dependent', () => {
   });
 
   // A World delays all watches of a client equally, so this test delivers the events itself.
-  it('does not count an earlier run that a lagging watch reports #keep-dead-old-event', async () => {
+  it('does not count an earlier run that a lagging watch reports', async () => {
     await using world = await World.open();
     const [, leader] = await maintain(world);
     const [queue] = await open(world, { keepDeadMs: 0, keepMs: 1_000 });
@@ -504,7 +504,7 @@ describe('a dependent', () => {
     expect([...check.failed.values()]).toMatchObject([{ cause: 'a' }]);
   });
 
-  it('inherits the setting of its dependency #keep-dead-inherit', async () => {
+  it('inherits the setting of its dependency', async () => {
     await using world = await World.open();
     await maintain(world, { keepDeadMs: 1_000 });
     for (const [id, dependentsIfFailed, ms] of [
@@ -542,7 +542,7 @@ describe('a dependent', () => {
     [keepDeadMs, Infinity, []],
     [Infinity, keepDeadMs, ['c']],
   ])(
-    'inherits %d, not %d, if a drop and a compaction erase the dead letter during its check #keep-dead-erased',
+    'inherits %d, not %d, if a drop and a compaction erase the dead letter during its check',
     async (ms, maintenanceMs, dead) => {
       await using world = await World.open();
       const [, leader] = await maintain(world, { keepDeadMs: maintenanceMs });
@@ -594,7 +594,7 @@ describe('a dependent', () => {
     await world.run(worker.close());
   }
 
-  it('does not count an earlier run of an expired dependency #keep-dead-rerun', async () => {
+  it('does not count an earlier run of an expired dependency', async () => {
     await using world = await World.open();
     await failSecondRun(world, (leader) => world.crash(leader));
     await maintain(world);

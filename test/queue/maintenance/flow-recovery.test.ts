@@ -97,7 +97,7 @@ describe('dependents of a job that finished unwatched, and whose outcome has exp
       { id, value: 0, after: ['charge'] },
     ]);
 
-  it('each follow the run that they were enqueued with #dependency-run', async () => {
+  it('each follow the run that they were enqueued with', async () => {
     await using world = await World.open();
     const [queue] = await unmaintained(world);
     await enqueueAfterCharge(queue, 'first');

@@ -206,7 +206,7 @@ it('the ranges of a fill do not grow with the waiting or finished jobs of its gr
   expect(large).toBeLessThanOrEqual(2 * small + 100);
 });
 
-it('a job of a group does not overtake its predecessor when only the slot intended for it becomes free #queue-group-order', async () => {
+it('a job of a group does not overtake its predecessor when only the slot intended for it becomes free', async () => {
   await using world = await World.open();
   const options = { groupConcurrency: 2 };
   const [early, quick, hidden] = [await world.client(), await world.client(), await world.client()];

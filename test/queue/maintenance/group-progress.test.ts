@@ -37,7 +37,7 @@ describe('the process that frees a slot fills it', () => {
     ['change', (queue) => queue.change(0, { delayMs: 60_000 })],
     ['replace', (queue) => queue.enqueue(0, { id: 0, replace: true, delayMs: 60_000 })],
     ['deadLetters.retry', (queue) => queue.deadLetters.retry('dead')],
-  ])('if it closes right after %s, even if a request is lost #fill-retried', async (_, write) => {
+  ])('if it closes right after %s, even if a request is lost', async (_, write) => {
     await using world = await World.open();
     const [worker, script, observer] = [await world.client(), await world.client(), await world.client()];
     await worker.queue('q').enqueue(0, { id: 'dead', group: 'other' });

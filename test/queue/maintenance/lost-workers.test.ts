@@ -8,7 +8,7 @@ const ignore = () => {};
 const forever = () => new Promise(ignore);
 
 describe('a loss does not count as a crash', () => {
-  it.each([1, 3])('in outages, with maxCrashes %i #exempt-outage', async (maxCrashes) => {
+  it.each([1, 3])('in outages, with maxCrashes %i', async (maxCrashes) => {
     await using world = await World.open({ trace: false });
     const clients = [await world.client(), await world.client(), await world.client()] as const;
     await clients[0].queue('q').enqueueAll(jobsOf(named(9)));

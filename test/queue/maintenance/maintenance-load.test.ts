@@ -136,7 +136,7 @@ it('an error does not grow along a chain of dependents, and keeps its root cause
 });
 
 it.each([0, 1_001])(
-  'a group keeps its floor if a delayed job joins it during its removal, with %d other delayed jobs #queue-floor-regrouped',
+  'a group keeps its floor if a delayed job joins it during its removal, with %d other delayed jobs',
   async (others) => {
     await using world = await World.open({ trace: false });
     const { maintainer, queue } = await start(world);
@@ -252,7 +252,7 @@ describe('a dependency that is enqueued again', () => {
     expect((await world.run(queue.receive())).id).toBe('c');
   });
 
-  it('just before the release blocks its dependent #queue-rerun-race', async () => {
+  it('just before the release blocks its dependent', async () => {
     await using world = await World.open({ trace: false });
     const { maintainer, queue } = await start(world);
     await queue.enqueueFlow(flow);
@@ -368,7 +368,7 @@ describe('with more than 1,000 delayed jobs, a group that gets a delayed job dur
   it.each([
     ['slow', true],
     ['late', false],
-  ])('keeps its floor if the request is %s #queue-floor-restored', async (_, isSilent) => {
+  ])('keeps its floor if the request is %s', async (_, isSilent) => {
     await using world = await World.open({ trace: false });
     const { maintainer, queue } = await start(world);
     await queue.enqueueAll([...reminders(1_001), { value: 0, group: 'early', delayMs: 86_400_000 }]);

@@ -9,7 +9,7 @@ async function clients(world: World, count: number): Promise<Conclave[]> {
 }
 
 describe('a job of a lost worker', () => {
-  it('is not redelivered if it is canceled just before its recovery #queue-11', async () => {
+  it('is not redelivered if it is canceled just before its recovery', async () => {
     await using world = await World.open();
     const [worker, other, third] = await clients(world, 3);
     await other!.queue('q').enqueue('x', { id: 'one' });
@@ -74,7 +74,7 @@ describe('a job of a lost worker', () => {
 });
 
 describe('a group', () => {
-  it('runs one job at a time in order, even if the jobs were enqueued separately #queue-12', async () => {
+  it('runs one job at a time in order, even if the jobs were enqueued separately', async () => {
     await using world = await World.open();
     const [worker, producer] = await clients(world, 2);
     const queue = worker!.queue('q');

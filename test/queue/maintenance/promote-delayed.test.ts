@@ -69,7 +69,7 @@ it('jobs from a process whose clock is behind keep their delay, even if they arr
   expect(await queue.inspect()).toMatchObject({ ready: 0, delayed: 10 });
 });
 
-it('a late duplicate of the request that promotes a delayed job has no effect #queue-18', async () => {
+it('a late duplicate of the request that promotes a delayed job has no effect', async () => {
   await using world = await World.open();
   const client = await world.client();
   const queue = client.queue('q');
@@ -259,7 +259,7 @@ it.each([128, 32])(
   },
 );
 
-it('jobs that one read finds keep their order across transactions #due-batches', async () => {
+it('jobs that one read finds keep their order across transactions', async () => {
   await using world = await World.open({ trace: false });
   const queue = (await world.client()).queue('q');
   const values = Array.from({ length: 100 }, (_, i) => i);
@@ -268,7 +268,7 @@ it('jobs that one read finds keep their order across transactions #due-batches',
   expect(await world.run(completeAll(queue, 100))).toEqual(values);
 });
 
-it('a due job is not inserted below a floor that moves during its promotion #due-below-floor', async () => {
+it('a due job is not inserted below a floor that moves during its promotion', async () => {
   await using world = await World.open({ trace: false });
   const maintainer = await world.client();
   await maintainer.queue('q').schedule('s', { everyMs: 86_400_000 }, 'x'); // runs the queue's maintenance

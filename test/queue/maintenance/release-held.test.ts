@@ -64,7 +64,7 @@ async function expectDone(world: World, worker: Conclave, done: readonly string[
 }
 
 // guarantees.md: job-dependencies
-it('dependent jobs start regardless of when the maintenance process crashes #queue-39', async () => {
+it('dependent jobs start regardless of when the maintenance process crashes', async () => {
   let steps = 0;
   for (let nth = 1; nth <= steps + 1; nth++) {
     await using world = await World.open({ seed: nth, trace: false });
@@ -90,7 +90,7 @@ describe.each([
   ['the record that a dependency finished', isDependencyUpdate],
   ['the release of jobs', isRelease],
 ])('%s', (_, where) => {
-  it.each(networkFaults)('%s #queue-40', async (_fault, inject) => {
+  it.each(networkFaults)('%s', async (_fault, inject) => {
     for (const nth of [1, 2, 3]) {
       await using world = await World.open({ seed: nth, trace: false });
       const { maintainer, worker } = await opened(world);

@@ -212,7 +212,7 @@ describe('a retried dependent does not start', () => {
   });
 
   it.each(['before', 'after'])(
-    'if a dependency completed %s its death, ran again and expired #resume-rerun',
+    'if a dependency completed %s its death, ran again and expired',
     async (when) => {
       await using world = await World.open();
       const leader = await maintain(world);
@@ -228,7 +228,7 @@ describe('a retried dependent does not start', () => {
     },
   );
 
-  it('if only a tombstone shows the later run #resume-tombstone', async () => {
+  it('if only a tombstone shows the later run', async () => {
     await using world = await World.open();
     const { queue, charge, leader } = await breakFlow(world);
     await charge.ack();
@@ -241,7 +241,7 @@ describe('a retried dependent does not start', () => {
     expect(await drain(world, queue)).toBe('pack');
   });
 
-  it('if a note for an earlier dead letter arrives late #resume-late-note', async () => {
+  it('if a note for an earlier dead letter arrives late', async () => {
     await using world = await World.open();
     const { queue, charge, leader } = await breakFlow(world);
     const fault = world.repeatRequest(leader, { method: 'txn', where: isDependencyUpdate, ms: 5_000 });
@@ -280,7 +280,7 @@ describe('300 dead dependents', () => {
       .flatMap(({ then }) => then.flatMap((op) => (op.kind === 'get' ? [toText(op.range.key)] : [])))
       .filter((key) => key.startsWith(start + path));
 
-  it('do not delay a held job, and keep their tombstones while they load #resume-sweep', async () => {
+  it('do not delay a held job, and keep their tombstones while they load', async () => {
     await using world = await World.open();
     const txns = txnsOf(world, (await takeOver(world))[1]);
     expect(readsOf(txns.slice(0, txns.findIndex(isRelease)), 'dead/ship-')).toHaveLength(100);

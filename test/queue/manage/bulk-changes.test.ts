@@ -148,7 +148,7 @@ describe.each([{}, { group: 'a' }])('clear(%j)', (scope) => {
 describe('clear', () => {
   const clear = (queue: Queue): Promise<number> => queue.clear();
 
-  it('keeps a job that gets a new value during the call #clear-keeps-rewritten', async () => {
+  it('keeps a job that gets a new value during the call', async () => {
     await using scene = await openScene();
     await enqueue(scene.queue);
 
@@ -156,7 +156,7 @@ describe('clear', () => {
     expect(await scene.queue.get('job')).toMatchObject({ value: 'new' });
   });
 
-  it('keeps a next run that is requested during the call #clear-keeps-next-run', async () => {
+  it('keeps a next run that is requested during the call', async () => {
     await using scene = await openScene();
     const { queue } = scene;
     await running(queue);
@@ -215,7 +215,7 @@ describe('clear', () => {
     expect(await countWaiting(queue)).toBe(0);
   });
 
-  it('stops if etcd is replaced, where later jobs have lower revisions #bulk-stops-at-restore', async () => {
+  it('stops if etcd is replaced, where later jobs have lower revisions', async () => {
     await using old = await World.open();
     await using replacement = await World.open();
     for (let i = 0; i < 20; i++) await old.store.put('other', '');
@@ -331,7 +331,7 @@ describe.each(['retryAll', 'dropAll'] as const)('%s', (method) => {
   });
 });
 
-it('dropAll keeps a later dead letter that it reads after a compaction #bulk-keeps-later-dead', async () => {
+it('dropAll keeps a later dead letter that it reads after a compaction', async () => {
   await using scene = await openScene();
   const { world, queue } = scene;
   await queue.enqueueAll(jobs(20, (i) => ({ id: i })));
@@ -344,7 +344,7 @@ it('dropAll keeps a later dead letter that it reads after a compaction #bulk-kee
   expect(await scene.during((slow) => slow.deadLetters.dropAll(), failLater)).toBe(20);
 });
 
-it('retryAll leaves a job that it has read and that has died again #retry-only-read', async () => {
+it('retryAll leaves a job that it has read and that has died again', async () => {
   await using scene = await openScene();
   const { world, queue } = scene;
   await world.run(enqueue(queue).then(() => failNext(queue)));

@@ -125,12 +125,12 @@ describe('clear keeps a job whose body alone has a newer format', () => {
     }
   }
 
-  it('if the format comes first #clear-keeps-newer', async () => {
+  it('if the format comes first', async () => {
     await expectKept('{"v":2,');
     await expectKept('{"v":10,');
   });
 
-  it('if another field comes first #clear-keeps-reordered', () => expectKept('{"a":0,"v":2,'));
+  it('if another field comes first', () => expectKept('{"a":0,"v":2,'));
 });
 
 describe('clear', () => {
@@ -144,7 +144,7 @@ describe('clear', () => {
     expect(await world.run(queue.clear())).toBe(1);
   });
 
-  it('keeps a job whose body alone is replaced during the call #clear-compares-unread', async () => {
+  it('keeps a job whose body alone is replaced during the call', async () => {
     await using world = await openWorld();
     const [queue, operator] = [await queueOf(world), await world.client()];
     await queue.enqueue('old', { id: 'job' });
@@ -157,7 +157,7 @@ describe('clear', () => {
     expect(await world.run(removing)).toBe(0);
   });
 
-  it('keeps a delayed job whose body alone names another group #clear-reads-group', async () => {
+  it('keeps a delayed job whose body alone names another group', async () => {
     await using world = await openWorld();
     const queue = await queueOf(world);
     await queue.enqueue(0, { id: 'job', group: 'a', delayMs: hourMs });
@@ -166,7 +166,7 @@ describe('clear', () => {
     expect(await world.run(queue.clear({ group: 'a' }))).toBe(0);
   });
 
-  it('frees the slots of ready jobs #clear-frees-slots', async () => {
+  it('frees the slots of ready jobs', async () => {
     await using world = await openWorld();
     const queue = await queueOf(world);
     await queue.enqueue(0, { group: 'a' });

@@ -72,7 +72,7 @@ it('with olderThanMs, keeps younger outcomes and records, and those without an a
 
 // guarantees.md: clear-finished
 it.each([false, true])(
-  'keeps what finishes during the call, even under a reused id (compacted: %s) #clear-finished-later',
+  'keeps what finishes during the call, even under a reused id (compacted: %s)',
   async (compacts) => {
     await using world = await World.open();
     const queue = (await world.client()).queue('q', { keepRecent: 100, reuseId: true });
@@ -104,7 +104,7 @@ it('a job that was running during the call gets its record', async () => {
 });
 
 // guarantees.md: clear-finished
-it('keeps the outcomes that a held job needs, although no maintenance has seen them #clear-finished-held', async () => {
+it('keeps the outcomes that a held job needs, although no maintenance has seen them', async () => {
   await using world = await World.open();
   const stalled = await world.client({ sessionTtlMs: 60_000 });
   await stalled.queue('q').enqueueFlow([
@@ -125,7 +125,7 @@ it('keeps the outcomes that a held job needs, although no maintenance has seen t
 });
 
 // guarantees.md: clear-finished
-it('keeps the outcomes that a dead dependent needs for its retry #clear-finished-dead', async () => {
+it('keeps the outcomes that a dead dependent needs for its retry', async () => {
   await using world = await World.open();
   const queue = (await world.client()).queue('q', { keepDeadMs: hourMs });
   await queue.enqueueFlow([

@@ -35,7 +35,7 @@ describe('queue.clear', () => {
     expect(await world.run(queue.inspect())).toMatchObject({ ready: 0, grouped: 0 });
   });
 
-  it('keeps recent jobs with olderThanMs #clear-only-old', async () => {
+  it('keeps recent jobs with olderThanMs', async () => {
     await using world = await World.open();
     const queue = (await world.client()).queue('q');
     await queue.enqueue('old', { id: 'old' });

@@ -312,7 +312,7 @@ it('a dead-letter job from a newer version is not dropped by age, because its ag
   expect(await deadLetters.dropAll()).toBe(1);
 });
 
-it('dropAll with olderThanMs keeps a job that fails again during the call #drop-only-old', async () => {
+it('dropAll with olderThanMs keeps a job that fails again during the call', async () => {
   await using world = await World.open();
   const operator = await world.client();
   const queue = (await world.client()).queue('q');

@@ -43,7 +43,7 @@ it.each([
   expect(largestVisit(writes).keys).toBeLessThanOrEqual(150);
 });
 
-it('a job that clear spares stays above the floor #trailing-floor-spared', async () => {
+it('a job that clear spares stays above the floor', async () => {
   await using world = await World.open({ trace: false });
   const queue = (await world.client()).queue('q');
   const ids = await addJobs(queue, 600);
@@ -57,7 +57,7 @@ it('a job that clear spares stays above the floor #trailing-floor-spared', async
   expect(await completeAll(queue, 1)).toEqual([5]);
 });
 
-it('a floor does not move up to a job that a restored etcd lacks #trailing-floor-restored', async () => {
+it('a floor does not move up to a job that a restored etcd lacks', async () => {
   await using world = await World.open({ trace: false });
   await addJobs((await world.client()).queue('q'), 100);
   const { kvs } = await world.store.get(prefix(layout.ready.prefix));

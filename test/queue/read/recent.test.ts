@@ -227,7 +227,7 @@ describe('a record never fails a settlement', () => {
   it.each([
     ['an ack', 'completed', undefined],
     ['the end of a canceled handler', 'cancelled', 0],
-  ])('%s over quota drops it #recent-over-quota', async (_, state, keepMs) => {
+  ])('%s over quota drops it', async (_, state, keepMs) => {
     await using world = await World.open();
     const queue = (await world.client()).queue('q', { keepRecent: 10, keepMs });
     const { id } = await queue.enqueue('x');
@@ -545,7 +545,7 @@ describe('trimming', () => {
     },
   );
 
-  it('leaves no record beyond the floor, where a worker with an old revision would write it #recent-beyond-floor', async () => {
+  it('leaves no record beyond the floor, where a worker with an old revision would write it', async () => {
     await using world = await World.open();
     const queue = (await world.client()).queue('q', { keepRecent: 2 });
     await queue.enqueue('slow');
@@ -565,7 +565,7 @@ describe('trimming', () => {
     expect(await storedRecords(world)).toBe((await queue.recent()).total);
   });
 
-  it('never moves the floor back when a late trim arrives #recent-late-trim', async () => {
+  it('never moves the floor back when a late trim arrives', async () => {
     await using world = await World.open();
     const client = await world.client();
     const queue = client.queue('q', { keepRecent: 2 });

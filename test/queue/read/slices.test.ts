@@ -192,7 +192,7 @@ it.each([
 });
 
 describe('inspect is exact', () => {
-  it('for a job directly above the floor #inspect-from-floor', async () => {
+  it('for a job directly above the floor', async () => {
     await using world = await openWorld();
     const queue = await queueIn(world);
     await queue.enqueue(0);
@@ -200,7 +200,7 @@ describe('inspect is exact', () => {
     expect(await queue.inspect()).toMatchObject({ ready: 1 });
   });
 
-  it.each([false, true])('at one revision (compacted: %s) #inspect-one-revision', async (isCompacted) => {
+  it.each([false, true])('at one revision (compacted: %s)', async (isCompacted) => {
     await using world = await openWorld();
     const [reader, queue] = [await world.client(), await queueIn(world)];
     await queue.enqueue(0);
@@ -219,7 +219,7 @@ describe('inspect is exact', () => {
     world.mend();
   });
 
-  it.each([0, 100])('after a restore and %i writes #inspect-after-restore', async (revisions) => {
+  it.each([0, 100])('after a restore and %i writes', async (revisions) => {
     await using old = await World.open();
     await using restored = await World.open();
     await addRevisions(old, 50);

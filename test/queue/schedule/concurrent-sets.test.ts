@@ -77,7 +77,7 @@ function sentBy(world: World, clients: readonly Conclave[]): TxnOp[] {
 
 describe('concurrent scheduleAll calls', () => {
   // guarantees.md: schedule-set
-  it('each store their list, and leave one of the lists #schedule-set', async () => {
+  it('each store their list, and leave one of the lists', async () => {
     const lists = [older, newer, { ...newer, cleanup: 'newest' }];
     for (let seed = 1; seed <= 30; seed++) {
       await using world = await World.open({ seed, trace: false });
@@ -95,7 +95,7 @@ describe('concurrent scheduleAll calls', () => {
     }
   });
 
-  it('do not both delete if the first finishes between the read and the turn of the second #schedule-set-reread', async () => {
+  it('do not both delete if the first finishes between the read and the turn of the second', async () => {
     await using world = await World.open();
     const [first, second] = [await replica(world), await replica(world)];
     const start = await deployed(world, { invoices: '', 'send-invoices': '' });
@@ -144,7 +144,7 @@ describe('concurrent scheduleAll calls', () => {
   });
 
   it.each([
-    ['more schedules than a page #schedule-set-renewed', 510, 'x'],
+    ['more schedules than a page', 510, 'x'],
     ['more bytes than a request', 6, 'x'.repeat(390_000)],
   ])('write each schedule once, with a low --max-txn-ops and %s', async (_, count, value) => {
     await using world = await World.open({ trace: false });
@@ -262,7 +262,7 @@ describe('a scheduleAll call that is interrupted at any point', () => {
   it.each([
     ['put', 'send-invoices'],
     ['remove', 'invoices'],
-  ] as const)('cannot %s %s after another call has taken over #schedule-set-late', async (kind, name) => {
+  ] as const)('cannot %s %s after another call has taken over', async (kind, name) => {
     await using world = await World.open();
     const list = { invoices: '' };
     await deployed(world, list);
@@ -313,7 +313,7 @@ describe('a scheduleAll call that is interrupted at any point', () => {
 });
 
 describe('scheduleAll beside other writers', () => {
-  it('keeps a schedule that leaves the set just before its deletion #schedule-set-adopted', async () => {
+  it('keeps a schedule that leaves the set just before its deletion', async () => {
     await using world = await World.open();
     await deployed(world, { a: '' });
     const [client, other] = [await replica(world), await world.client()];
@@ -327,7 +327,7 @@ describe('scheduleAll beside other writers', () => {
     expect(await stored(world)).toEqual({ a: 'adopted' });
   });
 
-  it('resolves only after a read has found the whole list #schedule-set-proven', async () => {
+  it('resolves only after a read has found the whole list', async () => {
     await using world = await World.open();
     const [client, other] = [await replica(world), await world.client()];
     world.delayRequest(client, {
@@ -345,26 +345,23 @@ describe('scheduleAll beside other writers', () => {
     expect(await stored(world)).toEqual({ a: '', b: '' });
   });
 
-  it.each(['kept #schedule-set-snapshot', 'compacted'])(
-    'reads all pages at one revision, which is %s',
-    async (fate) => {
-      await using world = await World.open({ trace: false });
-      const list = listOf(501, 's');
-      await deployed(world, { ...list, 's-1500': 'other' });
-      const [client, other] = [await replica(world), (await world.client()).queue('q')];
-      const call = declare(client, list);
-      await world.advance(roundTripMs - 1);
+  it.each(['kept', 'compacted'])('reads all pages at one revision, which is %s', async (fate) => {
+    await using world = await World.open({ trace: false });
+    const list = listOf(501, 's');
+    await deployed(world, { ...list, 's-1500': 'other' });
+    const [client, other] = [await replica(world), (await world.client()).queue('q')];
+    const call = declare(client, list);
+    await world.advance(roundTripMs - 1);
 
-      await other.unschedule('s-1000');
-      await other.schedule('s-1500', { everyMs: 3_600_000 }, 's');
-      const [kv] = (await world.store.get(`${schedules}s-1500`)).kvs;
-      await world.store.put(kv!.key, toText(kv!.value).replace('{', '{"set":"app",'));
-      if (fate === 'compacted') world.compact();
-      await world.run(call);
+    await other.unschedule('s-1000');
+    await other.schedule('s-1500', { everyMs: 3_600_000 }, 's');
+    const [kv] = (await world.store.get(`${schedules}s-1500`)).kvs;
+    await world.store.put(kv!.key, toText(kv!.value).replace('{', '{"set":"app",'));
+    if (fate === 'compacted') world.compact();
+    await world.run(call);
 
-      expect(await stored(world)).toEqual(list);
-    },
-  );
+    expect(await stored(world)).toEqual(list);
+  });
 
   it('still deletes while etcd is over quota', async () => {
     await using world = await World.open();

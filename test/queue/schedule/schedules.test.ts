@@ -611,7 +611,7 @@ describe('schedules that are due together', () => {
     expect(await waiting(world)).toHaveLength(100);
   });
 
-  it('fire without one that is removed while the request is in flight #schedules-removed', async () => {
+  it('fire without one that is removed while the request is in flight', async () => {
     await using world = await World.open({ trace: false });
     const client = await scheduleMany(world, 10);
     world.delayRequest(client, { method: 'txn', where: isFiring, ms: 200, isSilent: true });

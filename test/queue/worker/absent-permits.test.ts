@@ -64,7 +64,7 @@ it.each(['permission', 'password'])('an idle worker that loses its %s gives up i
 });
 
 it.each(['arrives', 'is lost'])(
-  'a job keeps its permit in a stall if the response to its claim %s #permit-moved',
+  'a job keeps its permit in a stall if the response to its claim %s',
   async (how) => {
     await using world = await World.open({ trace: false });
     const { busy, free, started, queueOf, work, enqueue } = await setUp(world);
@@ -130,7 +130,7 @@ it('a stalled worker gives up the permit of a claim that was force-released befo
   world.mend();
 });
 
-it('the job of an aborted call takes its permit along to the next call #permit-inherited', async () => {
+it('the job of an aborted call takes its permit along to the next call', async () => {
   await using world = await World.open({ trace: false });
   const { busy, enqueue, permits } = await setUp(world);
   const validate = async (value: unknown) => world.sleep(busy, 500).then(() => ({ value }));

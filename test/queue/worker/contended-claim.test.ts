@@ -88,7 +88,7 @@ it('a duplicate of a contended claim takes no spare after its job was settled', 
   expect(world.revision).toBe(revision);
 });
 
-it('a contended claim that its duplicate has overtaken delivers the job of the duplicate #claim-overtaken', async () => {
+it('a contended claim that its duplicate has overtaken delivers the job of the duplicate', async () => {
   await using world = await World.open();
   const { client, queue, claims, receive } = await contended(world);
   world.delayRequest(client, { method: 'txn', where: isClaim, ms: 100, isSilent: true });
@@ -101,7 +101,7 @@ it('a contended claim that its duplicate has overtaken delivers the job of the d
   expect(await receive()).toBe(1);
 });
 
-it('a contended claim does not take a job from a paused queue #claim-contended-pause', async () => {
+it('a contended claim does not take a job from a paused queue', async () => {
   await using world = await World.open();
   const { client, queue } = await contended(world);
   world.delayRequest(client, { method: 'txn', where: isClaim, ms: 100, isSilent: true });
@@ -113,7 +113,7 @@ it('a contended claim does not take a job from a paused queue #claim-contended-p
   await expect(world.run(receiving)).rejects.toMatchObject({ code: 'WAIT_TIMEOUT' });
 });
 
-it('the permit of a contended claim outlasts a stall #claim-contended-permit', async () => {
+it('the permit of a contended claim outlasts a stall', async () => {
   await using world = await World.open({ trace: false });
   const { client, receive } = await contended(world, { hasPermits: true });
   await receive();
@@ -150,7 +150,7 @@ it('a worker that may not write receipts still claims with spares, and tries a r
   expect((await world.store.get(receipts)).kvs).toHaveLength(2); // the other is the producer's
 });
 
-it('a duplicate of a claim without a receipt takes no spare while its job runs #claim-no-receipt', async () => {
+it('a duplicate of a claim without a receipt takes no spare while its job runs', async () => {
   await using world = await World.open();
   const { claims, receive } = await contended(world, { hasReceipts: false });
   await receive();
@@ -206,7 +206,7 @@ it('contended claims with permits and ten priorities fit a limit of 32 operation
   expect(errors).toEqual([]);
 });
 
-it('a distant worker gets jobs, in order, although others take over 50 per round trip #claim-omitted', async () => {
+it('a distant worker gets jobs, in order, although others take over 50 per round trip', async () => {
   await using world = await World.open({ trace: false });
   const [near, distant] = [(await world.client()).queue<number>('q'), await world.client()];
   await near.enqueueAll(Array.from({ length: 1_600 }, (_, value) => ({ value })));

@@ -8,7 +8,7 @@ it.each([
   [{ maxRunning: 1 }, {}],
   [{}, { group: 'g' }],
 ])(
-  'a job that is force-released before its claim is confirmed runs once, without an error: %j %j #early-force-release',
+  'a job that is force-released before its claim is confirmed runs once, without an error: %j %j',
   async (queueOptions, jobOptions) => {
     await using world = await World.open();
     const operator = (await world.client()).queue('q', queueOptions);

@@ -36,7 +36,7 @@ it('an idle worker reuses the name of its ticket, however the wait ended', async
   expect(names.size).toBe(1);
 });
 
-it('a late wake-up does not affect a newer ticket of the same name #idle-late-wake-up', async () => {
+it('a late wake-up does not affect a newer ticket of the same name', async () => {
   await using world = await World.open();
   const [stalled, worker] = [await world.client(), await world.client()];
   for (const client of [stalled, worker]) {
@@ -73,7 +73,7 @@ async function contended(world: World): Promise<Conclave> {
   return client;
 }
 
-it('a duplicate of a claim does not move on to the spares #claim-spare-duplicate', async () => {
+it('a duplicate of a claim does not move on to the spares', async () => {
   await using world = await World.open();
   const client = await contended(world);
   await client.queue('q').enqueueAll(jobs(4));
@@ -85,7 +85,7 @@ it('a duplicate of a claim does not move on to the spares #claim-spare-duplicate
   await world.advance(2_000);
 });
 
-it('a late claim does not remove a newer ticket of the same name #claim-newer-ticket', async () => {
+it('a late claim does not remove a newer ticket of the same name', async () => {
   await using world = await World.open();
   const client = await world.client();
   const queue = client.queue('q');
@@ -103,7 +103,7 @@ it('a late claim does not remove a newer ticket of the same name #claim-newer-ti
   expect(await tickets(world)).toHaveLength(1);
 });
 
-it('a claim whose first candidates are gone takes the first spare that is left #claim-spare', async () => {
+it('a claim whose first candidates are gone takes the first spare that is left', async () => {
   await using world = await World.open();
   const client = await contended(world);
   const other = (await world.client()).queue('q');

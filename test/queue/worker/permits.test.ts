@@ -7,7 +7,7 @@ import { isClaim, isSettlement } from '../requests.js';
 const atMaxRunning = errorMatching(WaitTimeoutError, /\b1 (running )?jobs?\b/);
 
 describe('with maxRunning', () => {
-  it('a job whose settlement is waiting for space still counts as running #queue-permit-settling', async () => {
+  it('a job whose settlement is waiting for space still counts as running', async () => {
     await using world = await World.open();
     const queue = (await world.client()).queue('q', { maxRunning: 1 });
     await queue.enqueueAll([{ value: 1 }, { value: 2 }]);
@@ -25,7 +25,7 @@ describe('with maxRunning', () => {
     await (await queue.receive()).ack();
   });
 
-  it('a job whose claim is in flight counts as running, even if the caller has given up #queue-permit-claiming', async () => {
+  it('a job whose claim is in flight counts as running, even if the caller has given up', async () => {
     await using world = await World.open();
     const [timingOut, other] = [await world.client(), await world.client()];
     await other.queue('q').enqueueAll([{ value: 1 }, { value: 2 }]);
@@ -61,7 +61,7 @@ describe('with maxRunning', () => {
       return { queue, closed: closing.close(options) };
     }
 
-    it('keeps its permit #close-keeps-permit', async () => {
+    it('keeps its permit', async () => {
       await using world = await World.open();
       const { queue, closed } = await startClosing(world);
 

@@ -200,7 +200,7 @@ describe('a suspect', () => {
     expect(seen.filter((ids) => ids.includes('suspect'))).toEqual(['suspect']);
   });
 
-  it('does not start if an older release has given its group slot to another job #poison-slot', async () => {
+  it('does not start if an older release has given its group slot to another job', async () => {
     await using world = await World.open({ trace: false });
     await crashWith(world, ['suspect'], { group: 'g' });
     const { queue, seen } = await busyProcess(world);

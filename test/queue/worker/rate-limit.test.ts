@@ -331,7 +331,7 @@ describe('if the session comes into doubt while a receive replaces its token', (
   }
 
   // guarantees.md: callback-starts-valid
-  it('the job returns to the queue without using an attempt #late-token-in-doubt', async () => {
+  it('the job returns to the queue without using an attempt', async () => {
     await using world = await World.open({ trace: false });
     const { queue, validatedAt } = await setUp(world);
 

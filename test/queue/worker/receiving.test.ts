@@ -24,7 +24,7 @@ function valuesOf(deliveries: readonly Delivery[]): unknown[] {
 }
 
 describe('a receive', () => {
-  it('gets no job while its session is in doubt #queue-suspect-delivery', async () => {
+  it('gets no job while its session is in doubt', async () => {
     await using world = await World.open({ trace: false });
     const client = await world.client({ sessionTtlMs: 9_000 });
     const queue = client.queue('q');

@@ -37,7 +37,7 @@ describe('a claim', () => {
     expect(deliveries.map(({ value }) => value)).toEqual(ids(50));
   });
 
-  it('decides job by job after another worker took one of its jobs #claim-all-or-none', async () => {
+  it('decides job by job after another worker took one of its jobs', async () => {
     await using world = await World.open();
     const [client, other] = [await world.client(), await world.client()];
     await other.queue('q').enqueueAll(jobs(51));
@@ -52,7 +52,7 @@ describe('a claim', () => {
     expect([theirs.id, ...received]).toEqual(ids(51));
   });
 
-  it('does not take a job that another worker took while it expected contention #claim-job-by-job', async () => {
+  it('does not take a job that another worker took while it expected contention', async () => {
     await using world = await World.open();
     const [client, other] = [await world.client(), await world.client()];
     const queue = client.queue('q');
@@ -141,7 +141,7 @@ describe('settlements that are due together', () => {
     expect(await queue.inspect()).toMatchObject({ ready: 8, delayed: 8, dead: 8, running: [] });
   });
 
-  it('fail only for the job whose claim is lost #settle-together', async () => {
+  it('fail only for the job whose claim is lost', async () => {
     await using world = await World.open();
     const [client, queue, deliveries] = await claimed(world, 10);
     world.lagWatches(client, 30_000);

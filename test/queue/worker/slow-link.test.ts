@@ -75,7 +75,7 @@ describe('large values on a slow link', () => {
     expect(next).toMatchObject({ id: ids[1], attempt: 1, value: large });
   });
 
-  it('are not delivered under a claim that was deleted before they were read #slow-link-lost', async () => {
+  it('are not delivered under a claim that was deleted before they were read', async () => {
     await using world = await World.open({ trace: false });
     const queue = await filledQueue(world, large);
     await using slow = slowClient(world, 550);

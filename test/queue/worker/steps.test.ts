@@ -67,7 +67,7 @@ describe('a step of a job', () => {
     await second.ack();
   });
 
-  it('is not recorded by a worker that has lost the job #queue-45', async () => {
+  it('is not recorded by a worker that has lost the job', async () => {
     await using world = await World.open();
     const [client, other] = [await world.client(), await world.client()];
     await client.queue('q').enqueue('x', { id: 'job' });

@@ -125,7 +125,7 @@ export function configContract(start: () => Promise<Backend>): void {
     });
 
     // guarantees.md: no-lost-update
-    it('rejects a write from a client that has not seen the latest revision #config-2', async () => {
+    it('rejects a write from a client that has not seen the latest revision', async () => {
       const place = newPlace();
       const { one, other, raw } = at(place);
       await raw('{"rate":100}');
@@ -150,7 +150,7 @@ export function configContract(start: () => Promise<Backend>): void {
       await other.set({ rate: 5 }, { ifRevision: 0n });
     });
 
-    it('loses no update when two clients update it concurrently #config-3', async () => {
+    it('loses no update when two clients update it concurrently', async () => {
       const { one, other } = at();
       await one.set({ rate: 0 });
       const more = ({ rate }: Limits): LimitsInput => ({ rate: rate + 1 });

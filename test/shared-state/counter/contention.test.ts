@@ -159,7 +159,7 @@ describe('a proposal', () => {
     expect(await world.run(adding)).toBe(5n);
   });
 
-  it('is applied to a value that was written concurrently #proposal-number', async () => {
+  it('is applied to a value that was written concurrently', async () => {
     await using world = await World.open({ trace: false });
     const { adding } = await proposing(world);
     await world.store.put(key, '10');
@@ -182,7 +182,7 @@ describe('a proposal', () => {
     expect(await stored(world)).toBe(value);
   });
 
-  it('is not applied by a late request after an abort #proposal-withdrawn', async () => {
+  it('is not applied by a late request after an abort', async () => {
     await using world = await World.open({ trace: false });
     const abort = new AbortController();
     const { adding } = await proposing(world, abort.signal);
@@ -192,7 +192,7 @@ describe('a proposal', () => {
     expect(await addOne(world)).toBe(1n);
   });
 
-  it('resolves despite an abort if it was applied, and leaves the next user of its key alone #proposal-applied', async () => {
+  it('resolves despite an abort if it was applied, and leaves the next user of its key alone', async () => {
     await using world = await World.open({ trace: false });
     const abort = new AbortController();
     const { adding, proposal } = await proposing(world, abort.signal);
@@ -273,7 +273,7 @@ describe('a proposal', () => {
     expect(await stored(world)).toBe(isApplied ? '6' : '0');
   });
 
-  it('blocks no process and has an unknown outcome if its receipt is deleted #proposal-receipt', async () => {
+  it('blocks no process and has an unknown outcome if its receipt is deleted', async () => {
     await using world = await World.open({ trace: false });
     const { adding, proposal } = await proposing(world);
     await world.store.remove((JSON.parse(toText(proposal.value)) as { receipt: string }).receipt);
@@ -311,7 +311,7 @@ describe('a proposal', () => {
     },
   );
 
-  it('that arrives after its call failed does not follow the next write #proposal-late', async () => {
+  it('that arrives after its call failed does not follow the next write', async () => {
     await using world = await World.open({ trace: false });
     const client = await contender(world);
     const arrivesAt = world.now() + 30_000;

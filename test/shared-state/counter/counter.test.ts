@@ -163,7 +163,7 @@ describe('a counter', () => {
     expect(await world.run(adding)).toMatchObject({ code: 'UNAVAILABLE' });
   });
 
-  it('needs one extra round trip and no backoff after another process changed it #counter-1', async () => {
+  it('needs one extra round trip and no backoff after another process changed it', async () => {
     await using world = await World.open();
     const [one, other] = [await harness(world), await harness(world)];
     const [mine, theirs] = [one.counter('c'), other.counter('c')];

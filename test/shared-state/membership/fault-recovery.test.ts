@@ -39,7 +39,7 @@ const valueIn = async (group: string): Promise<string | undefined> =>
   (await other.group(group).members()).members[0]?.value;
 
 describe('a member', () => {
-  it('keeps the value of an update that timed out while a registration with the old value was in flight #membership-1', async () => {
+  it('keeps the value of an update that timed out while a registration with the old value was in flight', async () => {
     const member = await one.group('g').join('old', { id: 'a' });
     world.delayReply(one, { method: 'txn', where: isTicketCreation, ms: 1_000 });
     await world.expireSession(one);
@@ -159,7 +159,7 @@ describe('shards', () => {
     return { starts, stop: () => (controller.abort(), world.run(running)) };
   }
 
-  it('starts no work while its session is in doubt #shard-in-doubt', async () => {
+  it('starts no work while its session is in doubt', async () => {
     const { starts, stop } = await grantShard();
     world.jumpWall(one, 60_000);
     await world.advance(1_000);
@@ -261,7 +261,7 @@ describe('shards', () => {
     await oldest.stop();
   });
 
-  it('are not planned by a former leader #membership-9', async () => {
+  it('are not planned by a former leader', async () => {
     const oldest = new Worker(one);
     await world.advance(1_000);
     // Its plan for two workers stays in flight for longer than its lease lasts.

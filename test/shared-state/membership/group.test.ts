@@ -51,7 +51,7 @@ describe('a member', () => {
   });
 
   // guarantees.md: unique-member-id
-  it('waits until the previous member with the same id has left #membership-16', async () => {
+  it('waits until the previous member with the same id has left', async () => {
     const first = await one.group('workers').join('old', { id: 'a' });
     const joining = other.group('workers').join('new', { id: 'a' });
     expect(await outcome(other.group('workers').join('new', { id: 'a', timeoutMs: 0 }))).toMatchObject({
@@ -207,7 +207,7 @@ describe('a group watch', () => {
     expect(await watcher.stop()).toBe('enough');
   });
 
-  it('reports a member that was replaced under the same id as left and joined #membership-19', async () => {
+  it('reports a member that was replaced under the same id as left and joined', async () => {
     const watcher = new Watcher(other.group('workers'));
     const a = await one.group('workers').join('1', { id: 'a' });
     const next = other.group('workers').join('2', { id: 'a' });

@@ -39,7 +39,7 @@ describe('a new shard count', () => {
   it.each([
     [2, 4],
     [4, 2],
-  ])('waits until all %i old shards are released, then starts %i #recount-waits', async (before, after) => {
+  ])('waits until all %i old shards are released, then starts %i', async (before, after) => {
     const old = await draining(before);
     const next = await Worker.start(world, { shards: after });
     await world.advance(30_000);
@@ -62,7 +62,7 @@ describe('a new shard count', () => {
     await next.stop();
   });
 
-  it('waits for a holder that records no count, but not for mutexes with similar names #recount-unrecorded', async () => {
+  it('waits for a holder that records no count, but not for mutexes with similar names', async () => {
     const client = await world.client();
     await world.store.put(planKey, JSON.stringify({ v: 1, members: ['x'], owners: [0, 0, 0, 0] }));
     const hold = await client.mutex('g/shards/3').acquire();
@@ -76,7 +76,7 @@ describe('a new shard count', () => {
     await next.stop();
   });
 
-  it('waits for an old shard that was acquired while the new plan was in flight #recount-in-flight', async () => {
+  it('waits for an old shard that was acquired while the new plan was in flight', async () => {
     const client = await world.client();
     await world.store.put(planKey, JSON.stringify({ v: 1, members: ['x'], owners: [0, 0, 0, 0] }));
     const planner = await world.client();
@@ -92,7 +92,7 @@ describe('a new shard count', () => {
     await next.stop();
   });
 
-  it('is not joined by a member of the old count whose watch lags #recount-stale-plan', async () => {
+  it('is not joined by a member of the old count whose watch lags', async () => {
     const old = await Worker.start(world, { shards: 4, pauseMs: 1_000 });
     await world.advance(1_000);
     world.lagWatches(old.client, 5_000);

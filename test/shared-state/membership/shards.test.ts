@@ -48,7 +48,7 @@ describe('shards', () => {
     expect((await one.client.group('g').members()).members).toEqual([]);
   });
 
-  it('are rebalanced when a worker joins, and only the excess moves #membership-21', async () => {
+  it('are rebalanced when a worker joins, and only the excess moves', async () => {
     const one = await Worker.start(world);
     await world.advance(1_000);
     const tokens = new Map([...one.held].map(([shard, { fencingToken }]) => [shard, fencingToken]));
@@ -74,7 +74,7 @@ describe('shards', () => {
   });
 
   // guarantees.md: one-shard-owner
-  it('are handed over only after their handlers return, however long that takes #membership-22', async () => {
+  it('are handed over only after their handlers return, however long that takes', async () => {
     const one = await Worker.start(world);
     await world.advance(1_000);
     one.honorsSignal = false;

@@ -74,7 +74,7 @@ describe('an update that etcd rejects', () => {
 });
 
 // guarantees.md: group-keys-deleted
-it('an update registers the member again if an operator deleted its key #update-after-deletion', async () => {
+it('an update registers the member again if an operator deleted its key', async () => {
   await world.store.remove(prefix('conclave/group/'));
   await world.run(member.update('second'), { limitMs: 1_000 });
   expect(await values()).toEqual(['second']);

@@ -43,7 +43,7 @@ describe('tryTake', () => {
     expect(world.calls(client).slice(calls)).toMatchObject(Array(5).fill({ method: 'get' }));
   });
 
-  it('writes nothing if it loses the race for the last token #try-take-race', async () => {
+  it('writes nothing if it loses the race for the last token', async () => {
     await using world = await World.open();
     const clients = await Promise.all(Array.from({ length: 8 }, () => world.client()));
     await Promise.all(

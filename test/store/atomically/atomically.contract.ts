@@ -162,21 +162,18 @@ export function atomicallyContract(start: () => Promise<Backend>): void {
     it.each([
       ['adds a key to it', () => store.put(at('in/b'), '1'), 2],
       ['removes a key of it', () => store.remove(at('in/a')), 0],
-    ] as const)(
-      'that has read a range retries when another client %s #store-3',
-      async (_, interfere, count) => {
-        await store.put(at('in/a'), '1');
-        const first = once(interfere);
-        let runs = 0;
-        await atomically(store, async (txn) => {
-          runs++;
-          const pairs = await txn.getAll(prefix(at('in/')));
-          await first();
-          txn.put(at('count'), String(pairs.length));
-        });
-        expect([runs, await valueOf('count')]).toEqual([2, String(count)]);
-      },
-    );
+    ] as const)('that has read a range retries when another client %s', async (_, interfere, count) => {
+      await store.put(at('in/a'), '1');
+      const first = once(interfere);
+      let runs = 0;
+      await atomically(store, async (txn) => {
+        runs++;
+        const pairs = await txn.getAll(prefix(at('in/')));
+        await first();
+        txn.put(at('count'), String(pairs.length));
+      });
+      expect([runs, await valueOf('count')]).toEqual([2, String(count)]);
+    });
 
     it('restarts when its revision is compacted', async () => {
       await store.put(at('a'), '1');
@@ -192,7 +189,7 @@ export function atomicallyContract(start: () => Promise<Backend>): void {
       expect(value).toBe('2');
     });
 
-    it("can attach a lease to a key or keep the key's existing lease #store-4", async () => {
+    it("can attach a lease to a key or keep the key's existing lease", async () => {
       const { id } = await store.lease.grant({ ttlSeconds: 60 });
       await atomically(store, (txn) => txn.put(at('a'), '1', { lease: id }));
       await atomically(store, (txn) => txn.put(at('a'), '2', { ignoreLease: true }));

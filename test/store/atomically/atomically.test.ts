@@ -106,7 +106,7 @@ describe('atomically on a store', () => {
   });
 
   // guarantees.md: sessionless-at-most-once
-  it('fences off an in-flight commit before retrying, when another client changed a key that it only read #store-6', async () => {
+  it('fences off an in-flight commit before retrying, when another client changed a key that it only read', async () => {
     await using world = await World.open();
     const client = await harness(world);
     await world.store.put('n/count', '5');
@@ -126,7 +126,7 @@ describe('atomically on a store', () => {
     expect(await count(world)).toBe(5);
   });
 
-  it('reports OUTCOME_UNKNOWN and does not resend a commit that only creates keys #store-7', async () => {
+  it('reports OUTCOME_UNKNOWN and does not resend a commit that only creates keys', async () => {
     await using world = await World.open();
     const client = await harness(world);
     world.dropReply(client, { method: 'txn', where: isCommit });

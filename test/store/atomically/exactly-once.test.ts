@@ -66,7 +66,7 @@ const seeds = Array.from({ length: 12 }, (_, i) => i + 1);
 
 describe('transactions', () => {
   // guarantees.md: transaction-once
-  it('are applied exactly once by conclave.atomically, despite faults in requests and responses #store-8', async () => {
+  it('are applied exactly once by conclave.atomically, despite faults in requests and responses', async () => {
     let done = 0;
     for (const seed of seeds) {
       const { reported, applied } = await runSeed(seed, (client, body) => client.atomically(body));
@@ -84,7 +84,7 @@ describe('transactions', () => {
   });
 
   // guarantees.md: sessionless-at-most-once
-  it('on a store are never applied twice, and their reported outcomes are accurate #store-9', async () => {
+  it('on a store are never applied twice, and their reported outcomes are accurate', async () => {
     const seen = { done: 0, unknown: 0, 'not-done': 0 };
     for (const seed of seeds) {
       const { reported, applied } = await runSeed(seed, (client, body) => atomically(client.store, body));

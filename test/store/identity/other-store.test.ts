@@ -244,7 +244,7 @@ describe("after etcd is restored quickly enough that the process's lease survive
     for (let i = 0; i < 20; i++) await soon(conclave.store.put('k', String(i)));
   };
 
-  it('other clients can acquire a lock that the process released after the snapshot #store-41', async () => {
+  it('other clients can acquire a lock that the process released after the snapshot', async () => {
     const hold = await soon(conclave.mutex('m').acquire());
     const snapshot = [...requests];
     await soon(hold.release());
@@ -257,7 +257,7 @@ describe("after etcd is restored quickly enough that the process's lease survive
     await soon(other.close());
   });
 
-  it("the process's writes are applied, starting with the first #store-42", async () => {
+  it("the process's writes are applied, starting with the first", async () => {
     const counter = conclave.counter('c');
     await soon(counter.add(1n));
     const snapshot = [...requests];

@@ -146,14 +146,14 @@ async function connected(size = 3) {
 }
 
 describe('when the member in use becomes a cluster of its own', () => {
-  it('reads fail over, with one warning #stray-read', async () => {
+  it('reads fail over, with one warning', async () => {
     const { network, client } = await connected();
     network.route('a', stray);
     expect(await clusterOf(client)).toBe(0xaan);
     expect(warnings).toEqual([expect.stringMatching(/^a .* bb .* aa/)]);
   });
 
-  it('a write is applied only in the real cluster #stray-write', async () => {
+  it('a write is applied only in the real cluster', async () => {
     const { network, store } = await connected();
     network.route('a', stray);
     expect((await run(store.put('key', 'mine'))).header.clusterId).toBe(0xaan);
@@ -236,19 +236,16 @@ describe('when the member in use becomes a cluster of its own', () => {
 });
 
 describe('a new cluster id', () => {
-  it.each([1, 3])(
-    'is followed from a majority of %i endpoints, after the holds were lost #stray-replaced',
-    async (size) => {
-      const { network, client, store } = await connected(size);
-      const hold = await run(client.mutex('m').acquire());
-      for (const endpoint of network.endpoints.slice(0, 2)) network.route(endpoint, stray);
-      const read = store.get('key').then(({ header }) => [header.clusterId, hold.signal.aborted]);
-      expect(await run(read)).toEqual([0xbbn, true]);
-      expect((await run(client.mutex('m').acquire())).fencingToken).toBeGreaterThan(100n);
-      expect(store.generation).toBe(1);
-      expect(warnings[0]).toContain('replaced');
-    },
-  );
+  it.each([1, 3])('is followed from a majority of %i endpoints, after the holds were lost', async (size) => {
+    const { network, client, store } = await connected(size);
+    const hold = await run(client.mutex('m').acquire());
+    for (const endpoint of network.endpoints.slice(0, 2)) network.route(endpoint, stray);
+    const read = store.get('key').then(({ header }) => [header.clusterId, hold.signal.aborted]);
+    expect(await run(read)).toEqual([0xbbn, true]);
+    expect((await run(client.mutex('m').acquire())).fencingToken).toBeGreaterThan(100n);
+    expect(store.generation).toBe(1);
+    expect(warnings[0]).toContain('replaced');
+  });
 
   it('is kept after a late response of the former cluster', async () => {
     const { network, client, store } = await connected(1);

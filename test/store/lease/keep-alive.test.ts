@@ -109,7 +109,7 @@ describe('a lease that is kept alive', () => {
     expect(kept.renewals).toEqual([{ sentAt: 2_000, sentAtWall: wall, ttlSeconds: 6 }]);
   });
 
-  it('has its responses matched to its own requests in FIFO order #store-19', async () => {
+  it('has its responses matched to its own requests in FIFO order', async () => {
     const [one, two] = [keep(1n), keep(2n)];
     one.lease.renewNow();
     await runtime.advance(100);
@@ -164,7 +164,7 @@ describe('a lease that is kept alive', () => {
     expect(other.goneCount).toBe(0);
   });
 
-  it('is not renewed or checked again once mayRenew returns false #store-20', async () => {
+  it('is not renewed or checked again once mayRenew returns false', async () => {
     const [kept, other] = [keep(1n), keep(2n)];
     kept.mayRenew = () => false;
     await runtime.advance(2_000);
@@ -370,7 +370,7 @@ describe('a stream', () => {
     expect(kept.renewals).toHaveLength(1);
   });
 
-  it('does not match its responses to requests sent on the previous stream #store-26', async () => {
+  it('does not match its responses to requests sent on the previous stream', async () => {
     const kept = keep(1n);
     kept.lease.renewNow();
     await runtime.advance(100);
@@ -380,7 +380,7 @@ describe('a stream', () => {
     expect(kept.renewals.map(({ sentAt }) => sentAt)).toEqual([100]);
   });
 
-  it('to a member with an old raft term is replaced, and its responses are ignored #store-27', async () => {
+  it('to a member with an old raft term is replaced, and its responses are ignored', async () => {
     highWater.observe(header(0n, 5n));
     let verifications = 0;
     highWater.onStaleResponse = () => verifications++;

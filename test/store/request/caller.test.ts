@@ -126,19 +126,16 @@ describe('a read', () => {
 });
 
 describe('a mutation', () => {
-  it.each(mutations)(
-    '(%s) is retried only if it was definitely not applied #store-11',
-    async (_, method, request) => {
-      const response = caller.call(method, request);
-      last().fail(neverSent());
-      await runtime.advance(0);
-      last().fail(new TransportError('unknown', 'etcdserver: too many requests'));
-      await runtime.advance(0);
-      last().fail(unavailable());
-      await expect(response).rejects.toBeInstanceOf(OutcomeUnknownError);
-      expect(contacted()).toEqual(['a', 'b', 'b']);
-    },
-  );
+  it.each(mutations)('(%s) is retried only if it was definitely not applied', async (_, method, request) => {
+    const response = caller.call(method, request);
+    last().fail(neverSent());
+    await runtime.advance(0);
+    last().fail(new TransportError('unknown', 'etcdserver: too many requests'));
+    await runtime.advance(0);
+    last().fail(unavailable());
+    await expect(response).rejects.toBeInstanceOf(OutcomeUnknownError);
+    expect(contacted()).toEqual(['a', 'b', 'b']);
+  });
 
   it('on an unresponsive endpoint is canceled at its timeout, with an unknown outcome', async () => {
     const call = watched(caller.call('put', put('k', 'v')));
@@ -372,7 +369,7 @@ describe('a response older than the high-water mark', () => {
   const verifications = (): number => transport.calls.filter(({ method }) => method === 'txn').length;
   const known = (revision: bigint, raftTerm = 1n): void => void highWater.observe(header(revision, raftTerm));
 
-  it('causes a read to be retried on another endpoint #store-13', async () => {
+  it('causes a read to be retried on another endpoint', async () => {
     known(10n);
     transport.onCall = (call) =>
       call.respond({ header: header(call.endpoint === 'a' && call.method === 'get' ? 9n : 10n) });

@@ -26,7 +26,7 @@ function overlap(a: KeyRange, b: KeyRange): boolean {
   return spans.some(({ first }) => spans.every((span) => contains(span, first)));
 }
 
-it('finds the same conflicts as a comparison of every pair of ranges #footprint-pairs', async () => {
+it('finds the same conflicts as a comparison of every pair of ranges', async () => {
   const property = fc.property(fc.array(accesses, { maxLength: 4 }), accesses, (members, candidate) => {
     const batch = new BatchFootprint();
     for (const member of members.map(footprintOf)) {

@@ -332,7 +332,7 @@ describe('batched transactions', () => {
       txn({ then: [put('x', '')], else: [txn({ else: [put('k', '')] })] }),
       writing('k'),
     ],
-  ])('never include %s, which go in separate requests #store-17', async (_, a, b) => {
+  ])('never include %s, which go in separate requests', async (_, a, b) => {
     await gathered([a, b, writing('~')]);
     await respondToFirst();
     expect(transport.calls).toHaveLength(3);
@@ -348,7 +348,7 @@ describe('batched transactions', () => {
     await respondToAll();
   });
 
-  it('never include two that must stay apart, such as two tickets in one wait queue #store-18', async () => {
+  it('never include two that must stay apart, such as two tickets in one wait queue', async () => {
     await gathered([writing('line/1'), writing('line/2')], { exclusiveRanges: [{ range: prefix('line/') }] });
     await respondToFirst();
     expect(sentTogether()).toEqual([['line/1'], ['line/2']]);

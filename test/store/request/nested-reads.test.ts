@@ -31,7 +31,7 @@ describe('in a transaction that writes', () => {
     ['without an upper bound', [exists(range('b', 'd'))], get(fromKey('c'))],
     ['of an empty range', [exists(range('a', 'z'))], get(range('c', 'b'))],
     ['with a revision', [exists('a')], get('a', { revision: 1n })],
-  ])('a read %s is nested in both branches #nested-reads', (_, compares, read) => {
+  ])('a read %s is nested in both branches', (_, compares, read) => {
     const write = put('written', '');
     const nested = txn({ then: [read] });
     expect(nestReads(txn({ if: compares, then: [write, read], else: [read] }))).toEqual(
@@ -61,7 +61,7 @@ it('a transaction that only reads stays flat, so that it bypasses the Raft log',
   expect(nestReads(op)).toBe(op);
 });
 
-it('the response is the one of the transaction as it was written #nested-reads-sent', async () => {
+it('the response is the one of the transaction as it was written', async () => {
   const key = fc.constantFrom('a', 'b', 'c');
   const read = fc.oneof(
     key.map((each) => get(each)),

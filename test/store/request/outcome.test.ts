@@ -170,7 +170,7 @@ const check = (rows: readonly Row[], neverSent: boolean): void => {
   );
 };
 
-describe('an error response from the server #store-44', () => check(sent, false));
+describe('an error response from the server', () => check(sent, false));
 describe('a failure before the request was sent', () => check(unsent, true));
 
 describe('a rejected certificate', () => {

@@ -82,7 +82,7 @@ describe('a user on an etcd that checks permissions only at the top level', () =
     expect((await world.store.get('secret')).kvs).toMatchObject([{ version: 1n }]);
   });
 
-  it('cannot read a forbidden key beside a write #nested-read-authorized', async () => {
+  it('cannot read a forbidden key beside a write', async () => {
     await using world = await World.open();
     const { store } = await userOf(world);
     await expect(store.txn({ then: [put('k', ''), get('secret')] })).rejects.toMatchObject({ code: 'AUTH' });

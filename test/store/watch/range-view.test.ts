@@ -5,7 +5,7 @@ import { RangeView } from '../../../src/store/watch/range-view.js';
 import { PeriodicResync } from '../../../src/store/watch/resync.js';
 import { World } from '../../../src/testing/index.js';
 
-it("a view does not go back to the events that a waiter's read has overtaken #view-overtaken", async () => {
+it("a view does not go back to the events that a waiter's read has overtaken", async () => {
   await using world = await World.open();
   const client = await world.client();
   const { store } = client;

@@ -266,7 +266,7 @@ describe('behind a proxy,', () => {
     }
   });
 
-  it('an error that resembles a rejection by etcd leaves the outcome of a write unknown #proxy-1', async () => {
+  it('an error that resembles a rejection by etcd leaves the outcome of a write unknown', async () => {
     await using etcd = await afterFirstResponse(client());
     serve = grpcError(16, 'API key not found');
     const error = await etcd.failure('put', put('k', 'v'));

@@ -167,7 +167,7 @@ describe('forceRelease', () => {
     expect(hold.signal.reason).toMatchObject({ cause: named });
   });
 
-  it('produces a lost hold if it happens before the acquire response arrives #hold-14', async () => {
+  it('produces a lost hold if it happens before the acquire response arrives', async () => {
     await using world = await World.open();
     const { holder, requester } = await two(world);
     world.delayReply(holder, { method: 'txn', ms: 500 });
@@ -421,7 +421,7 @@ describe('forceRelease', () => {
     expect(await marks(world, 'forced')).toEqual([]);
   });
 
-  it('reports success if its response is lost, even after its message was deleted #hold-15', async () => {
+  it('reports success if its response is lost, even after its message was deleted', async () => {
     await using world = await World.open();
     const { holder, requester } = await two(world);
     const hold = await holder.mutex('m').acquire();

@@ -342,7 +342,7 @@ describe('a release request', () => {
     await world.store.remove('conclave/rw/l/zz');
   });
 
-  it('has no effect if it arrives after another client has acquired the lock #hold-24', async () => {
+  it('has no effect if it arrives after another client has acquired the lock', async () => {
     await using world = await World.open();
     const { holder, requester } = await two(world);
     const third = await world.client();
@@ -380,7 +380,7 @@ describe('a release request', () => {
     expect(hold.releaseRequested.aborted).toBe(true);
   });
 
-  it('is not replaced by a late duplicate of an older request, and a duplicate does not reach a later holder #hold-25', async () => {
+  it('is not replaced by a late duplicate of an older request, and a duplicate does not reach a later holder', async () => {
     await using world = await World.open();
     const { holder, requester } = await two(world);
     const hold = await holder.mutex('m').acquire();

@@ -68,24 +68,21 @@ async function afterRecovery(world: World, client: Conclave, call: Promise<unkno
 
 describe.each(Object.entries(faults))('after %s, the release', (_, inject) => {
   // guarantees.md: release-reports-loss
-  it.each(Object.entries(holds))(
-    'of a force-released %s rejects #unnoticed-force',
-    async (_, [kind, acquire]) => {
-      await using world = await World.open();
-      const { holder, requester } = await unawareHolder(world);
-      const hold = (await world.run(acquire(holder)))!;
-      inject(world, holder);
-      await requester.forceRelease(kind, 'r', { reason: 'stuck' });
-      await requester.close(); // as the CLI does
+  it.each(Object.entries(holds))('of a force-released %s rejects', async (_, [kind, acquire]) => {
+    await using world = await World.open();
+    const { holder, requester } = await unawareHolder(world);
+    const hold = (await world.run(acquire(holder)))!;
+    inject(world, holder);
+    await requester.forceRelease(kind, 'r', { reason: 'stuck' });
+    await requester.close(); // as the CLI does
 
-      const error = await afterRecovery(world, holder, hold.release());
+    const error = await afterRecovery(world, holder, hold.release());
 
-      expect(error).toMatchObject(forced);
-      expect(hold.signal.reason).toBe(error);
-      expect(await marks(world, 'forced')).toEqual([]);
-      await world.store.remove(prefix('conclave/delay/'));
-    },
-  );
+    expect(error).toMatchObject(forced);
+    expect(hold.signal.reason).toBe(error);
+    expect(await marks(world, 'forced')).toEqual([]);
+    await world.store.remove(prefix('conclave/delay/'));
+  });
 
   it.each(Object.entries(holds))('of a valid %s resolves', async (_, [, acquire]) => {
     await using world = await World.open();
@@ -108,7 +105,7 @@ describe.each(Object.entries(faults))('after %s, the release', (_, inject) => {
     expect(await afterRecovery(world, holder, running)).toMatchObject(forced);
   });
 
-  it('rejects if the lease was revoked #unnoticed-revocation', async () => {
+  it('rejects if the lease was revoked', async () => {
     await using world = await World.open();
     const { holder, requester } = await unawareHolder(world);
     const hold = await holder.mutex('r').acquire();

@@ -285,7 +285,7 @@ describe('a batch without maxWaitMs', () => {
 });
 
 describe('a batch that is filling', () => {
-  it('drops the jobs that are canceled, lost or expired #batch-filling', async () => {
+  it('drops the jobs that are canceled, lost or expired', async () => {
     await using rig = await Rig.open();
     await rig.enqueue('acl');
     const { enqueuedAt } = (await rig.queue.get('a')) as JobInfo;

@@ -74,7 +74,7 @@ it.each([
 describe('a worker that returns to the wait queue', () => {
   const slowJoin = { method: 'txn', where: isWorkerTicketCreation, ms: 20 } as const;
 
-  it('finds a job whose event overtakes the response #idle-between-waits', async () => {
+  it('finds a job whose event overtakes the response', async () => {
     await using world = await World.open();
     const { workers, started, queue } = await startFleet(world, 1);
     world.delayReply(workers[0]!, slowJoin);

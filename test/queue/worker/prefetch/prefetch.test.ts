@@ -321,7 +321,7 @@ describe('a prefetched job has not started', () => {
     await worker.stop();
   });
 
-  it('so it does not start under a lost claim #prefetch-lost', async () => {
+  it('so it does not start under a lost claim', async () => {
     await using world = await World.open({ trace: false });
     const queue = await fill(world, 40);
     const worker = await busyWorker(world, queue, 100);

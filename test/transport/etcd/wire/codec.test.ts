@@ -336,7 +336,7 @@ describe('a malformed response', () => {
   });
 });
 
-it('only key-value responses need a header #header-1', () => {
+it('only key-value responses need a header', () => {
   const empty = new Uint8Array();
   for (const [method, { read }] of Object.entries(unaryRpcs))
     if (['get', 'put', 'remove', 'txn'].includes(method)) expect(() => read(empty)).toThrow('no header');
