@@ -48,6 +48,8 @@ const layers = {
     'base/namespace-warning.ts',
     'base/process-signals.ts',
     'base/quota.ts',
+    'base/read-up-to.ts',
+    'base/thrown.ts',
     'queue/manage/bulk-scan.ts',
     'queue/model/keys.ts',
     'queue/read/job-search.ts',

@@ -89,3 +89,8 @@ export function bytesText(bytes: number): string {
 export function shellWord(word: string): string {
   return /^[\w./:@-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`;
 }
+
+/** Cuts a string after `length` UTF-16 code units, but never within a surrogate pair, and marks the cut. */
+export function truncate(text: string, length: number, mark = '…'): string {
+  return text.length > length ? text.slice(0, length).replace(/[\uD800-\uDBFF]$/, '') + mark : text;
+}

@@ -1,4 +1,5 @@
 import { InvalidValueError, type ValueIssue } from './errors.js';
+import { errorMessage } from './thrown.js';
 
 /**
  * A validation schema that implements Standard Schema version 1 (https://standardschema.dev). Wherever
@@ -91,7 +92,7 @@ export function validateMaybeSync<Schema extends StandardSchema>(
   what: string,
 ): InferOutput<Schema> | Promise<InferOutput<Schema>> {
   const failed = (error: unknown): never => {
-    const issue = { message: error instanceof Error ? error.message : String(error) };
+    const issue = { message: errorMessage(error) };
     throw new InvalidValueError(`${what} could not be validated: ${describe([issue])}`, [issue], {
       cause: error,
     });

@@ -1,4 +1,5 @@
 import { isCausedByShim } from '../base/lookalikes.js';
+import { errorMessage } from '../base/thrown.js';
 import { type ErrorCode, isConclaveError, SessionLostError } from '../index.js';
 
 /**
@@ -97,6 +98,6 @@ export function withAdvice(text: string, advice?: string): string {
 
 /** Returns the message of any thrown value as a single line. */
 export function oneLine(error: unknown): string {
-  const text = error instanceof Error ? error.message : String(error);
+  const text = errorMessage(error);
   return text.replace(/\s+/g, (space) => (space.includes('\n') ? ' ' : space)).trim();
 }

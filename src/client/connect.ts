@@ -3,6 +3,7 @@ import { UnsupportedError } from '../base/errors.js';
 import { checkNetworkPermission, isAccessDenied } from '../base/node-permissions.js';
 import type { Reporter } from '../base/reporter.js';
 import { clockOriginMs, type Runtime, sharedClockMs, systemRuntime } from '../base/runtime.js';
+import { errorMessage } from '../base/thrown.js';
 import { checkOptions, raceSignal } from '../base/wait.js';
 import { Conclave, type ConclaveOptions, type CustomTransportOptions } from './conclave.js';
 import type { EtcdTransportOptions } from '../transport/etcd/options.js';
@@ -153,7 +154,7 @@ async function untilStarted({ started }: Launcher, signal: AbortSignal | undefin
 }
 
 function throwThreadUnsupported(cause: unknown): never {
-  const failure = `keepAlive: 'thread' cannot start its thread: ${cause instanceof Error ? cause.message : String(cause)}`;
+  const failure = `keepAlive: 'thread' cannot start its thread: ${errorMessage(cause)}`;
   if (isAccessDenied(cause)) throw new UnsupportedError(failure, { cause }); // Node's message names the flag
   throw new UnsupportedError(
     `${failure}. ` +

@@ -2,6 +2,7 @@ import { toText } from '../base/bytes.js';
 import { ConflictError, InvalidValueError, keepNames, type StoredAt } from '../base/errors.js';
 import { checkFormat, toJsonText } from '../base/json.js';
 import { jsonLossOf } from '../base/json-loss.js';
+import { errorMessage } from '../base/thrown.js';
 import type { KeyValue } from '../store/model/results.js';
 
 const format = 1;
@@ -57,7 +58,7 @@ export function encodeResult(result: unknown, completion: Completion): string {
     if (!loss) return `${fields.slice(0, -1)},"result":${json}}`;
     return encodeMarker(`result${loss.path} is ${loss.found}, which JSON does not preserve`, completion);
   } catch (error) {
-    return encodeMarker(error instanceof Error ? error.message : String(error), completion);
+    return encodeMarker(errorMessage(error), completion);
   }
 }
 

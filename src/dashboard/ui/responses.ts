@@ -1,4 +1,5 @@
 import { isConclaveError } from '../../base/errors.js';
+import { errorMessage } from '../../base/thrown.js';
 
 /**
  * The page may run only its own script and connect only to its own server. Trusted Types prevent that script
@@ -50,7 +51,7 @@ export function errorResponse(error: unknown): Response {
 /** Converts any error. The status is below 500 if a retry would not help, and the page then does not retry. */
 export function httpErrorOf(error: unknown): HttpError {
   if (error instanceof HttpError) return error;
-  return new HttpError(statusOf(error), error instanceof Error ? error.message : String(error));
+  return new HttpError(statusOf(error), errorMessage(error));
 }
 
 function statusOf(error: unknown): number {

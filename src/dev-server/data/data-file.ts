@@ -17,7 +17,8 @@ import { TransportError } from '../../store/transport.js';
 import { toEntryText } from './entry-text.js';
 import { toLine, type WrittenLines } from './lines.js';
 import type { FileHeader } from './read-data.js';
-import { syncFolder } from './sync-folder.js';
+import { syncFolder } from '../../base/sync-folder.js';
+import { errorMessage } from '../../base/thrown.js';
 
 /** Files smaller than this are not worth rewriting. */
 const minRewriteBytes = 1024 * 1024;
@@ -241,7 +242,7 @@ function externalChangeError(path: string): ConflictError {
  * unknown.
  */
 function writeError(path: string, cause: unknown): TransportError {
-  const reason = cause instanceof Error ? cause.message : String(cause);
+  const reason = errorMessage(cause);
   return new TransportError(
     'unavailable',
     `conclave dev cannot write ${path} (${reason}). Changes since the last successful write may be lost. The next request retries the write`,

@@ -6,7 +6,8 @@ import { TransportError } from '../../store/transport.js';
 import { DataFile, rewritingPath } from './data-file.js';
 import { lockFile } from './file-lock.js';
 import { readData } from './read-data.js';
-import { syncFolder } from './sync-folder.js';
+import { syncFolder } from '../../base/sync-folder.js';
+import { errorMessage } from '../../base/thrown.js';
 
 /** An engine whose state is persisted in a file. */
 export interface Data {
@@ -54,7 +55,7 @@ export async function openData(
   } catch (error) {
     if (isConclaveError(error)) throw error;
     const reason = error instanceof TransportError ? error.cause : error;
-    const why = reason instanceof Error ? reason.message : String(reason);
+    const why = errorMessage(reason);
     throw new UnavailableError(`cannot use ${path} as a data file: ${why}`, { cause: error });
   }
 }
