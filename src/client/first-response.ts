@@ -111,7 +111,7 @@ function setupHint(reason: string): string {
     return ' If the server does not use TLS, start the address with http://.';
   if (reason.includes('closed the connection before the HTTP/2 handshake'))
     return ' If the server uses TLS, start the address with https://.';
-  // etcd sends no alert for a revoked certificate, and Bun 1.3 reports no alerts at all.
+  // etcd sends no alert for a revoked certificate.
   if (reason.includes('after the TLS handshake'))
     return ' Check that the client certificate is valid and not revoked.';
   if (reason.includes('connect ENOENT')) return ' The socket file does not exist.';

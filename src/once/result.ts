@@ -15,7 +15,7 @@ export interface Completion {
   readonly at: number;
   /** Undefined if the result is kept until it is reset. */
   readonly keepMs: number | undefined;
-  /** A revision that etcd had reached before the function returned. Absent without `keepMs`, and in 0.2. */
+  /** A revision that etcd had reached before the function returned. Absent without `keepMs`, and a stored result may lack it. */
   readonly revision?: number;
 }
 

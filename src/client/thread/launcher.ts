@@ -38,7 +38,7 @@ export class Launcher {
   readonly started: Promise<Error | undefined>;
   readonly #library: Library;
   readonly #secrets: Partial<Secrets> = {};
-  #onStarted: (failure?: Error) => void = () => {};
+  readonly #onStarted: (failure: Error | undefined) => void;
   /** The `password` and `tls` functions run in the async context of `connect`. */
   readonly #connectContext = new AsyncResource('conclave:connect');
   #worker: Worker | undefined;
@@ -46,9 +46,9 @@ export class Launcher {
   constructor(options: EtcdTransportOptions, library: Library) {
     const { password, tls } = options;
     this.#library = library;
-    this.started = new Promise((resolve) => {
-      this.#onStarted = resolve;
-    });
+    const { promise, resolve } = Promise.withResolvers<Error | undefined>();
+    this.started = promise;
+    this.#onStarted = resolve;
     this.options = {
       ...options,
       ...(typeof password === 'function' && {
@@ -124,7 +124,7 @@ export class Launcher {
   }
 
   #handleMessage(message: FromWorker): void {
-    if (message.kind === 'ready') return this.#onStarted();
+    if (message.kind === 'ready') return this.#onStarted(undefined);
     if (message.kind === 'clock') return this.#post({ kind: 'clock', ms: this.#library.sharedClockMs() });
     if (message.kind === 'read') {
       void this.#read(message.name);

@@ -27,10 +27,7 @@ function post(message: FromWorker): void {
 }
 
 function requestSecret(name: keyof Secrets): Promise<void> {
-  let onReceived = (): void => {};
-  const received = new Promise<void>((resolve) => {
-    onReceived = resolve;
-  });
+  const { promise: received, resolve: onReceived }: PromiseWithResolvers<void> = Promise.withResolvers();
   pendingReads.set(name, { received, onReceived });
   post({ kind: 'read', name });
   return received;

@@ -11,7 +11,7 @@ import type { Store } from '../../store/store.js';
 import { commitInSession } from '../commit/exactly-once.js';
 import type { ClientContext } from '../context/client-context.js';
 import { withStoreTimeout } from '../context/with-store-timeout.js';
-import { encodeMessage, type ReleaseMessage } from '../session/release-message.js';
+import { isDeadline, encodeMessage, type ReleaseMessage } from '../session/release-message.js';
 import { isTicketNameOf } from '../session/ticket-names.js';
 import { checkKind, type WaitQueueKind, waitQueueKinds, waitQueueOf } from '../wait-queue/kinds.js';
 import {
@@ -231,8 +231,9 @@ export function messageOf(
   reason: string,
   deadlineMs: number = Infinity,
 ): ReleaseMessage {
-  const isFinite = checkTimeout(deadlineMs, 'deadlineMs') !== Infinity;
-  return { by: options.holder, reason, at: runtime.wallNow(), ...(isFinite && { deadlineMs }) };
+  checkTimeout(deadlineMs, 'deadlineMs');
+  const at = runtime.wallNow();
+  return { by: options.holder, reason, at, ...(isDeadline(at, deadlineMs) && { deadlineMs }) };
 }
 
 /** @throws TypeError */

@@ -32,7 +32,7 @@ export function countsForMs(ticket: KeyValue, perMs: number): number {
   const { weight, rate, keepMs, outsideMs = 0 } = contentOf(ticket) ?? {};
   if (weight === undefined || (rate && rate.perMs <= perMs)) return Infinity;
   if (outsideMs >= perMs) return 0;
-  // Build 2 of 0.1 records no rate, so it may have the same one. It rewrites a ticket when it gets its tokens.
+  // A stored ticket may lack the rate, which may then be the same. It was rewritten when it got its tokens.
   if (!rate) return ticket.version > 1n ? 1_000 * leaseTtlSeconds(perMs) : Infinity;
   // The owner has no tokens yet, and may wait for its whole window.
   if (keepMs === undefined) return 0;

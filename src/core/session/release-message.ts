@@ -70,12 +70,13 @@ export function readMessage(bytes: Uint8Array): ReleaseMessage | undefined {
     if (typeof message !== 'object' || message === null) return undefined;
     const { v, by, reason, deadlineMs, at } = message as Partial<Record<keyof ReleaseMessage | 'v', unknown>>;
     if (v !== version || !isHolder(by) || typeof reason !== 'string' || !isTime(at)) return undefined;
-    return { by, reason, at, ...(isDelay(deadlineMs) && { deadlineMs }) };
+    return { by, reason, at, ...(isDeadline(at, deadlineMs) && { deadlineMs }) };
   } catch {
     return undefined;
   }
 }
 
-function isDelay(ms: unknown): ms is number {
-  return typeof ms === 'number' && ms >= 0 && Number.isFinite(ms);
+/** Checks whether `ms` is a duration that ends at a time that a `Date` can represent. */
+export function isDeadline(at: number, ms: unknown): ms is number {
+  return typeof ms === 'number' && ms >= 0 && isTime(at + ms);
 }
