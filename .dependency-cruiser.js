@@ -2,12 +2,13 @@
 
 const within = (folder, names) => names.map((name) => `${folder}/${name}`);
 const sharedState = within('shared-state', ['membership', 'config', 'counter', 'rate']);
-const primitives = ['lock', 'election', 'barrier', 'once', 'queue', ...sharedState];
+const primitives = ['election', 'barrier', 'once', 'queue', ...sharedState];
 /** Each of these may import only the earlier ones. */
 const foundation = [
   'base',
   'store',
   ...within('core', ['session', 'wait-queue', 'context', 'commit', 'hold', 'rate-tokens']),
+  'lock',
 ];
 const library = ['client', ...primitives, ...foundation];
 

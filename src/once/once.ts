@@ -6,7 +6,7 @@ import type { ClientContext } from '../core/context/client-context.js';
 import { observedReason } from '../core/context/observed-reason.js';
 import { perClient } from '../core/context/per-client.js';
 import { withWait } from '../core/context/with-wait.js';
-import { Acquirer } from '../core/hold/acquirer.js';
+import { Acquirer } from '../lock/acquirer.js';
 import { Hold } from '../core/hold/hold.js';
 import { lockObservers } from '../core/hold/lock-observer.js';
 import { waitQueueOf } from '../core/wait-queue/kinds.js';

@@ -4,7 +4,7 @@ import { raceSignal } from '../../base/wait.js';
 import { backgroundStore } from '../../store/traffic-classes.js';
 import type { ClientContext } from '../context/client-context.js';
 import { withLeaseCapacity } from '../session/lease-pool.js';
-import { isAdmittedImmediately, untilWaitQueueAdmits } from '../wait-queue/until-admitted.js';
+import { isAdmittedImmediately, untilAdmitted } from '../wait-queue/until-admitted.js';
 import { type CreateTicketOptions, createTicket, createTicketIf } from '../wait-queue/create-ticket.js';
 import { leaveWaitQueue } from '../wait-queue/remove-ticket.js';
 import type { WaitListener } from '../wait-queue/session-waiters.js';
@@ -212,7 +212,7 @@ export class TokenWaitQueue {
       this.blockedUntil = Infinity;
     };
     try {
-      await untilWaitQueueAdmits(ticket, waiting, { onBlocked, onState });
+      await untilAdmitted(ticket, waiting, { onBlocked, onState });
     } catch (error) {
       if (signal.aborted || !waiting.aborted) throw error;
       ticket.session.assertAlive();

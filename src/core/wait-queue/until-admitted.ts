@@ -3,8 +3,7 @@ import { weakMemo } from '../../base/collections.js';
 import { Registry } from '../../base/registry.js';
 import type { Session } from '../session/session.js';
 import { SessionWaiters, type WaitListener } from './session-waiters.js';
-import type { OnBlocked, Ticket } from './ticket.js';
-import { untilFirst } from './until-first.js';
+import type { Ticket } from './ticket.js';
 import { evaluate } from './verdict.js';
 
 /** The waiters of each session, by their rule and wait queue. */
@@ -27,17 +26,12 @@ export function isAdmittedImmediately(ticket: Ticket): boolean {
  * single revision. That state must contain the ticket and must not be older than the ticket's create
  * revision.
  *
- * @param onBlocked called with the tickets ahead, initially and after each observed change
+ * A ticket that watches only its predecessor waits with `untilFirst` instead.
+ *
  * @throws SessionLostError as soon as the session ends, regardless of the holder; ConflictError if another
  *   client removed the ticket or it can never be admitted; AuthError
  */
-export function untilAdmitted(ticket: Ticket, signal: Signal, onBlocked: OnBlocked): Promise<'admitted'> {
-  if (ticket.request.spec.watches === 'predecessor') return untilFirst(ticket, signal, onBlocked);
-  return untilWaitQueueAdmits(ticket, signal, { onBlocked });
-}
-
-/** Like `untilAdmitted`, for a ticket whose rule depends on more than its predecessor. */
-export async function untilWaitQueueAdmits(
+export async function untilAdmitted(
   ticket: Ticket,
   signal: Signal,
   listener: WaitListener,

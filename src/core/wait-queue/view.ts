@@ -4,7 +4,6 @@ import type { Store } from '../../store/store.js';
 import { type KeySnapshot, keySource } from '../../store/watch/key-source.js';
 import { RangeView, type ViewSource } from '../../store/watch/range-view.js';
 import { ConcurrencyLimit } from './concurrency-limit.js';
-import { IdleWatches } from './idle-watches.js';
 import type { WaitQueue, WaitQueueState } from './wait-queue.js';
 import { waitQueueSource } from './replica.js';
 import { PeriodicResync, type PeriodicResyncOptions } from '../../store/watch/resync.js';
@@ -19,7 +18,7 @@ const maxCreationsInFlight = 32;
 export class WaitQueueViews {
   readonly resync: PeriodicResync;
   readonly reads: ReadBatcher;
-  readonly idleWatches: IdleWatches;
+  readonly runtime: Runtime;
   /** Limits the in-flight ticket creations, by the prefix of their wait queue. */
   readonly creations: ConcurrencyLimit = new ConcurrencyLimit(maxCreationsInFlight);
   readonly #store: Store;
@@ -31,7 +30,7 @@ export class WaitQueueViews {
   constructor(store: Store, runtime: Runtime, options: PeriodicResyncOptions = {}) {
     this.resync = new PeriodicResync(store, runtime, options);
     this.reads = new ReadBatcher(store, runtime);
-    this.idleWatches = new IdleWatches(runtime);
+    this.runtime = runtime;
     this.#store = store;
   }
 

@@ -11,6 +11,7 @@ import { type ExactlyOnceParts, commitExactlyOnceAcrossSessions } from '../../co
 import { observedReason } from '../../core/context/observed-reason.js';
 import { Arrivals } from './recipe-arrivals.js';
 import { NextItemFinder } from './recipe-next-item.js';
+import { localQueueOf } from '../../lock/local-queue.js';
 
 export interface RecipeItemsOptions {
   /** The key prefix of all items. */
@@ -83,7 +84,7 @@ export class RecipeItems {
   async #dequeueInOrder(wait: Wait): Promise<Uint8Array> {
     const session = await this.#retryWhileWaiting(wait, () => wait.race(this.#client.session()));
     if (this.#client.isForOneSession) wait.abortOn(session.signal);
-    const queue = this.#client.queues.of(session, `${this.#prefix} dequeue`);
+    const queue = localQueueOf(session, `${this.#prefix} dequeue`);
     if (queue.isBusy) wait.setReason('earlier calls in this process have not finished');
     const seat = await queue.enter(wait.signal);
     wait.clearReason();

@@ -3,10 +3,10 @@ import { isConclaveError } from '../../base/errors.js';
 import { sleep, type Timer } from '../../base/runtime.js';
 import { Wait } from '../../base/wait.js';
 import type { ClientContext } from '../../core/context/client-context.js';
-import { Acquirer } from '../../core/hold/acquirer.js';
+import { Acquirer } from '../../lock/acquirer.js';
+import { untilFirst } from '../../lock/until-first.js';
 import { Hold } from '../../core/hold/hold.js';
 import type { Session } from '../../core/session/session.js';
-import { untilAdmitted } from '../../core/wait-queue/until-admitted.js';
 import type { Ticket, TicketSpec } from '../../core/wait-queue/ticket.js';
 import { WaitQueue } from '../../core/wait-queue/wait-queue.js';
 import { backgroundStore } from '../../store/traffic-classes.js';
@@ -139,7 +139,7 @@ export class Campaign {
     };
     if (this.#term || this.#lostAt)
       this.#lasting = this.#client.runtime.setTimer(session.ttlMs, onLasting, { background: true });
-    await untilAdmitted(ticket, wait.ended, () => {});
+    await untilFirst(ticket, wait.ended, () => {});
     isFirst = true;
     return 'admitted';
   }

@@ -7,7 +7,7 @@ import { sleep } from '../../base/runtime.js';
 import type { Wait } from '../../base/wait.js';
 import type { ClientContext } from '../../core/context/client-context.js';
 import { isTransient } from '../../core/context/is-transient.js';
-import { Acquirer } from '../../core/hold/acquirer.js';
+import { Acquirer } from '../../lock/acquirer.js';
 import { Hold } from '../../core/hold/hold.js';
 import { amongTheFirst } from '../../core/wait-queue/rules.js';
 import type { TicketSpec } from '../../core/wait-queue/ticket.js';

@@ -3,7 +3,7 @@ import type { CallMonitor } from '../../base/call-failures.js';
 import { Cancellation, untilAborted } from '../../base/cancellation.js';
 import { settledWithin } from '../../base/wait.js';
 import type { ClientContext } from '../../core/context/client-context.js';
-import { Acquirer } from '../../core/hold/acquirer.js';
+import { Acquirer } from '../../lock/acquirer.js';
 import { Hold } from '../../core/hold/hold.js';
 import { wheneverHeld, type WheneverHeldOptions } from '../../core/hold/whenever-held.js';
 import { noOlderTicket } from '../../core/wait-queue/rules.js';

@@ -2,7 +2,7 @@
 import { queryObjects } from 'node:v8';
 import { expect, it } from 'vitest';
 import { Cancellation } from '../../../src/base/cancellation.js';
-import { LocalQueue } from '../../../src/core/context/local-queue.js';
+import { LocalQueue } from '../../../src/lock/local-queue.js';
 import type { Conclave } from '../../../src/index.js';
 import { World } from '../../../src/testing/index.js';
 import { opened } from '../../lock/wait-queues.js';

@@ -849,7 +849,7 @@ export const coreMutants: readonly Mutant[] = [
   },
   {
     name: 'a waiter misses a predecessor that left before the watch started',
-    file: 'src/core/wait-queue/deletion-watch.ts',
+    file: 'src/lock/deletion-watch.ts',
     find: "if (revision > this.#seenAt) runtime.probe('line.filled');\n    this.events(revision);",
     replace: '',
     test: 'lock-78',
@@ -857,7 +857,7 @@ export const coreMutants: readonly Mutant[] = [
   },
   {
     name: 'a waiter does not restart the watch on its predecessor after a compaction',
-    file: 'src/core/wait-queue/deletion-watch.ts',
+    file: 'src/lock/deletion-watch.ts',
     find: "this.#store.runtime.probe('line.compacted');\n    this.#watch = this.#open();",
     replace: '',
     test: 'lock-27',

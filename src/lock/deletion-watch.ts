@@ -1,6 +1,6 @@
-import { CompactedError, type ConclaveError } from '../../base/errors.js';
-import type { Store } from '../../store/store.js';
-import type { Watch, WatchListener } from '../../store/watch/watch.js';
+import { CompactedError, type ConclaveError } from '../base/errors.js';
+import type { Store } from '../store/store.js';
+import type { Watch, WatchListener } from '../store/watch/watch.js';
 
 export interface DeletionListener {
   /** Called when `changedAt` has advanced. */

@@ -1,10 +1,10 @@
 import { expect, it } from 'vitest';
-import { toBytes } from '../../../src/base/bytes.js';
-import { AuthError, CompactedError } from '../../../src/index.js';
-import { DeletionWatch } from '../../../src/core/wait-queue/deletion-watch.js';
-import { IdleWatches } from '../../../src/core/wait-queue/idle-watches.js';
-import { WaitQueue } from '../../../src/core/wait-queue/wait-queue.js';
-import { World } from '../../../src/testing/index.js';
+import { toBytes } from '../../src/base/bytes.js';
+import { AuthError, CompactedError } from '../../src/index.js';
+import { DeletionWatch } from '../../src/lock/deletion-watch.js';
+import { IdleWatches } from '../../src/lock/idle-watches.js';
+import { WaitQueue } from '../../src/core/wait-queue/wait-queue.js';
+import { World } from '../../src/testing/index.js';
 
 const waitQueueOf = (name: string): WaitQueue => new WaitQueue({ prefix: `${name}/`, title: name });
 const waitQueue = waitQueueOf('a');

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
-import type { Conclave, Mutex } from '../../../src/index.js';
-import { Hold } from '../../../src/core/hold/hold.js';
-import { World } from '../../../src/testing/index.js';
+import type { Conclave, Mutex } from '../../src/index.js';
+import { Hold } from '../../src/core/hold/hold.js';
+import { World } from '../../src/testing/index.js';
 import {
   delayOf,
   networkFaults,
@@ -13,8 +13,8 @@ import {
   opened,
   storedTickets,
   watched,
-} from '../../lock/wait-queues.js';
-import { outcome } from '../../lock/observe.js';
+} from './wait-queues.js';
+import { outcome } from './observe.js';
 
 const lockDelayMs = 4_000;
 const mutex = (client: Conclave, name = 'm'): Mutex => client.mutex(name, { lockDelayMs });

@@ -1,8 +1,8 @@
 import { describe, expect, it, vi } from 'vitest';
-import { put, remove, txn } from '../../../src/index.js';
-import { type RequestTo, World } from '../../../src/testing/index.js';
-import { mutexPrefix, opened, storedTickets, watched } from '../../lock/wait-queues.js';
-import { outcome } from '../../lock/observe.js';
+import { put, remove, txn } from '../../src/index.js';
+import { type RequestTo, World } from '../../src/testing/index.js';
+import { mutexPrefix, opened, storedTickets, watched } from './wait-queues.js';
+import { outcome } from './observe.js';
 
 /** A mutex waiter watches only the ticket immediately ahead of its own. */
 describe('the removal of the preceding ticket', () => {

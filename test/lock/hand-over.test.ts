@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest';
-import { type Conclave, type Hold, toText } from '../../../src/index.js';
-import { type ClientOptions, World } from '../../../src/testing/index.js';
-import { outcome } from '../../lock/observe.js';
-import { handOverKeys, takeTurns } from '../../lock/take-turns.js';
-import { mutexPrefix, networkFaults, storedTickets, watched } from '../../lock/wait-queues.js';
+import { type Conclave, type Hold, toText } from '../../src/index.js';
+import { type ClientOptions, World } from '../../src/testing/index.js';
+import { outcome } from './observe.js';
+import { handOverKeys, takeTurns } from './take-turns.js';
+import { mutexPrefix, networkFaults, storedTickets, watched } from './wait-queues.js';
 
 interface Variation {
   readonly client?: ClientOptions;

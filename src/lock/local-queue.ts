@@ -1,11 +1,11 @@
-import { type Signal, whenAborted } from '../../base/cancellation.js';
-import { weakMemo } from '../../base/collections.js';
-import { invariant } from '../../base/invariant.js';
-import { type Link, LinkedList } from '../../base/linked-list.js';
-import type { Wait } from '../../base/wait.js';
-import type { Session } from '../session/session.js';
-import { leaveUnlessRejected, leaveWaitQueue } from '../wait-queue/remove-ticket.js';
-import type { Ticket } from '../wait-queue/ticket.js';
+import { type Signal, whenAborted } from '../base/cancellation.js';
+import { weakMemo } from '../base/collections.js';
+import { invariant } from '../base/invariant.js';
+import { type Link, LinkedList } from '../base/linked-list.js';
+import type { Wait } from '../base/wait.js';
+import type { Session } from '../core/session/session.js';
+import { leaveUnlessRejected, leaveWaitQueue } from '../core/wait-queue/remove-ticket.js';
+import type { Ticket } from '../core/wait-queue/ticket.js';
 
 /**
  * How long a contender makes the other contenders in its process wait locally. A contender that waits locally
@@ -351,16 +351,17 @@ class Seat implements LocalSeat {
   }
 }
 
-/** Keeps one local queue per session and wait queue, for as long as it is in use. */
-export class LocalQueues {
-  readonly #queuesOf = weakMemo<Session, Map<string, LocalQueue>>(() => new Map());
+const queuesOf = weakMemo<Session, Map<string, LocalQueue>>(() => new Map());
 
-  of(session: Session, waitQueuePrefix: string, wait: LocalWait = 'until released'): LocalQueue {
-    const queues = this.#queuesOf(session);
-    const existing = queues.get(waitQueuePrefix);
-    if (existing) return existing;
-    const queue = new LocalQueue(wait, () => queues.delete(waitQueuePrefix));
-    queues.set(waitQueuePrefix, queue);
-    return queue;
-  }
+/** Returns the local queue of a session for one wait queue. It exists only while it has contenders. */
+export function localQueueOf(
+  session: Session,
+  waitQueuePrefix: string,
+  wait: LocalWait = 'until released',
+): LocalQueue {
+  const queues = queuesOf(session);
+  return queues.getOrInsertComputed(
+    waitQueuePrefix,
+    () => new LocalQueue(wait, () => queues.delete(waitQueuePrefix)),
+  );
 }

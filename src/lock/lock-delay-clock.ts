@@ -1,4 +1,6 @@
-import type { KeyValue } from '../../store/model/results.js';
+import { weakMemo } from '../base/collections.js';
+import type { KeyValue } from '../store/model/results.js';
+import type { Store } from '../store/store.js';
 
 /**
  * Remembers when this process first saw the marker of each crashed holder, so that a caller that gives up and
@@ -21,6 +23,9 @@ export class LockDelayClock {
     this.#seen.delete(key);
   }
 }
+
+/** Returns the clock of a client, which shares it with the clients derived from it. */
+export const lockDelayClockOf: (store: Store) => LockDelayClock = weakMemo(() => new LockDelayClock());
 
 interface FirstSeen {
   readonly crash: string;

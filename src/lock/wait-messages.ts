@@ -1,6 +1,6 @@
-import { isoTime } from '../../base/runtime.js';
-import type { Blockers } from '../wait-queue/ticket.js';
-import { describeTicket } from '../wait-queue/ticket-value.js';
+import { isoTime } from '../base/runtime.js';
+import { describeTicket } from '../core/wait-queue/ticket-value.js';
+import type { Blockers } from '../core/wait-queue/ticket.js';
 
 /** Describes the tickets ahead of a waiter. */
 export function describeBlockers({ oldest, others }: Blockers, wallNow: number): string {

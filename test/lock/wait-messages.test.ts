@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { World } from '../../../src/testing/index.js';
-import { exclusiveLocks } from '../../lock/exclusive-locks.js';
+import { World } from '../../src/testing/index.js';
+import { exclusiveLocks } from './exclusive-locks.js';
 
 const sessionTtlMs = 3_000;
 const error = /Error: .*Error/;

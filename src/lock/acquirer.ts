@@ -1,30 +1,31 @@
-import { TracedActivity, type LockFacts } from '../../base/activity.js';
-import { abortOn, Cancellation, type Signal, whenAborted } from '../../base/cancellation.js';
-import { AlreadyHeldError, UnavailableError, WaitTimeoutError } from '../../base/errors.js';
-import { nameCall } from '../../base/name-call.js';
-import type { Timer } from '../../base/runtime.js';
-import { Wait, type WaitOptions, withOwnSignal } from '../../base/wait.js';
-import { isSpaceExceeded } from '../../store/request/outcome.js';
-import type { ClientContext } from '../context/client-context.js';
-import { giveUpAfterLoss, runAwaited } from '../context/drain.js';
-import { keepAliveWhileWaiting } from '../context/keep-alive-while-waiting.js';
-import { bypassSeat, type LocalQueue, type LocalSeat, type LocalWait } from '../context/local-queue.js';
-import { observedReason, unconfirmedSession } from '../context/observed-reason.js';
-import { limitAttempt, sessionForWait } from '../context/with-wait.js';
-import { withLeaseCapacity } from '../session/lease-pool.js';
-import type { Session } from '../session/session.js';
-import { defaultDrainTimeoutMs } from '../session/stop-sequence.js';
-import type { Task } from '../session/tasks.js';
-import { untilAdmitted } from '../wait-queue/until-admitted.js';
-import { confirmTicket, mayHavePredecessor } from '../wait-queue/until-first.js';
-import { createTicket, createUnlessDelayed } from '../wait-queue/create-ticket.js';
+import { TracedActivity, type LockFacts } from '../base/activity.js';
+import { abortOn, Cancellation, type Signal, whenAborted } from '../base/cancellation.js';
+import { AlreadyHeldError, UnavailableError, WaitTimeoutError } from '../base/errors.js';
+import { nameCall } from '../base/name-call.js';
+import type { Timer } from '../base/runtime.js';
+import { Wait, type WaitOptions } from '../base/wait.js';
+import { isSpaceExceeded } from '../store/request/outcome.js';
+import type { ClientContext } from '../core/context/client-context.js';
+import { giveUpAfterLoss, runAwaited } from '../core/context/drain.js';
+import { keepAliveWhileWaiting } from '../core/context/keep-alive-while-waiting.js';
+import { observedReason, unconfirmedSession } from '../core/context/observed-reason.js';
+import { limitAttempt, sessionForWait } from '../core/context/with-wait.js';
+import { Grant } from '../core/hold/grant.js';
+import { heldInContext } from '../core/hold/held-in-context.js';
+import type { Hold } from '../core/hold/hold.js';
+import { type LockObserver, lockObservers } from '../core/hold/lock-observer.js';
+import { withLeaseCapacity } from '../core/session/lease-pool.js';
+import type { Session } from '../core/session/session.js';
+import { defaultDrainTimeoutMs } from '../core/session/stop-sequence.js';
+import type { Task } from '../core/session/tasks.js';
+import { createTicket } from '../core/wait-queue/create-ticket.js';
 import {
   leaveUnlessRejected,
   leaveWaitQueue,
   removeTicket,
   requeueTicket,
-} from '../wait-queue/remove-ticket.js';
-import { reservationOf } from '../wait-queue/ticket-value.js';
+} from '../core/wait-queue/remove-ticket.js';
+import { reservationOf } from '../core/wait-queue/ticket-value.js';
 import {
   type Blockers,
   readsOf,
@@ -32,13 +33,14 @@ import {
   type Ticket,
   type TicketRequest,
   type TicketSpec,
-} from '../wait-queue/ticket.js';
-import type { WaitQueueViews } from '../wait-queue/view.js';
-import type { WaitQueue, WaitQueueState } from '../wait-queue/wait-queue.js';
-import { Grant } from './grant.js';
-import { heldInContext } from './held-in-context.js';
-import type { Hold } from './hold.js';
-import { type LockObserver, lockObservers } from './lock-observer.js';
+} from '../core/wait-queue/ticket.js';
+import { untilAdmitted } from '../core/wait-queue/until-admitted.js';
+import type { WaitQueueViews } from '../core/wait-queue/view.js';
+import type { WaitQueue, WaitQueueState } from '../core/wait-queue/wait-queue.js';
+import { createUnlessDelayed, untilLockDelaysPass } from './delayed-tickets.js';
+import { idleWatchesOf } from './idle-watches.js';
+import { bypassSeat, type LocalQueue, localQueueOf, type LocalSeat, type LocalWait } from './local-queue.js';
+import { confirmTicket, mayHavePredecessor, untilFirst } from './until-first.js';
 import { describeBlockers, hintFor, inheritedContextHint } from './wait-messages.js';
 
 export interface AcquirerOptions {
@@ -263,7 +265,7 @@ export class Acquirer {
     const { waitQueues, queuesLocally } = this.#options;
     const [waitQueue] = waitQueues;
     if (!queuesLocally || !waitQueue) return undefined;
-    return this.client.queues.of(session, waitQueue.prefix, queuesLocally);
+    return localQueueOf(session, waitQueue.prefix, queuesLocally);
   }
 
   #waitForSeat(session: Session, spec: TicketSpec, wait: Wait): LocalSeat | Promise<LocalSeat> {
@@ -277,7 +279,8 @@ export class Acquirer {
     const { waitQueues, title, views = this.client.views } = this.#options;
     const home =
       waitQueues.length > 1 ? session.names.mostRecentOf(waitQueues.map(({ prefix }) => prefix)) : undefined;
-    return { waitQueues, home, title, session, roleLease, spec, views, lock: this.#lock };
+    const contended = idleWatchesOf(views);
+    return { waitQueues, home, title, session, roleLease, spec, views, contended, lock: this.#lock };
   }
 
   /** Inherits or creates a ticket, and returns it once it is admitted. Ends the seat if it throws. */
@@ -457,7 +460,8 @@ function untilRuleAdmits(ticket: Ticket, wait: Wait, seat: LocalSeat): Promise<'
     const reason = describeBlockers(older, ticket.session.options.runtime.wallNow());
     wait.setReason(ticket.entries.length > 1 ? `${waitQueue.title} is ${reason}` : reason);
   };
-  return untilAdmitted(ticket, wait.ended, onBlocked);
+  if (ticket.request.spec.watches === 'predecessor') return untilFirst(ticket, wait.ended, onBlocked);
+  return untilAdmitted(ticket, wait.ended, { onBlocked });
 }
 
 /**
@@ -523,31 +527,4 @@ async function releaseTicket(ticket: Ticket, seat: LocalSeat, closing: Signal): 
     if (!next || seat.canPassOn(next)) void seat.end(next);
     else ticket.session.runInBackground(passOn(next, seat, closing));
   }
-}
-
-/**
- * Resolves when the lock delay has passed in each of the ticket's wait queues. The delays run concurrently,
- * so the total is one lock delay no matter how many of the locks had a crashed holder.
- *
- * @throws the same errors as `LockDelay.pass`
- */
-async function untilLockDelaysPass(ticket: Ticket, wait: Wait, onDelayed: () => void): Promise<void> {
-  const { session, createRevision, entries } = ticket;
-  const onWaiting = (reason: string): void => {
-    wait.setReason(reason);
-    onDelayed();
-  };
-  await withOwnSignal(wait.signal, (childSignal) =>
-    Promise.all(
-      entries.map(async ({ waitQueue, key, initialState }) =>
-        waitQueue.delay?.pass(
-          { session, key, createRevision, settings: initialState.settings },
-          childSignal,
-          onWaiting,
-        ),
-      ),
-    ),
-  );
-  ticket.hasPassedDelays = true;
-  wait.clearReason();
 }

@@ -1,9 +1,9 @@
-import { toText } from '../../base/bytes.js';
-import { invariant } from '../../base/invariant.js';
-import { handOverKey, sessionKey, ticketNameIn } from '../../base/keys.js';
-import { compare, type Op, put, txn } from '../../store/model/operations.js';
-import type { KeyValue } from '../../store/model/results.js';
-import type { Ticket } from './ticket.js';
+import { toText } from '../base/bytes.js';
+import { invariant } from '../base/invariant.js';
+import { handOverKey, sessionKey, ticketNameIn } from '../base/keys.js';
+import { compare, type Op, put, txn } from '../store/model/operations.js';
+import type { KeyValue } from '../store/model/results.js';
+import type { Ticket } from '../core/wait-queue/ticket.js';
 
 /** How many hand-overs can follow one check. The check reads that many tickets, and each notice lists the rest. */
 export const maxSuccessors = 8;
@@ -42,6 +42,11 @@ export function successorsIn(tickets: readonly KeyValue[]): readonly string[] {
   return foreign < 0 ? ids : ids.slice(0, foreign);
 }
 
+/** Makes the removal of a ticket that is first notify the next of its `successors`, the ids of the tickets behind it. */
+export function handOverTo(ticket: Ticket, successors: readonly string[]): void {
+  ticket.opsToHandOver = () => opsToHandOver(ticket, successors);
+}
+
 /**
  * Returns the operations that notify the next waiter, for the transaction that deletes an admitted ticket. The
  * notice proves what a check would: at one revision, the waiter's ticket existed and was first.
@@ -49,8 +54,8 @@ export function successorsIn(tickets: readonly KeyValue[]): readonly string[] {
  * Each session creates its own hand-over key, so this needs no permission for another session's lease, and
  * writes nothing to a client that would not read it.
  */
-export function opsToHandOver(ticket: Ticket): readonly Op[] {
-  const { successors, session } = ticket;
+function opsToHandOver(ticket: Ticket, successors: readonly string[]): readonly Op[] {
+  const { session } = ticket;
   if (successors.length === 0 || !mayHandOver(ticket)) return [];
   const [entry] = ticket.entries;
   const [, name, lease, createRevision] = idPattern.exec(successors[0] ?? '') ?? [];
@@ -80,7 +85,7 @@ export async function acceptHandOver(ticket: Ticket): Promise<boolean> {
   if (runtime.afterThisTurn) await new Promise<void>((resume) => runtime.afterThisTurn?.(resume));
   const [addressee, ...successors] = messages.handOver ?? [];
   if (addressee !== idOf(key, createRevision) || messages.forced || !mayHandOver(ticket)) return false;
-  ticket.successors = successors;
+  handOverTo(ticket, successors);
   runtime.probe('hand-over.accepted');
   return true;
 }

@@ -1,7 +1,7 @@
-import type { Signal } from '../../base/cancellation.js';
-import { toText } from '../../base/bytes.js';
-import { ResourceExhaustedError } from '../../base/errors.js';
-import { type Runtime, sleep } from '../../base/runtime.js';
+import { toText } from '../base/bytes.js';
+import type { Signal } from '../base/cancellation.js';
+import { ResourceExhaustedError } from '../base/errors.js';
+import { type Runtime, sleep } from '../base/runtime.js';
 import {
   compare,
   type Compare,
@@ -13,12 +13,13 @@ import {
   remove,
   txn,
   type TxnOp,
-} from '../../store/model/operations.js';
-import type { KeyValue } from '../../store/model/results.js';
-import { isSpaceExceeded } from '../../store/request/outcome.js';
-import { isUnavailableOrUnknown, retry } from '../../store/request/retry.js';
+} from '../store/model/operations.js';
+import type { KeyValue } from '../store/model/results.js';
+import { isSpaceExceeded } from '../store/request/outcome.js';
+import { isUnavailableOrUnknown, retry } from '../store/request/retry.js';
+import type { Session } from '../core/session/session.js';
+import type { DelayMarker } from '../core/wait-queue/wait-queue.js';
 import type { LockDelayClock } from './lock-delay-clock.js';
-import type { Session } from '../session/session.js';
 
 /** An admitted ticket that still has to pass the lock delay. */
 export interface AdmittedTicket {
@@ -46,7 +47,7 @@ export interface AdmittedTicket {
  *
  * Only contenders that configure a lock delay honor it.
  */
-export class LockDelay {
+export class LockDelay implements DelayMarker {
   readonly key: string;
   readonly delayMs: number;
   readonly #runtime: Runtime;

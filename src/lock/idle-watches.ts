@@ -1,7 +1,9 @@
-import { equalBytes } from '../../base/bytes.js';
-import type { Runtime, Timer } from '../../base/runtime.js';
+import { equalBytes } from '../base/bytes.js';
+import { weakMemo } from '../base/collections.js';
+import type { Runtime, Timer } from '../base/runtime.js';
+import type { WaitQueueViews } from '../core/wait-queue/view.js';
+import type { WaitQueue } from '../core/wait-queue/wait-queue.js';
 import type { DeletionWatch } from './deletion-watch.js';
-import type { WaitQueue } from './wait-queue.js';
 
 /** How long a watch is kept after its waiter was admitted. */
 const idleMs = 1_000;
@@ -71,3 +73,7 @@ export class IdleWatches {
     return idle?.watch;
   }
 }
+
+export const idleWatchesOf: (views: WaitQueueViews) => IdleWatches = weakMemo(
+  (views: WaitQueueViews) => new IdleWatches(views.runtime),
+);

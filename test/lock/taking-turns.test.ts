@@ -1,8 +1,8 @@
 import { describe, expect, it, vi } from 'vitest';
-import { type Conclave, type Hold, type LockOptions, type Op, put, toText } from '../../../src/index.js';
-import { type RequestTo, World } from '../../../src/testing/index.js';
-import { isTicketCreation, mutexPrefix, opened, storedTickets, watched } from '../../lock/wait-queues.js';
-import { outcome } from '../../lock/observe.js';
+import { type Conclave, type Hold, type LockOptions, type Op, put, toText } from '../../src/index.js';
+import { type RequestTo, World } from '../../src/testing/index.js';
+import { isTicketCreation, mutexPrefix, opened, storedTickets, watched } from './wait-queues.js';
+import { outcome } from './observe.js';
 
 const sorts = (request: RequestTo<'txn'>): boolean =>
   request.then[0]?.kind === 'put' && request.then.some(isSortedRead);

@@ -1,12 +1,13 @@
-import { equalBytes } from '../../base/bytes.js';
-import { type Signal, whenAborted } from '../../base/cancellation.js';
-import { invariant } from '../../base/invariant.js';
-import type { Link } from '../../base/linked-list.js';
-import { get } from '../../store/model/operations.js';
-import type { ResyncRead, PeriodicResync, Resyncable } from '../../store/watch/resync.js';
+import { equalBytes } from '../base/bytes.js';
+import { type Signal, whenAborted } from '../base/cancellation.js';
+import { invariant } from '../base/invariant.js';
+import type { Link } from '../base/linked-list.js';
+import { get } from '../store/model/operations.js';
+import type { ResyncRead, PeriodicResync, Resyncable } from '../store/watch/resync.js';
+import type { Ticket } from '../core/wait-queue/ticket.js';
+import type { WaitQueue } from '../core/wait-queue/wait-queue.js';
 import { type DeletionListener, DeletionWatch } from './deletion-watch.js';
-import type { Ticket } from './ticket.js';
-import type { WaitQueue } from './wait-queue.js';
+import { idleWatchesOf } from './idle-watches.js';
 
 /** Identifies the ticket ahead. The key alone is not enough, because a later ticket may reuse it. */
 export interface Predecessor {
@@ -82,7 +83,7 @@ export class PredecessorWatch implements Resyncable, DeletionListener {
 
   #reuseOrOpenWatch({ waitQueue, key }: Predecessor, seenAt: bigint): DeletionWatch {
     const { request, session } = this.ticket;
-    const idle = request.views.idleWatches.take(waitQueue, key);
+    const idle = idleWatchesOf(request.views).take(waitQueue, key);
     if (!idle) return new DeletionWatch(session.store, key, seenAt, this);
     idle.listener = this;
     return idle;
@@ -141,7 +142,7 @@ export class PredecessorWatch implements Resyncable, DeletionListener {
    * events that `confirmExistsAt` skipped are then about tickets that no later ticket can wait for.
    */
   keepWatches(): void {
-    const { idleWatches } = this.ticket.request.views;
+    const idleWatches = idleWatchesOf(this.ticket.request.views);
     for (const { predecessor, watch } of this.#watches) idleWatches.keep(predecessor.waitQueue, watch);
     this.#watches = [];
   }

@@ -1,14 +1,14 @@
-import type { Signal } from '../../base/cancellation.js';
-import { invariant } from '../../base/invariant.js';
-import { raceSignal } from '../../base/wait.js';
-import { get } from '../../store/model/operations.js';
-import type { KeyValue } from '../../store/model/results.js';
-import { readAtLeast } from '../../store/read/read-at-least.js';
-import { fastBackoff, isUnavailable, isUnreachable, retry } from '../../store/request/retry.js';
-import { acceptHandOver, maxSuccessors, mayHandOver, successorsIn } from './hand-over.js';
-import type { WaitQueue } from './wait-queue.js';
+import type { Signal } from '../base/cancellation.js';
+import { invariant } from '../base/invariant.js';
+import { raceSignal } from '../base/wait.js';
+import { get } from '../store/model/operations.js';
+import type { KeyValue } from '../store/model/results.js';
+import { readAtLeast } from '../store/read/read-at-least.js';
+import { fastBackoff, isUnavailable, isUnreachable, retry } from '../store/request/retry.js';
+import type { Blockers, OnBlocked, TicketEntry, Ticket } from '../core/wait-queue/ticket.js';
+import type { WaitQueue } from '../core/wait-queue/wait-queue.js';
+import { acceptHandOver, handOverTo, maxSuccessors, mayHandOver, successorsIn } from './hand-over.js';
 import { type Predecessor, PredecessorWatch } from './predecessor-watch.js';
-import type { Blockers, OnBlocked, TicketEntry, Ticket } from './ticket.js';
 
 /**
  * The longest wait queue in which an admitted ticket keeps its watch. The next ticket then reads its
@@ -56,7 +56,7 @@ export async function untilFirst(ticket: Ticket, signal: Signal, onBlocked: OnBl
       if (blocked.length === 0) {
         if (allowsTakingTurns(ticket, check)) {
           watch.keepWatches();
-          ticket.successors = check.successors;
+          handOverTo(ticket, check.successors);
         }
         return 'admitted';
       }
@@ -151,7 +151,7 @@ interface CheckResult {
   readonly predecessors: readonly Predecessor[];
   /** The length of the first wait queue that was blocked before this check. */
   readonly ticketCount: number;
-  /** See `Ticket.successors`. */
+  /** The ids of the tickets directly behind this one, in order. */
   readonly successors: readonly string[];
   /**
    * False if a different wait queue has become the first blocked one, so its holder has yet to be read and
