@@ -26,13 +26,13 @@ import {
   requeueTicket,
 } from '../core/wait-queue/remove-ticket.js';
 import { reservationOf } from '../core/wait-queue/ticket-value.js';
+import { isSameMode, type TicketSpec } from '../core/wait-queue/ticket-spec.js';
 import {
   type Blockers,
   readsOf,
   statesOf,
   type Ticket,
   type TicketRequest,
-  type TicketSpec,
 } from '../core/wait-queue/ticket.js';
 import { untilAdmitted } from '../core/wait-queue/until-admitted.js';
 import type { WaitQueueViews } from '../core/wait-queue/view.js';
@@ -407,7 +407,8 @@ export class Acquirer {
     const { ticket } = enclosing.grant;
     const isInAll = waitQueues.every((waitQueue) => ticket.isInAnyOf(this.client.store, [waitQueue]));
     const hasSameWaitQueues = isInAll && ticket.entries.length === waitQueues.length;
-    const isSameRequest = enclosing.spec === spec && hasSameWaitQueues;
+    const isSameRequest =
+      enclosing.spec !== undefined && isSameMode(enclosing.spec, spec) && hasSameWaitQueues;
     const reentrantGrant = isReentrant === true && isSameRequest ? enclosing.grant : undefined;
     return { ticket, isSameRequest, reentrantGrant };
   }

@@ -12,7 +12,10 @@ export interface AcquireOptions extends WaitOptions {
   readonly maxHoldMs?: number | undefined;
 }
 
-export type TryAcquireOptions = Pick<AcquireOptions, 'signal' | 'maxHoldMs'>;
+export type TryAcquireOptions = Omit<AcquireOptions, 'timeoutMs'>;
+
+export const tryAcquireOptions: readonly (keyof TryAcquireOptions)[] = ['signal', 'maxHoldMs'];
+export const acquireOptions: readonly (keyof AcquireOptions)[] = ['timeoutMs', ...tryAcquireOptions];
 
 export interface ReentrantOptions {
   /**

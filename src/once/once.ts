@@ -11,7 +11,7 @@ import { Hold } from '../core/hold/hold.js';
 import { lockObservers } from '../core/hold/lock-observer.js';
 import { waitQueueOf } from '../core/wait-queue/kinds.js';
 import { enclosingCallbacks } from '../core/session/tasks.js';
-import { exclusive } from '../core/wait-queue/ticket.js';
+import { exclusive } from '../core/wait-queue/ticket-spec.js';
 import type { WaitQueue } from '../core/wait-queue/wait-queue.js';
 import { retry } from '../store/request/retry.js';
 import type { Watch } from '../store/watch/watch.js';

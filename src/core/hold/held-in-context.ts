@@ -1,5 +1,5 @@
 import { CallbackContext } from '../../base/callback-context.js';
-import type { TicketSpec } from '../wait-queue/ticket.js';
+import type { TicketSpec } from '../wait-queue/ticket-spec.js';
 import type { Grant } from './grant.js';
 import { observedHolds } from './lock-observer.js';
 

@@ -1,7 +1,7 @@
 import type { AsyncLocalStorage } from 'node:async_hooks';
 import { callbackStorage } from '../../base/callback-context.js';
 import type { Runtime } from '../../base/runtime.js';
-import type { TicketSpec } from '../wait-queue/ticket.js';
+import type { TicketSpec } from '../wait-queue/ticket-spec.js';
 import type { WaitQueue } from '../wait-queue/wait-queue.js';
 
 /**

@@ -8,7 +8,7 @@ import { isAdmittedImmediately, untilAdmitted } from '../wait-queue/until-admitt
 import { type CreateTicketOptions, createTicket, createTicketIf } from '../wait-queue/create-ticket.js';
 import { leaveWaitQueue } from '../wait-queue/remove-ticket.js';
 import type { WaitListener } from '../wait-queue/session-waiters.js';
-import { Ticket, type TicketRequest, ticketSpec } from '../wait-queue/ticket.js';
+import { Ticket, type TicketRequest } from '../wait-queue/ticket.js';
 import { WaitQueue, type WaitQueueState, unread } from '../wait-queue/wait-queue.js';
 import { BlockLeases } from './block-leases.js';
 import { countedTokens, withinRate } from './counted-tokens.js';
@@ -151,7 +151,7 @@ export class TokenWaitQueue {
     options: CreateTicketOptions,
     create: (request: TicketRequest) => Promise<T>,
   ): Promise<T> {
-    const spec = ticketSpec(withinRate(this.#rate), { weight, rate: this.#rate });
+    const spec = { rule: withinRate(this.#rate), fields: { weight, rate: this.#rate } };
     const request = {
       waitQueues: [this.#waitQueue],
       title: this.#waitQueue.title,

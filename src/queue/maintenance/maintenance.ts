@@ -5,8 +5,7 @@ import { sleep } from '../../base/runtime.js';
 import { backgroundClient } from '../../core/context/background-client.js';
 import type { ClientContext } from '../../core/context/client-context.js';
 import type { Rate } from '../../core/rate-tokens/rate.js';
-import { noOlderTicket } from '../../core/wait-queue/rules.js';
-import { exclusive, ticketSpec } from '../../core/wait-queue/ticket.js';
+import { exclusive, withSpecFields } from '../../core/wait-queue/ticket-spec.js';
 import { isSameRate } from '../limits/limits.js';
 import { QueueLimits } from '../limits/queue-limits.js';
 import type { QueueContext } from '../model/context.js';
@@ -133,7 +132,7 @@ export class QueueMaintenance {
     const loops = candidacy.catchUp.limitLoops;
     this.#campaign(candidacy, {
       prefix: layout.limitKeepers,
-      spec: { ...exclusive, ...ticketSpec(noOlderTicket, rate && { rate }) },
+      spec: rate ? withSpecFields(exclusive, { rate }) : exclusive,
       work: (signal) => keepLimits(this.#termContext(signal), loops),
     });
   }

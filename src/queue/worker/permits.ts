@@ -10,7 +10,7 @@ import { isTransient } from '../../core/context/is-transient.js';
 import { Acquirer } from '../../lock/acquirer.js';
 import { Hold } from '../../core/hold/hold.js';
 import { amongTheFirst } from '../../core/wait-queue/rules.js';
-import type { TicketSpec } from '../../core/wait-queue/ticket.js';
+import type { TicketSpec } from '../../core/wait-queue/ticket-spec.js';
 import { WaitQueue } from '../../core/wait-queue/wait-queue.js';
 import { backoffMs, defaultBackoff } from '../../store/request/retry.js';
 import { QueueLimits } from '../limits/queue-limits.js';

@@ -2,7 +2,7 @@ import type { Signal } from '../../base/cancellation.js';
 import type { ClientContext } from '../../core/context/client-context.js';
 import { noOlderTicket } from '../../core/wait-queue/rules.js';
 import { encodeTicket } from '../../core/wait-queue/ticket-value.js';
-import type { TicketSpec } from '../../core/wait-queue/ticket.js';
+import type { TicketSpec } from '../../core/wait-queue/ticket-spec.js';
 
 /** A value of a member. */
 export interface MemberUpdate {
@@ -44,7 +44,8 @@ export class MemberValue {
    */
   readonly spec: TicketSpec = {
     rule: noOlderTicket,
-    ticketValue: () => {
+    fields: {},
+    encode: () => {
       this.#offered = this.latest;
       return this.encode(this.#offered ?? this.#confirmed);
     },

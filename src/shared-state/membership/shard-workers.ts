@@ -6,8 +6,7 @@ import type { ClientContext } from '../../core/context/client-context.js';
 import { Acquirer } from '../../lock/acquirer.js';
 import { Hold } from '../../core/hold/hold.js';
 import { wheneverHeld, type WheneverHeldOptions } from '../../core/hold/whenever-held.js';
-import { noOlderTicket } from '../../core/wait-queue/rules.js';
-import { type TicketSpec, ticketSpec } from '../../core/wait-queue/ticket.js';
+import { exclusive, type TicketSpec, withSpecFields } from '../../core/wait-queue/ticket-spec.js';
 import type { ShardsLayout } from './shards-layout.js';
 
 /** A callback that processes one shard while the shard is held. */
@@ -43,7 +42,7 @@ export class ShardWorkers {
     this.#layout = layout;
     this.#options = options;
     // The count is recorded so that a planner can tell it even if the plan was deleted.
-    this.#spec = { ...ticketSpec(noOlderTicket, { parties: layout.shards }), watches: 'predecessor' };
+    this.#spec = withSpecFields(exclusive, { parties: layout.shards });
   }
 
   /**

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { createTicket } from '../../../src/core/wait-queue/create-ticket.js';
 import { noOlderTicket } from '../../../src/core/wait-queue/rules.js';
-import { ticketSpec, type TicketRequest } from '../../../src/core/wait-queue/ticket.js';
+import type { TicketRequest } from '../../../src/core/wait-queue/ticket.js';
 import { WaitQueue } from '../../../src/core/wait-queue/wait-queue.js';
 import { put, WaitTimeoutError } from '../../../src/index.js';
 import { Queue } from '../../../src/queue/queue.js';
@@ -17,7 +17,7 @@ describe('ticket creation', () => {
     const request: TicketRequest = {
       waitQueues: [new WaitQueue({ prefix: 'tickets/', title: 'tickets' })],
       title: 'tickets',
-      spec: ticketSpec(noOlderTicket),
+      spec: { rule: noOlderTicket, fields: {} },
       session: await client.session(),
       views: client.views,
       reads: 'nothing',
