@@ -1,9 +1,9 @@
 import { existsSync } from 'node:fs';
-import { mkdtemp, rm } from 'node:fs/promises';
+import { mkdtempDisposable } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { expect, it, onTestFinished } from 'vitest';
+import { expect, it } from 'vitest';
 import { addressText } from '../../src/base/addresses.js';
 import { type Conclave, connect } from '../../src/index.js';
 import { devServer } from '../../src/testing/index.js';
@@ -11,9 +11,8 @@ import { mentioning } from '../support/mentioning.js';
 import { collectWarnings } from '../support/warnings.js';
 
 it('accepts a URL for an endpoint and for a data file', async () => {
-  const folder = await mkdtemp(join(tmpdir(), 'conclave-url-'));
-  onTestFinished(() => rm(folder, { recursive: true }));
-  const data = pathToFileURL(join(folder, 'my data'));
+  await using folder = await mkdtempDisposable(join(tmpdir(), 'conclave-url-'));
+  const data = pathToFileURL(join(folder.path, 'my data'));
   await using server = await devServer({ data });
   const url = new URL(server.address);
 

@@ -228,20 +228,19 @@ it('waits for a timeout of 30 days', async () => {
   await expect(world.run(waiting)).resolves.toBeUndefined();
 });
 
-describe('an argument that released versions ignored', () => {
-  it.each([0, null, 'text', [1], new Date(0), { signal: null }])('is still ignored: %j', async (stray) => {
-    const warnings = collectWarnings();
+describe('a wrong argument in place of the options', () => {
+  it.each([0, null, 'text', [1], { signal: null }])('changes nothing: %j', async (stray) => {
     await using world = await World.open();
     const counter = (await world.client()).counter('n');
 
-    expect(await world.run(counter.add(1, stray as never))).toBe(1n);
-    expect(warnings).toEqual([]);
+    await expect(world.run(counter.add(1, stray as never))).rejects.toThrow(TypeError);
+    expect((await world.run(counter.get())).value).toBe(0n);
   });
 
   it.each<[readonly string[], (conclave: Conclave) => unknown]>([
     [['counter.add', 'timeoutMs'], (c) => c.counter('n').add(1, { timeoutMs: 1 } as never)],
     [['counter.get', 'Did you mean signal'], (c) => c.counter('n').get({ abortSignal: 1 } as never)],
-    [['counter.set', '{ signal }'], (c) => c.counter('n').set(1, AbortSignal.abort() as never)],
+    [['counter.set', 'AbortSignal', 'signal'], (c) => c.counter('n').set(1, AbortSignal.abort() as never)],
     [['gate.open', 'AbortSignal'], (c) => c.gate('n').open({ signal: new AbortController() } as never)],
     [['conclave.counter', 'initial'], (c) => c.counter(...(['n', { initial: 5 }] as unknown as [string]))],
     [['conclave.election', 'ttl'], (c) => c.election(...(['n', { ttl: 5 }] as unknown as [string]))],
@@ -262,14 +261,21 @@ describe('an argument that released versions ignored', () => {
         lease.grant({ ttlSeconds: 2, timeoutMs: 1 } as never).then(({ id }) => lease.revoke(id)),
     ],
     [['put', 'ttl'], () => put('k', 'v', { ttl: 5 } as never)],
-    [['config "sets"', 'value.tags', 'Set'], (c) => c.config('sets').set({ tags: new Set([1]) })],
-  ])('causes one warning that mentions %j', async (parts, call) => {
-    const warnings = collectWarnings();
+  ])('causes a TypeError that mentions %j', async (parts, call) => {
     await using world = await World.open();
+    const calling = world.run(Promise.try(call, await world.client()));
 
-    for (let i = 0; i < 2; i++)
-      await world.run(Promise.resolve(call(await world.client({ namespace: `n${i}` }))));
-
-    expect(warnings).toEqual([expect.stringMatching(mentioning(...parts))]);
+    await expect(calling).rejects.toThrow(TypeError);
+    await expect(calling).rejects.toThrow(mentioning(...parts));
   });
+});
+
+it('a value that JSON would change causes one warning', async () => {
+  const warnings = collectWarnings();
+  await using world = await World.open();
+
+  for (const namespace of ['a', 'b'])
+    await world.run((await world.client({ namespace })).config('sets').set({ tags: new Set([1]) }));
+
+  expect(warnings).toEqual([expect.stringMatching(mentioning('config "sets"', 'value.tags', 'Set'))]);
 });

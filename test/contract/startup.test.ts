@@ -1,19 +1,15 @@
 import { readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
+import { Conclave } from '../../src/client/conclave.js';
 import { Primitives } from '../../src/client/primitives.js';
 import { Random } from '../../src/testing/random.js';
 import { World } from '../../src/testing/world.js';
-import { libraryOf } from '../evidence/simulation/released.js';
-import { currentLibrary } from '../evidence/workload/library.js';
-import { releases } from '../project/released/released.js';
 import { asyncMethods } from './async-methods.js';
 import { type Outcome, pending, type Startup, startups } from './startups.js';
 
 type Version = 1 | 2;
 
 interface Deploy {
-  /** The versions of Conclave in the old and the new replica. */
-  readonly libraries: readonly [string, string];
   /** The version of a replica that has run and exited before. @default none */
   readonly before?: Version | undefined;
   /** How much later the new replica starts. It starts first if this is negative. */
@@ -21,25 +17,23 @@ interface Deploy {
   readonly seed?: number;
 }
 
-const lastRelease = releases.at(-1)!.commit;
 const seeds = [1, 2, 3, 4, 5, 6];
 /** Longer than any startup takes. */
 const settleMs = 600;
 
-async function deploy(startup: Startup, { libraries, before, gapMs, seed }: Deploy): Promise<Outcome> {
+async function deploy(startup: Startup, { before, gapMs, seed }: Deploy): Promise<Outcome> {
   await using world = await World.open({ seed, trace: false });
   world.allowKeys('conclave/');
   const reports: string[] = [];
   const clients: { close(options: { drainTimeoutMs: number }): Promise<void> }[] = [];
   const results = new Map<Version, unknown>();
-  const start = (version: Version, name = libraries[version - 1]!): void => {
-    const library = name === 'current' ? currentLibrary : libraryOf(name);
+  const start = (version: Version): void => {
     const peer = world.peer();
-    const client = library.open(peer.transport, { runtime: peer.runtime });
+    const client = Conclave.over(peer.transport, { runtime: peer.runtime });
     world.latency(peer, { requestMs: [1, 9], replyMs: [1, 9] });
     clients.push(client);
     results.set(version, pending);
-    startup.start(client, { version, library, report: (event) => reports.push(event) }).then(
+    startup.start(client, { version, report: (event) => reports.push(event) }).then(
       (result) => results.set(version, result),
       (error: unknown) => results.set(version, String(error).replace(/ \(closed by .*/, '')),
     );
@@ -65,17 +59,17 @@ async function deploy(startup: Startup, { libraries, before, gapMs, seed }: Depl
 }
 
 /** Returns the outcomes of concurrent startups that neither order of sequential startups has. */
-async function anomalies(startup: Startup, libraries: Deploy['libraries'], length = 3): Promise<string[]> {
+async function anomalies(startup: Startup): Promise<string[]> {
   const found: string[] = [];
   const textOf = async (plan: Deploy): Promise<string> =>
-    JSON.stringify((await deploy(startup, plan)).slice(0, length), (_, value: unknown) =>
+    JSON.stringify(await deploy(startup, plan), (_, value: unknown) =>
       typeof value === 'bigint' ? `${value}n` : value,
     );
   for (const before of [undefined, 1] as const) {
     const sequential = [];
-    for (const gapMs of [settleMs, -settleMs]) sequential.push(await textOf({ libraries, before, gapMs }));
+    for (const gapMs of [settleMs, -settleMs]) sequential.push(await textOf({ before, gapMs }));
     for (const seed of seeds) {
-      const plan = { libraries, before, seed, gapMs: Math.round((new Random(seed).next() - 0.5) * 8 * seed) };
+      const plan = { before, seed, gapMs: Math.round((new Random(seed).next() - 0.5) * 8 * seed) };
       const outcome = await textOf(plan);
       if (!sequential.includes(outcome))
         found.push(`${JSON.stringify(plan)} gave ${outcome}, not ${sequential.join(' or ')}`);
@@ -84,27 +78,19 @@ async function anomalies(startup: Startup, libraries: Deploy['libraries'], lengt
   return found;
 }
 
-describe.each(['current', lastRelease])('an old replica on %s and a new one that start together', (old) => {
+describe('an old and a new replica that start together', () => {
   it.each(startups.map((each) => [each.name, each] as const))(
     'behave as in some order: %s',
     async (_, startup) => {
-      const libraries = [old, 'current'] as const;
       const expected = startup.inOrder.map((each): unknown =>
         each instanceof RegExp ? expect.stringMatching(each) : each,
       );
 
-      expect(await deploy(startup, { libraries, gapMs: settleMs })).toEqual(expected);
-      expect(await anomalies(startup, libraries, startup.unsafeIn === old ? 2 : 3)).toEqual([]);
+      expect(await deploy(startup, { gapMs: settleMs })).toEqual(expected);
+      expect(await anomalies(startup)).toEqual([]);
     },
   );
 });
-
-it.each(startups.filter(({ unsafeIn }) => unsafeIn))(
-  'finds the known bug of $unsafeIn in $name',
-  async (startup) => {
-    expect(await anomalies(startup, [startup.unsafeIn!, startup.unsafeIn!])).not.toEqual([]);
-  },
-);
 
 const exempt: Readonly<Record<string, RegExp>> = {
   'It only reads.':

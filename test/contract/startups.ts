@@ -1,13 +1,12 @@
 import { toText } from '../../src/base/bytes.js';
 import type { Conclave } from '../../src/client/conclave.js';
+import * as outbox from '../../src/integrations/outbox/index.js';
 import { prefix } from '../../src/store/model/operations.js';
-import type { Library } from '../evidence/workload/library.js';
 
 /** A replica of an application that is starting. */
 export interface Replica {
   /** 1 in the old version of the application, and 2 in the new one. */
   readonly version: 1 | 2;
-  readonly library: Library;
   /** Reports something that the replica's callbacks did. The reports of both replicas are part of the outcome. */
   readonly report: (event: string) => void;
 }
@@ -25,8 +24,6 @@ export interface Startup {
   readonly state?: (client: Conclave, reports: readonly string[]) => unknown;
   /** The outcome if the old replica starts well before the new one, on an empty store. */
   readonly inOrder: Outcome;
-  /** A release that can corrupt the state beside any other caller. Only the results are compared then. */
-  readonly unsafeIn?: string;
 }
 
 /** The result of a call that is still waiting or running. */
@@ -335,7 +332,6 @@ export const startups: readonly Startup[] = [
         .then(done),
     state: schedules,
     inOrder: ['done', 'done', ['a in app: 7200000 2', 'only-2 in app: 7200000 2']],
-    unsafeIn: '12a7474',
   },
   {
     name: 'a set of schedules with another name and order',
@@ -350,7 +346,6 @@ export const startups: readonly Startup[] = [
         .then(done),
     state: schedules,
     inOrder: ['done', 'done', ['a in app-2: 3600000 null', 'b in app-2: 3600000 null']],
-    unsafeIn: '12a7474',
   },
   {
     name: 'other limits of a queue',
@@ -460,14 +455,14 @@ export const startups: readonly Startup[] = [
   {
     name: 'an outbox with another pollMs and queue',
     covers: ['relayOutbox'],
-    start: (c, { version, library, report }) => {
+    start: (c, { version, report }) => {
       let rows = [{ id: 1, value: version }];
       const remove = (): void => {
         rows = [];
         report(`${version} relays`);
       };
       const queue = c.queue(`x-${version}`);
-      return library.relayOutbox({ name: 'x', queue, pollMs: version * 500, read: () => rows, remove });
+      return outbox.relayOutbox({ name: 'x', queue, pollMs: version * 500, read: () => rows, remove });
     },
     inOrder: [pending, pending, ['1 relays']],
   },

@@ -1,4 +1,4 @@
-import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import {
   connect,
   type ConnectOptions,
@@ -13,19 +13,11 @@ import { useVirtualClock } from '../support/virtual-clock.js';
 describe('connect', () => {
   useVirtualClock();
 
-  it('ignores options in a second argument, with a warning that reveals no password', async () => {
-    const warn = vi.spyOn(process, 'emitWarning').mockReturnValue();
-    onTestFinished(() => warn.mockRestore());
+  it('rejects options in a second argument, with a message that reveals no password', async () => {
     const untyped: (target: string, second: unknown) => ReturnType<typeof connect> = connect;
-    for (const second of [0, undefined, null, {}]) await (await untyped('memory:', second)).close();
-    expect(warn).not.toHaveBeenCalled();
-
-    await using conclave = await untyped('memory:', { namespace: 'shop', password: 'secret' });
-    expect((await conclave.mutex('m').acquire()).key).toMatch(/^conclave\//);
-    expect(warn).toHaveBeenCalledExactlyOnceWith(
-      expect.stringMatching(/^(?!.*secret).*namespace, password/),
-      { type: 'ConclaveWarning' },
-    );
+    const connecting = untyped('memory:', { namespace: 'shop', password: 'secret' });
+    await expect(connecting).rejects.toThrow(TypeError);
+    await expect(connecting).rejects.toThrow(/^(?!.*secret).*one argument/);
   });
 
   it.each([
@@ -151,7 +143,7 @@ describe('argument validation before any request', () => {
     await using world = await World.open();
     const client = await world.client();
 
-    for (const deadlineMs of [-1, NaN, 2 ** 31])
+    for (const deadlineMs of [-1, NaN])
       expect(await outcome(client.requestRelease('mutex', 'm', { reason: 'x', deadlineMs }))).toBeInstanceOf(
         RangeError,
       );

@@ -94,11 +94,9 @@ function moduleContract(): void {
     await expect(fleet.start({}, options as object)).rejects.toThrow(message);
   });
 
-  it('connects to the endpoint of a URL, and warns of options in a second argument', async () => {
-    const warnings = collectWarnings();
+  it('connects to the endpoint of a URL, and rejects options in a second argument', () => {
     const forRoot = ConclaveModule.forRoot.bind(null) as (...args: unknown[]) => DynamicModule;
-    forRoot('memory:', { namespace: 'shop' });
-    expect(warnings).toEqual([expect.stringMatching(mentioning('forRoot', 'namespace'))]);
+    expect(() => forRoot('memory:', { namespace: 'shop' })).toThrow(mentioning('forRoot', 'one argument'));
     expect(checkModuleOptions(new URL('memory:shop')).connection).toEqual({ endpoints: 'memory:shop' });
   });
 

@@ -243,6 +243,20 @@ describe('a holder that is asked to release', () => {
     });
   });
 
+  it.each([
+    [30 * 86_400_000, 30 * 86_400_000],
+    [1e300, undefined],
+  ])('receives a request with a deadline of %d ms', async (deadlineMs, received) => {
+    await using world = await World.open();
+    const { holder, requester } = await two(world);
+    await using hold = await holder.mutex('m').acquire();
+
+    await requester.requestRelease('mutex', 'm', { reason: 'deploy', deadlineMs });
+    await world.settle();
+
+    expect(hold.releaseRequested.reason).toMatchObject({ reason: 'deploy', deadlineMs: received });
+  });
+
   it('ignores malformed requests', async () => {
     await using world = await World.open();
     const { holder } = await two(world);
