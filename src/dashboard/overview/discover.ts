@@ -81,8 +81,8 @@ export class NamespaceSearch {
     for (const key of keys) {
       const [, namespace, folder = '', name = ''] = conclaveKey.exec(key) ?? [];
       if (namespace === undefined) continue;
-      const names = this.found.get(namespace) ?? (new Map() as ResourceNames);
-      this.found.set(namespace, names.set(folder, (names.get(folder) ?? new Set()).add(name)));
+      const names = this.found.getOrInsertComputed(namespace, () => new Map());
+      names.getOrInsertComputed(folder, () => new Set()).add(name);
     }
     if (!more) return [];
     const [, namespace, folder = ''] = conclaveKey.exec(keys.at(-1) ?? '') ?? [];

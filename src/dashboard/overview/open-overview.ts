@@ -101,12 +101,9 @@ class StoreOverview implements Overview {
   }
 
   #sharedView(snapshot: Snapshot, request: ViewRequest): Promise<View> {
-    const views = this.#views.get(snapshot) ?? new Map<string, Promise<View>>();
-    const id = JSON.stringify(request);
+    const views = this.#views.getOrInsertComputed(snapshot, () => new Map());
     const sources = { queuePages: this.#queuePages, histories: this.#histories };
-    const view = views.get(id) ?? viewOf(snapshot, request, sources);
-    this.#views.set(snapshot, views.set(id, view));
-    return view;
+    return views.getOrInsertComputed(JSON.stringify(request), () => viewOf(snapshot, request, sources));
   }
 }
 

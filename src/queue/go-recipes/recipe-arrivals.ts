@@ -1,5 +1,4 @@
 import { CompactedError, type ConclaveError } from '../../base/errors.js';
-import type { Timer } from '../../base/runtime.js';
 import { raceSignal } from '../../base/wait.js';
 import type { KeyRange } from '../../store/model/operations.js';
 import type { Store } from '../../store/store.js';
@@ -32,20 +31,18 @@ export class Arrivals {
    * @throws the signal's reason; AuthError or ClosedError if the watch has failed permanently
    */
   async after(revision: bigint, signal: AbortSignal): Promise<void> {
-    let recheck: Timer | undefined;
-    const woken = new Promise<void>((resolve, reject) => {
-      recheck = this.#store.runtime.setTimer(resyncIntervalMs, resolve, { background: true });
-      this.#wake = (error) => {
-        if (error) reject(error);
-        else if (this.#latest > revision || this.#watch === undefined) resolve();
-      };
-    });
+    const { promise: woken, resolve, reject } = Promise.withResolvers<void>();
+    const recheck = this.#store.runtime.setTimer(resyncIntervalMs, resolve, { background: true });
+    this.#wake = (error) => {
+      if (error) reject(error);
+      else if (this.#latest > revision || this.#watch === undefined) resolve();
+    };
     if (this.#watch === undefined) this.#open();
-    else this.#wake?.();
+    else this.#wake();
     try {
       await raceSignal(woken, signal);
     } finally {
-      recheck?.cancel();
+      recheck.cancel();
       this.#wake = undefined;
     }
   }

@@ -71,10 +71,8 @@ export class QueueLimits {
   /** Waits until `permits` is based on a read. Requires `watch`. */
   async untilKnown(wait: Wait): Promise<void> {
     while (this.#revision === 0n || this.#unpermitted === Infinity) {
-      let stopListening = (): void => {};
-      const change = new Promise<void>((resolve) => {
-        stopListening = this.onChange(resolve);
-      });
+      const { promise: change, resolve } = Promise.withResolvers<void>();
+      const stopListening = this.onChange(resolve);
       await wait.race(change).finally(stopListening);
     }
   }

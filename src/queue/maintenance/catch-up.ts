@@ -120,11 +120,8 @@ export class MaintenanceCatchUp {
   }
 
   async #untilNextSearch(step: Promise<unknown>): Promise<void> {
-    let wake = (): void => {};
-    const woken = new Promise<void>((resolve) => {
-      wake = resolve;
-      this.#sleepers.add(wake);
-    });
+    const { promise: woken, resolve: wake } = Promise.withResolvers<void>();
+    this.#sleepers.add(wake);
     await settledWithin(this.#context.client.runtime, Promise.race([step, woken]), searchEveryMs);
     this.#sleepers.delete(wake);
   }

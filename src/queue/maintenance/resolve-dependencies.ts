@@ -192,7 +192,7 @@ async function resolveEarly(
   hints.clear();
   for (const id of ids)
     await mapInTurns(context.client.runtime, graph.dependentsOf(id), (job) =>
-      edges.set(job, (edges.get(job) ?? new Set<string>()).add(id)),
+      edges.getOrInsertComputed(job, () => new Set()).add(id),
     );
   await resolve(context, graph, { edges, isEarly: true });
 }

@@ -190,11 +190,8 @@ export class Cache {
   }
 
   async #nextChange(signal: AbortSignal): Promise<void> {
-    let listener = (): void => {};
-    const change = new Promise<void>((resolve) => {
-      listener = resolve;
-      this.#listeners.add(listener);
-    });
+    const { promise: change, resolve: listener } = Promise.withResolvers<void>();
+    this.#listeners.add(listener);
     await raceSignal(change, signal).finally(() => this.#listeners.delete(listener));
   }
 

@@ -127,9 +127,8 @@ class BatchWorker {
     const { signal } = this.#supervisor.stop;
     whenAborted(signal, () => this.#wake());
     while (!signal.aborted) {
-      const woken = new Promise<void>((resolve) => {
-        this.#wake = resolve;
-      });
+      const { promise: woken, resolve } = Promise.withResolvers<void>();
+      this.#wake = resolve;
       const delayMs = this.#advance();
       if (delayMs === 0) continue;
       const timer = delayMs === Infinity ? undefined : runtime.setTimer(Math.ceil(delayMs), this.#wake);
