@@ -1,6 +1,6 @@
 import { checkNamespace, encodeName } from '../../base/keys.js';
 import { checkOptions } from '../../base/wait.js';
-import { checkName } from '../../queue/model/options.js';
+import { checkChoice, checkName } from '../../queue/model/options.js';
 import type { ProcessId, QueueRequest, ResourceId, ResourceKind, ViewRequest } from './views.js';
 
 interface Shape {
@@ -31,10 +31,13 @@ const shapes: Readonly<Record<ViewRequest['view'], Shape>> = {
   process: { fields: ['process'] },
 };
 
-const states: readonly QueueRequest['state'][] = [
-  ...(['ready', 'grouped', 'delayed', 'held', 'running'] as const),
-  ...(['dead', 'completed', 'auto', 'all'] as const),
-];
+const choices = {
+  state: ['ready', 'grouped', 'delayed', 'held', 'running', 'dead', 'completed', 'auto', 'all'],
+  order: ['newest'],
+  history: [true, false],
+  isStopped: [true, false],
+  recent: ['all', 'completed', 'dead', 'cancelled'],
+} satisfies { readonly [Name in keyof QueueRequest]?: readonly QueueRequest[Name][] };
 
 /** Validates a request, which may be arbitrary JSON. @throws TypeError, RangeError */
 export function checkViewRequest(request: ViewRequest): void {
@@ -49,12 +52,9 @@ export function checkViewRequest(request: ViewRequest): void {
       throw new TypeError(`${name} must be a string`);
   if (fields['namespace'] !== undefined) checkNamespace(fields['namespace'] as string);
   if (fields['group'] !== undefined) checkName(fields['group'] as string, 'group');
-  checkChoice(fields['state'], 'state', states);
-  checkChoice(fields['order'], 'order', ['newest']);
-  checkChoice(fields['history'], 'history', [true, false]);
-  checkChoice(fields['isStopped'], 'isStopped', [true, false]);
+  for (const [name, allowed] of Object.entries(choices))
+    if (fields[name] !== undefined) checkChoice(fields[name], allowed, name);
   const isSearch = (fields['type'] ?? fields['search']) !== undefined;
-  checkChoice(fields['recent'], 'recent', ['all', 'completed', 'dead', 'cancelled']);
   if (fields['recent'] !== undefined && (isSearch || fields['group'] !== undefined))
     throw new RangeError('recent cannot be combined with group, type or search');
   if (fields['state'] === 'all' && !isSearch) throw new RangeError('state "all" requires search or type');
@@ -65,11 +65,6 @@ export function checkViewRequest(request: ViewRequest): void {
   if (shape.kinds) checkResource(fields['thing'], shape.kinds);
   if (request.view === 'job') checkJobId(request.id);
   if (request.view === 'process') checkProcess(request.process);
-}
-
-function checkChoice(value: unknown, name: string, choices: readonly unknown[]): void {
-  if (value !== undefined && !choices.includes(value))
-    throw new RangeError(`${name} must be one of ${choices.join(', ')}`);
 }
 
 function checkResource(value: unknown, kinds: readonly ResourceKind[]): void {

@@ -1,3 +1,4 @@
+import { readUpTo } from '../../base/read-up-to.js';
 import { HttpError } from './responses.js';
 
 /** An action contains little more than a name, a key and a reason. */
@@ -35,15 +36,9 @@ export async function readBody({ body, bodyUsed }: Request): Promise<string> {
     throw bodyConsumedError(
       'Pass ui.fetch an unread copy of the request, from request.clone() or, in Hono, cloneRawRequest(c.req).',
     );
-  const chunks: Uint8Array[] = [];
-  let bytes = 0;
-  for await (const chunk of (body ?? []) as AsyncIterable<Uint8Array>) {
-    bytes += chunk.length;
-    if (bytes > maxBodyBytes)
-      throw new HttpError(413, `The request body exceeds the limit of ${maxBodyBytes} bytes.`);
-    chunks.push(chunk);
-  }
-  return Buffer.concat(chunks).toString();
+  const bytes = await readUpTo(body ?? [], maxBodyBytes);
+  if (!bytes) throw new HttpError(413, `The request body exceeds the limit of ${maxBodyBytes} bytes.`);
+  return bytes.toString();
 }
 
 /** The status is 500 because the fault is in how the dashboard is mounted, not in the request. */

@@ -1,5 +1,6 @@
 import { inspect } from 'node:util';
 import { without } from '../../base/collections.js';
+import { truncate } from '../../base/format.js';
 import { checkJson } from '../../base/json.js';
 import { type Runtime, toDate } from '../../base/runtime.js';
 import { attemptOf, type JobRecord, type StoredError } from './records.js';
@@ -88,19 +89,19 @@ function causesOf(error: unknown): NonNullable<StoredError['causes']> {
   return links
     .slice(1)
     .filter((link, i) => link.code !== undefined || !links[i]?.error.endsWith(link.error))
-    .map((link) => ({ ...link, error: truncate(link.error, maxLength.cause) }));
+    .map((link) => ({ ...link, error: truncate(link.error, maxLength.cause, '...') }));
 }
 
 function codeOf(error: unknown): { readonly code?: string } {
   const code = fieldOf(error, 'code');
   const isCode = typeof code === 'string' || typeof code === 'number';
-  return isCode ? { code: truncate(String(code), maxLength.code) } : {};
+  return isCode ? { code: truncate(String(code), maxLength.code, '...') } : {};
 }
 
 function framesOf(error: unknown): string {
   const stack = fieldOf(error, 'stack');
   const start = typeof stack === 'string' ? stack.indexOf('\n    at ') : -1;
-  return start < 0 ? '' : truncate(String(stack).slice(start + 1), maxLength.stack);
+  return start < 0 ? '' : truncate(String(stack).slice(start + 1), maxLength.stack, '...');
 }
 
 /** Reads a property of a thrown value, whose getters may throw. */
@@ -110,10 +111,6 @@ function fieldOf(value: unknown, name: string): unknown {
   } catch {
     return undefined;
   }
-}
-
-function truncate(text: string, length: number): string {
-  return text.length > length ? `${text.slice(0, length)}...` : text;
 }
 
 /** The latest strings that replaced objects that a handler process could not clone. They must not be logged. */
@@ -127,7 +124,7 @@ export function failureText(error: unknown): string {
   } catch {
     text = `the thrown value cannot be converted to a string: ${typeof error}`;
   }
-  return truncate(text, maxLength.error);
+  return truncate(text, maxLength.error, '...');
 }
 
 /** Formats an object that is not an error as JSON, or with `inspect` if it is not JSON-serializable. */

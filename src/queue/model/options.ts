@@ -352,7 +352,7 @@ function checkTimeLimit(timeoutMs: number, what: string): number {
   return checkTimeout(timeoutMs, `${what}: timeoutMs`);
 }
 
-export function checkChoice(value: string, choices: readonly string[], what: string): void {
+export function checkChoice(value: unknown, choices: readonly unknown[], what: string): void {
   if (!choices.includes(value))
     throw new RangeError(`${what} must be one of ${choices.join(', ')}; got ${JSON.stringify(value)}`);
 }

@@ -1,4 +1,5 @@
 import type * as Croner from 'croner';
+import { truncate } from '../../base/format.js';
 import { toDate } from '../../base/runtime.js';
 import { emitWarning } from '../../base/warnings.js';
 
@@ -125,5 +126,5 @@ export function quoted(text: string): string {
 }
 
 function shortened(text: string): string {
-  return text.length > 150 ? `${text.slice(0, 150).toWellFormed()}…` : text;
+  return truncate(text, 150);
 }

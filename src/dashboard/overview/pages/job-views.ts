@@ -1,5 +1,5 @@
 import { isConclaveError } from '../../../base/errors.js';
-import { errorDetailLines } from '../../../base/format.js';
+import { errorDetailLines, truncate } from '../../../base/format.js';
 import { stringifyDeep } from '../../../base/json.js';
 import { toDate } from '../../../base/runtime.js';
 import type { FailedAttempt } from '../../../queue/model/attempts.js';
@@ -104,8 +104,7 @@ export function timeField<Name extends string>(
 
 export function truncatedJson(value: unknown, maxLength: number = maxListedLength): string {
   const text = stringifyDeep(value) as string | undefined;
-  if (text === undefined || text.length <= maxLength) return text ?? '';
-  return `${text.slice(0, maxLength)}…`;
+  return truncate(text ?? '', maxLength);
 }
 
 /** Handles the error of reading data that a newer version wrote. */

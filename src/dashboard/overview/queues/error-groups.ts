@@ -1,3 +1,5 @@
+import { truncate } from '../../../base/format.js';
+
 /** The length to which errors are truncated. */
 const maxErrorLength = 200;
 
@@ -8,7 +10,7 @@ const variableParts = /\b(?:http|status|code|error:) [1-5]\d\d\b|([\w.+-]+@[\w.-
 export function shortError(error: unknown): string {
   if (typeof error !== 'string' || error.trim() === '') return 'no reason given';
   const [line = ''] = error.trim().split('\n', 1);
-  return line.length > maxErrorLength ? `${line.slice(0, maxErrorLength).toWellFormed()}…` : line;
+  return truncate(line, maxErrorLength);
 }
 
 /** Returns a string that is the same for errors that differ only in numbers, ids and email addresses. */

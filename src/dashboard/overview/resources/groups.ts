@@ -1,5 +1,6 @@
 import { toText } from '../../../base/bytes.js';
 import { weakMemo } from '../../../base/collections.js';
+import { truncate } from '../../../base/format.js';
 import { mapInTurns } from '../../../base/in-turns.js';
 import { decodeName } from '../../../base/keys.js';
 import { isoTime, type Runtime } from '../../../base/runtime.js';
@@ -67,7 +68,7 @@ const memberOf = weakMemo((ticket: KeyValue): DecodedMember => {
   const { holder, since, value = '' } = contentOf(ticket) ?? {};
   const view = {
     id: decodeName(toText(ticket.key).split('/').at(-2) ?? ''),
-    value: value.slice(0, maxValueLength),
+    value: truncate(value, maxValueLength, ''),
     ...(holder && { holder }),
     ...(since !== undefined && { since: isoTime(since) }),
     shards: [],

@@ -1,4 +1,5 @@
 import { toText } from '../../../base/bytes.js';
+import { truncate } from '../../../base/format.js';
 import { contentOf, readTicket, reservationInfo } from '../../../core/wait-queue/ticket-value.js';
 import type { Holder } from '../../../core/session/holder.js';
 import type { KeyValue } from '../../../store/model/results.js';
@@ -25,7 +26,7 @@ export function ticketView(kind: ResourceKind, ticket: KeyValue): TicketView {
     ...(info?.maxHoldUntil !== undefined && { maxHoldUntil: info.maxHoldUntil }),
     ...(info?.mode && { mode: info.mode }),
     ...(info?.permits !== undefined && { permits: info.permits }),
-    ...(value !== undefined && { value: value.slice(0, maxValueLength) }),
+    ...(value !== undefined && { value: truncate(value, maxValueLength, '') }),
   };
 }
 

@@ -3,6 +3,7 @@ import { once } from 'node:events';
 import { createRequire } from 'node:module';
 import { fileURLToPath } from 'node:url';
 import { Worker } from 'node:worker_threads';
+import { errorCode } from '../../../../base/thrown.js';
 import { IpcChannel } from '../channel.js';
 import { killGroup } from '../kill-group.js';
 import { packError, unpackError } from '../packed-error.js';
@@ -73,7 +74,7 @@ async function load(url: string): Promise<unknown> {
     try {
       return required();
     } catch (error) {
-      if (codeOf(error) !== 'ERR_REQUIRE_ESM') throw error;
+      if (errorCode(error) !== 'ERR_REQUIRE_ESM') throw error;
       return import(url);
     }
   }
@@ -84,13 +85,9 @@ async function load(url: string): Promise<unknown> {
     const isHooked = Object.keys(createRequire(url).extensions).some(
       (each) => path.endsWith(each) && each !== '.js',
     );
-    if (codeOf(error) !== 'ERR_UNKNOWN_FILE_EXTENSION' || !isHooked) throw error;
+    if (errorCode(error) !== 'ERR_UNKNOWN_FILE_EXTENSION' || !isHooked) throw error;
     return required();
   }
-}
-
-function codeOf(error: unknown): unknown {
-  return error instanceof Error && 'code' in error ? error.code : undefined;
 }
 
 function defaultOf(module: unknown): unknown {
