@@ -40,7 +40,7 @@ export interface TypedQueue<Types extends JobTypes> extends Queue<
    */
   enqueue<Name extends JobTypeName<Types>>(
     value: { readonly type: Name } & JobInput<Types, Name>,
-    options?: EnqueueOptions<JobId> & AbortOptions,
+    options?: EnqueueOptions & AbortOptions,
   ): Promise<Enqueued & { readonly id: TypedJobId<Name> }>;
 
   /**
@@ -88,6 +88,8 @@ export interface TypedQueue<Types extends JobTypes> extends Queue<
     id: TypedJobId<Name> | number,
     options?: WaitOptions,
   ): Promise<JobEnd<JobResult<Types, Name>>>;
+  /** Waits for a job with any kind of id like `Queue.waitFor`. The result can be that of any type. */
+  waitFor(id: JobId, options?: WaitOptions): Promise<JobEnd<JobResult<Types>>>;
 
   /** Returns the state or outcome of a job like `Queue.get`. The job's type is inferred as in `waitFor`. */
   get<Name extends JobTypeName<Types>>(

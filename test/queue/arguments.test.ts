@@ -1,5 +1,5 @@
 import { describe, expect, expectTypeOf, it } from 'vitest';
-import type { EnqueueOptions, Queue } from '../../src/index.js';
+import type { EnqueueOptions, JobId, Queue } from '../../src/index.js';
 import { World } from '../../src/testing/index.js';
 import { collectWarnings } from '../support/warnings.js';
 import { completeNext } from './pair.js';
@@ -27,7 +27,7 @@ describe('a numeric job id', () => {
     expect(await queue.deadLetters.drop(2n ** 63n)).toBe(true);
     expect(await queue.enqueueAll([{ id: 7, value: 'd' }])).toEqual([{ id: '7', created: true }]);
     expect(await queue.cancel(7)).toBe('waiting');
-    expectTypeOf<EnqueueOptions['id']>().toEqualTypeOf<string | undefined>();
+    expectTypeOf<EnqueueOptions['id']>().toEqualTypeOf<JobId | undefined>();
   });
 
   it('names the jobs and the dependencies of a flow', async () => {

@@ -328,6 +328,8 @@ expectTypeOf(async function (jobs: TypedQueue<typeof types>): Promise<void> {
   expectTypeOf(await jobs.waitFor<'mail'>('welcome/42')).toEqualTypeOf<JobEnd<string>>();
   // oxlint-disable-next-line typescript/no-invalid-void-type -- the result of `sweep`
   expectTypeOf(await jobs.waitFor('welcome/42')).toEqualTypeOf<JobEnd<string | number | void>>();
+  expectTypeOf(await jobs.waitFor(id)).toEqualTypeOf<JobEnd<number>>();
+  expectTypeOf(await jobs.waitFor(42n)).toEqualTypeOf(await jobs.waitFor('42'));
   for await (const event of jobs.events({ id }))
     if (event.kind === 'completed') expectTypeOf(event.result).toEqualTypeOf<number | undefined>();
   const outbox = { queue: jobs, remove: () => {} };

@@ -9,7 +9,6 @@ import {
   type InferOutput,
   type InputOf,
   type JobEnd,
-  type JobId,
   type JobInfo,
   type NewJob,
   type OutputOf,
@@ -67,9 +66,7 @@ it('a queue with a schema accepts its input type and delivers its output type', 
   const queue = conclave.queue('lengths', { schema: lengths });
   expectTypeOf(queue).toEqualTypeOf<Queue<typeof lengths>>();
   expectTypeOf<(typeof queue)['enqueue']>().parameter(0).toEqualTypeOf<string>();
-  expectTypeOf<(typeof queue)['enqueueAll']>()
-    .parameter(0)
-    .toEqualTypeOf<readonly NewJob<string, JobId>[] | readonly NewJob<string>[]>();
+  expectTypeOf<(typeof queue)['enqueueAll']>().parameter(0).toEqualTypeOf<readonly NewJob<string>[]>();
   expectTypeOf<(typeof queue)['receive']>().returns.resolves.toEqualTypeOf<Delivery<number>>();
   expectTypeOf<(typeof queue)['workBatches']>()
     .parameter(0)

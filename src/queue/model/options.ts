@@ -112,7 +112,7 @@ export interface TypedQueueOptions<Types extends JobTypes = JobTypes> extends Om
   readonly types: Types;
 }
 
-export interface EnqueueOptions<Id extends JobId = string> {
+export interface EnqueueOptions {
   /**
    * The job id, which makes `enqueue` idempotent. No second job with this id is created while the job is in
    * the queue or the dead-letter queue, or for `keepMs` after it finishes. An integer stands for its decimal
@@ -120,7 +120,7 @@ export interface EnqueueOptions<Id extends JobId = string> {
    *
    * @default a generated id
    */
-  readonly id?: Id | undefined;
+  readonly id?: JobId | undefined;
   /**
    * Allows the id to be reused as soon as its job has finished. The new job replaces the stored result or
    * dead-letter job with that id. While a job with this id is waiting or running, nothing is enqueued.
@@ -279,7 +279,8 @@ function schemaIn({ schema, types }: AnyQueueOptions, what: string): StandardSch
   return schemaOfTypes(checkJobTypes(types, `${what}: types`));
 }
 
-export type CheckedEnqueueOptions = Pick<EnqueueOptions, 'id' | 'group' | 'timeoutMs'> & {
+export type CheckedEnqueueOptions = Pick<EnqueueOptions, 'group' | 'timeoutMs'> & {
+  readonly id?: string;
   readonly priority: number;
   readonly attempts: number;
   readonly backoff: WithDefaults<Backoff>;
@@ -291,7 +292,7 @@ export type CheckedEnqueueOptions = Pick<EnqueueOptions, 'id' | 'group' | 'timeo
 
 /** @param now the wall-clock time @throws TypeError, RangeError */
 export function checkEnqueueOptions(
-  options: EnqueueOptions<JobId>,
+  options: EnqueueOptions,
   defaults: CheckedQueueOptions,
   now: number,
   what: string,
@@ -328,10 +329,7 @@ export function checkEnqueueOptions(
   };
 }
 
-function checkMaxWait(
-  { maxWaitMs, replace, delayMs }: EnqueueOptions<JobId>,
-  what: string,
-): number | undefined {
+function checkMaxWait({ maxWaitMs, replace, delayMs }: EnqueueOptions, what: string): number | undefined {
   if (maxWaitMs === undefined) return undefined;
   checkDuration(maxWaitMs, `${what}: maxWaitMs`);
   if (!replace || delayMs === undefined)

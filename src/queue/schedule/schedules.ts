@@ -51,18 +51,18 @@ export interface ScheduleOptions {
 }
 
 /** A schedule passed to `scheduleAll`. */
-export interface NewSchedule<Input, When extends Timing | string = Timing> extends ScheduleOptions {
+export interface NewSchedule<Input> extends ScheduleOptions {
   readonly name: string;
-  readonly when: When;
+  readonly when: Timing | string;
   readonly value: Input;
 }
 
-/** A `NewSchedule` that may have a cron string, and may omit its value if the queue accepts null. */
+/** A `NewSchedule` that may omit its value if the queue accepts null. */
 export type ScheduleEntry<Input> =
-  | NewSchedule<Input, Timing | string>
-  | (null extends Input ? Omit<NewSchedule<Input, Timing | string>, 'value'> : never);
+  | NewSchedule<Input>
+  | (null extends Input ? Omit<NewSchedule<Input>, 'value'> : never);
 
-type AnyEntry = Omit<NewSchedule<unknown, Timing | string>, 'value'> & { readonly value?: unknown };
+type AnyEntry = Omit<NewSchedule<unknown>, 'value'> & { readonly value?: unknown };
 
 const optionNames = [
   'catchUp',
