@@ -180,15 +180,6 @@ groups:
           description: >-
             Check the service that the handlers call. Postponing uses no attempts, so these jobs do not fail.
 
-      - alert: ConclaveLimitsIgnored
-        expr: conclave_queue_problem{cause="outdated-worker"}
-        for: 30m
-        labels: { severity: warning }
-        annotations:
-          summary: 'Workers of Conclave 0.1 ignore the limits of queue {{ $labels.queue }} ({{ $labels.namespace }})'
-          description: >-
-            Run `conclave status` to see these workers, and upgrade or stop them.
-
       - alert: ConclaveQueueBlocked
         expr: conclave_queue_problem{cause=~"hung-handlers|blocked-by-lock|blocked-by-barrier|dead-dependency"}
         for: 10m

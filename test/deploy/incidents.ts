@@ -49,7 +49,6 @@ export const incidents: readonly Incident[] = [
   simple('ConclaveQueueStuck', [queue('oldest_job_age_seconds'), during(1_801, 1_800)], 20),
   simple('ConclaveJobGroupStuck', [queue('oldest_grouped_job_age_seconds'), during(1_801, 1_800)], 20),
   simple('ConclaveJobOverdue', [queue('overdue_job_seconds'), during(61, 60)], 20),
-  simple('ConclaveLimitsIgnored', [problem('outdated-worker'), present], 40),
   simple('ConclaveQueueFailing', [problem('failing'), present], 20),
   simple('ConclaveDeadLetters', [jobs('dead'), during(4, 3)], 15),
   simple('ConclaveLockWait', ['conclave_lock_longest_wait_seconds', during(1_801, 1_800)], 15),

@@ -53,15 +53,7 @@ export class FakeOverview implements Overview {
     const fake = new FakeOverview();
     const member = { name: 'etcd-0', address: 'https://etcd-0:2379', isLeader: true, databaseBytes: 1 };
     fake.queues = (
-      [
-        'no-worker',
-        'failing',
-        'hung-handlers',
-        'blocked-by-lock',
-        'postponing',
-        'outdated-worker',
-        'schedule-blocked',
-      ] as const
+      ['no-worker', 'failing', 'hung-handlers', 'blocked-by-lock', 'postponing', 'schedule-blocked'] as const
     ).map((cause) => fakeQueue('shop', cause, { causes: [cause], oldestGroupedSince: at, overdueSince: at }));
     fake.summary = {
       ...fake.summary,

@@ -152,27 +152,6 @@ it.each([
   if (groupOf(0) === acme) expect(await fixture.problems()).toEqual([problem('warning', 'group acme', 503)]);
 });
 
-it.each(releasesBefore('26dedad'))(
-  'a worker of %s is reported while its queue has limits',
-  async (commit) => {
-    const peer = fixture.world.peer({ name: 'old' });
-    const released = libraryOf(commit).open(peer.transport, { runtime: peer.runtime, holder: 'old' });
-    await fixture.wait(released.queue('mails').work(() => {}));
-    expect(await causesAfter(3)).toEqual([]);
-    for (const scope of [{}, acme]) {
-      await queue().setLimits({ ...scope, concurrency: 2 });
-      expect(await causesAfter(4)).toEqual(['outdated-worker mails']);
-      await queue().setLimits({ ...scope, concurrency: null });
-      expect(await causesAfter(4)).toEqual([]);
-    }
-    await fixture.work(fixture.worker.queue('mails', { groupRate: hourly }), () => {});
-    await fixture.world.advance(3_000);
-    expect(await fixture.problems()).toEqual([problem('warning', 'old works', '0.1')]);
-    await fixture.world.run(released.close());
-    expect(await causesAfter(3)).toEqual([]);
-  },
-);
-
 it('the keys of limits count as no worker, pause, namespace or rate limiter', async () => {
   await queue().setLimits({ concurrency: 3 });
   await queue().pause({ group: 'rate', forMs: 60_000 });
