@@ -120,7 +120,7 @@ describe('a job that is returned to the queue', () => {
     await search.moveFloors();
     const [floor] = (await world.store.get('conclave/queue/q/floor/ready/0')).kvs;
     expect(floor!.version).toBe(2n);
-    // Workers of earlier releases return a job to the revision above the floor, where it must be alone.
+    // The revision above the floor stays free for jobs that are returned.
     const above = BigInt(`0x${Buffer.from(floor!.value).toString()}`) + 1n;
     const lane = new QueueLayout('conclave', 'q').ready.lane(0);
     expect((await world.store.do(lane.read(above, above + 1n, 1))).kvs).toEqual([]);

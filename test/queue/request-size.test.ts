@@ -106,7 +106,7 @@ it('a step that would leave no room for the dead letter is rejected', async () =
   expect(await (await queue.receive()).step('fits', () => '')).toHaveLength(799_000);
 });
 
-it('a job that an older release filled with steps is dead-lettered without them', async () => {
+it('a stored job that is overfull with steps is dead-lettered without them', async () => {
   await using world = await World.open({ trace: false });
   const queue = (await world.client()).queue('q');
   await queue.enqueue('value', { id: 'big' });

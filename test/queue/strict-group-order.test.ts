@@ -57,7 +57,7 @@ it.each([
 it.each([
   ['becomes due', (queue: Queue) => queue.change('a', { delayMs: 0 })],
   ['is canceled', (queue: Queue) => queue.cancel('a')],
-])('a job whose slot an older release gave away leaves it alone when it %s', async (_name, act) => {
+])('a stored job whose slot was given away leaves it alone when it %s', async (_name, act) => {
   await using world = await World.open();
   const queue = await failFirst(world);
   await world.store.remove(slot);

@@ -88,7 +88,7 @@ function startsIn(log: Readonly<Record<string, unknown>>, latest: bigint): Start
   }));
 }
 
-/** Returns the fields that `startsIn` reads. 0.2 counts all of `starts`, and skips entries of any other length. */
+/** Returns the fields that `startsIn` reads. */
 function startsFields(starts: readonly Starts[], groupRate: Rate | undefined): object {
   const entryOf = ({ count, revision, at }: Starts): number[] => [count, Number(revision), at];
   const current = merged(starts.filter(({ isRetained }) => !isRetained));

@@ -120,7 +120,7 @@ export class QueueMaintenance {
 
   /**
    * Also campaigns to be the limit keeper, for as long as the client takes part in the maintenance. That is a wait
-   * queue of its own, because older releases may run the other tasks, and most queues do not need it.
+   * queue of its own, because most queues do not need it.
    */
   keepLimits(): void {
     const { client, layout } = this.#context;

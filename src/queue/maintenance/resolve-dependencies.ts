@@ -352,7 +352,7 @@ function updateNotes(
   });
 }
 
-/** Deletes the notes that outlast a dead letter, or a held job that an older release canceled. */
+/** Deletes the notes that outlast their job: a dead letter, or in stored data also a canceled job. */
 function removeNotes({ layout }: MaintenanceContext, id: string, dead: KeyValue | undefined): PlannedMove {
   const hasNotDiedSince = compare.modRevision(layout.deadOf(id), '=', dead?.modRevision ?? 0n);
   const build = (): Move => ({

@@ -14,7 +14,7 @@ export function crashCount({ crashes, losses }: JobRecord): number {
   return Math.max(0, crashes - (losses?.exempt ?? 0));
 }
 
-/** Returns the time since a job's latest crash. Older releases keep it only in `errors`, or not at all. */
+/** Returns the time since a job's latest crash. A stored record may have it only in `errors`, or not at all. */
 export function sinceCrashMs({ losses, errors }: JobRecord, now: number): number {
   return now - (losses?.at ?? errors?.at(-1)?.at ?? 0);
 }

@@ -192,7 +192,7 @@ function routingOf({ priority = 0, group }: Partial<Routing>): Routing {
   return group === undefined ? { priority } : { priority, group };
 }
 
-/** Returns the details of a delayed job, or undefined if an older or newer release stored the job. */
+/** Returns the details of a delayed job, or undefined if its record lacks them or is unreadable. */
 export function delayIn(layout: QueueLayout, kv: KeyValue): DelayRecord | undefined {
   try {
     return waitingAt(layout, toText(kv.key), kv)?.record.delay;

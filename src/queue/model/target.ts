@@ -312,14 +312,14 @@ class Mover {
     };
     const then = this.#store(key, record);
     if (this.#job.from.state === 'held') return { states: ['held'], key, if: [], then };
-    // An older release may have left the finished dependencies of an earlier job with this id.
+    // Stored data may still have the finished dependencies of an earlier job with this id.
     return { states: ['held'], key, if: [], then: [...then, remove(prefix(layout.endedFor(this.#id)))] };
   }
 
   toRunning(run: object, claim: Op): Placement {
     const key = this.#layout.activeOf(this.#id);
     const { group } = this.#routing;
-    // An older release may free the slot of a delayed job.
+    // A stored delayed job may name a slot that was freed.
     const slot = this.#job.from.state === 'delayed' ? this.#slot : undefined;
     const mayLoseSlot = slot !== undefined && group !== undefined;
     return {
@@ -436,7 +436,7 @@ function slotAt(location: JobLocation): number | undefined {
   return location.state === 'ready' || location.state === 'running' ? location.record.slot : undefined;
 }
 
-/** Drops the steps of a body that an older release let grow until no dead letter would fit in a request. */
+/** Drops the steps of a stored body that is so large that no dead letter would fit in a request. */
 function encodeDead(letter: DeadRecord): string {
   const { steps, ...body } = letter.body;
   const isTooLarge = steps !== undefined && Buffer.byteLength(encode(letter.body)) > maxBodyBytes;

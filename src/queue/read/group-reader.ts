@@ -77,7 +77,7 @@ export class GroupReader {
     return kvs.filter((kv) => groups.get(kv) === this.group);
   }
 
-  /** @returns null if only the body has the group, because an older release delayed the job */
+  /** @returns null if only the body has the group, because the record of the delayed job lacks it */
   #groupIn(kv: KeyValue): string | undefined | null {
     const key = toText(kv.key);
     if (key.startsWith(this.#layout.dead)) return deadIn(kv)?.body.group;

@@ -90,7 +90,7 @@ export type JobEnd<Result = unknown> =
 /** A finished job as `Queue.get` returns it: the outcome, and the group if the job has one. */
 export type FinishedJob<Result = unknown> = JobEnd<Result> & { readonly group?: string };
 
-/** What `details` adds to a finished job. A job that version 0.1 completed or canceled has only `finishedAt`. */
+/** What `details` adds to a finished job. An outcome that was stored without details has only `finishedAt`. */
 export interface FinishedJobDetails {
   /** The value of `attemptsMade`. Prefer that field, because `attempts` of an unfinished job is `maxAttempts`. */
   readonly attempts?: number;

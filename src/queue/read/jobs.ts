@@ -34,7 +34,7 @@ export interface JobsByState<Value = unknown, Result = unknown> extends Readonly
 export interface JobsOptions<State extends keyof JobsByState = JobState> {
   /** The state of the jobs to list. @default 'ready' */
   readonly state?: State | undefined;
-  /** Lists only the jobs of this group. Jobs that version 0.1 completed or canceled have no group. */
+  /** Lists only the jobs of this group. An outcome that was stored without details has no group. */
   readonly group?: string | undefined;
   /** The `next` cursor of the previous page. @default the first page */
   readonly after?: string | undefined;

@@ -50,7 +50,7 @@ export function parseCron({ CronDate, CronPattern }: typeof Croner, cron: string
 }
 
 /**
- * Parses an expression as older versions do, because they fire the same stored schedules. For them, `SUN-SUN` is
+ * Parses an expression so that stored schedules keep their meaning, whatever the parser's version: `SUN-SUN` is
  * every day, a list that starts with `*` still restricts its field, and `LW` cannot be in a list.
  */
 function patternOf(CronPattern: typeof Croner.CronPattern, cron: string): Croner.CronPattern {
@@ -66,7 +66,7 @@ function patternOf(CronPattern: typeof Croner.CronPattern, cron: string): Croner
   return pattern;
 }
 
-/** Rewrites steps such as `5/15` as `5-59/15`, the only form that older versions can read from etcd. */
+/** Rewrites steps such as `5/15` as `5-59/15`, which is the form that is parsed and stored. */
 export function withRanges(cron: string): string {
   if (awsAdvice(cron) !== undefined) return cron; // stays invalid, or its minutes would be read as seconds
   const start = /(?<=^|[,+])(\d+|[a-z]{3})(?=\/)/gi;

@@ -35,7 +35,7 @@ const lateMs = 60_000;
 export interface ScheduleDefinition {
   readonly timing: CheckedTiming;
   readonly catchUp: CatchUp;
-  /** Undefined means `allow`. Older versions of Conclave ignore `skip`. */
+  /** Undefined means `allow`. */
   readonly overlap?: 'skip' | undefined;
   /** The set that the schedule belongs to. See `Queue.scheduleAll`. */
   readonly set?: string | undefined;

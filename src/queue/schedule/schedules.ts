@@ -214,7 +214,7 @@ export class Schedules {
 
   async #checkLongCron(name: string, cron: string): Promise<void> {
     const { client, layout } = this.#context;
-    // Earlier versions had no limit, and applications declare their stored schedules at every startup.
+    // A stored expression may exceed the limit, and applications declare their schedules at every startup.
     const [kv] = (await client.store.get(layout.schedule(name))).kvs;
     const stored = kv && scheduleIn(kv)?.timing;
     const problem = `${this.#label(name)}: cron ${quoted(cron)} has ${cron.length} characters, and the maximum for a new expression is ${maxCronLength}. Shorten it with ranges or steps.`;

@@ -10,8 +10,8 @@
  * - Any waiter deletes the oldest turn if its owner has stopped renewing it. That is safe, because every write
  *   compares the turn. The owner queues again if it resumes.
  *
- * Turns are per queue, because two sets can claim the same name. They do not exclude `schedule`, `unschedule` or
- * older releases, so only a read of the whole set proves that a call has succeeded.
+ * Turns are per queue, because two sets can claim the same name. They do not exclude `schedule` or
+ * `unschedule`, so only a read of the whole set proves that a call has succeeded.
  */
 import { createHash } from 'node:crypto';
 import type { Backlog } from '../../base/backlog.js';

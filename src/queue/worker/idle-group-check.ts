@@ -17,7 +17,7 @@ export interface IdleGroupCheck {
 /**
  * Prepares the reads with which a settlement finds that its group has no waiting job or limit key, and so needs no
  * fill. etcd applies no other write meanwhile, so the job's lane is counted only from its floor, and only if no burst
- * has followed the job. The record names the floor, unless the job created it or comes from an older release.
+ * has followed the job. The record may name the floor, but never does if the job created it.
  */
 export function idleGroupCheck(
   layout: QueueLayout,

@@ -191,7 +191,7 @@ it.each([
   if (priority === 5) await findIdle(stale, 5);
   for (let i = 0; i < 3; i++) await queue.enqueue('advances the revision', { delayMs: 60_000 });
   await queue.enqueue('first', { group: 'ann', priority: 5 });
-  // An older release does not record the floor.
+  // A stored record may lack the floor.
   const [{ key, value }] = (await world.store.get(prefix('conclave/queue/q/ready/'))).kvs as [KeyValue];
   await world.store.put(key, toText(value).replace(/,"floor":"\d+"/, ''));
   const delivery = await (await world.client()).queue('q').receive();

@@ -174,7 +174,7 @@ it('large dependents are dead-lettered in requests that etcd accepts', async () 
   expect(await queue.inspect()).toMatchObject({ held: 0, dead: 3 });
 });
 
-it('a delayed job is promoted to its priority without a read of its body, unless an older release delayed it', async () => {
+it('a delayed job is promoted to its priority without a read of its body, unless its record lacks the priority', async () => {
   await using world = await World.open({ trace: false });
   const { maintainer, queue } = await start(world);
   await queue.enqueueFlow([

@@ -260,7 +260,7 @@ it('the dependency notes of a canceled job do not apply to a later job with the 
   expect((await world.store.get(prefix('conclave/queue/q/ended/'))).count).toBe(1);
   world.lagWatches(maintainer, 5_000); // so that the maintainer cannot delete those records in between
   await queue.cancel('c');
-  await world.store.put('conclave/queue/q/ended/c/a', ''); // as the cancel of an older release leaves it
+  await world.store.put('conclave/queue/q/ended/c/a', ''); // stored data may have such a note
   await queue.enqueueFlow(flow);
   expect((await world.store.get(prefix('conclave/queue/q/ended/'))).count).toBe(0);
   world.crash(maintainer);

@@ -222,7 +222,7 @@ describe('a retried dependent does not start', () => {
       await settle(world, queue, when === 'before' ? 'fail' : 'ack');
       await queue.enqueue(0, { id: 'charge', reuseId: true });
       await settle(world, (await open(world, { keepDeadMs: 0 }))[0], 'fail');
-      await world.store.remove(`${start}expiry/died/charge`); // as if a worker of 0.3 had failed it
+      await world.store.remove(`${start}expiry/died/charge`); // stored data may lack the tombstone
       await world.run(leader.close());
       expect(await resume(world, queue)).toBe('pack');
     },

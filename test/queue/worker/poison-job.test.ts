@@ -185,7 +185,7 @@ describe('a suspect', () => {
     expect(startedAt).toHaveProperty('next');
   });
 
-  it('runs alone in time if an older release recovered it', async () => {
+  it('runs alone in time if its stored record lacks the losses', async () => {
     await using world = await World.open({ trace: false });
     const { queue, seen } = await busyProcess(world);
     await queue.pause();
@@ -200,7 +200,7 @@ describe('a suspect', () => {
     expect(seen.filter((ids) => ids.includes('suspect'))).toEqual(['suspect']);
   });
 
-  it('does not start if an older release has given its group slot to another job', async () => {
+  it('does not start if its group slot belongs to another job', async () => {
     await using world = await World.open({ trace: false });
     await crashWith(world, ['suspect'], { group: 'g' });
     const { queue, seen } = await busyProcess(world);

@@ -34,7 +34,7 @@ export function failingCondition(queue: PolledQueue): string {
 function checkFailureStreaks(queue: PolledQueue): Finding | undefined {
   const { jobs, activity, deadLetters, countedAt } = queue;
   const profiles = activity.workers.map(({ profile }) => profile);
-  // A worker that has not finished an attempt yet is no evidence either way, but an older release may be healthy.
+  // A worker that has not finished an attempt yet is no evidence either way, but one without a profile may be healthy.
   const isHealthy = (profile: WorkerProfile | undefined): boolean =>
     !profile || (profile.usualMs !== undefined && !profile.failureStreak);
   if (queue.hasRecovered || profiles.some(isHealthy)) return undefined;
