@@ -1,7 +1,7 @@
-import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempDisposableSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { beforeEach, expect, it, onTestFinished } from 'vitest';
+import { beforeEach, expect, it } from 'vitest';
 import { root, run } from '../project/program.js';
 import { fromCondaForge, hasMicromamba, installTimeoutMs } from '../support/rig/packages.js';
 
@@ -24,9 +24,8 @@ it.each([
   ['a misspelled input', 'inputs.minutes', 'inputs.minute', '[expression]'],
   ['an unquoted variable', '"$MINUTES"', '$MINUTES', '[shellcheck]'],
 ])('%s fails actionlint', async (_, correct, broken, rule) => {
-  const folder = mkdtempSync(join(tmpdir(), 'conclave-workflow-'));
-  onTestFinished(() => rmSync(folder, { recursive: true }));
-  const file = join(folder, 'search.yml');
+  using folder = mkdtempDisposableSync(join(tmpdir(), 'conclave-workflow-'));
+  const file = join(folder.path, 'search.yml');
   writeFileSync(file, readFileSync(join(cwd, 'search.yml'), 'utf8').replace(correct, broken));
   await expect(lint(file)).rejects.toThrow(rule);
 });

@@ -111,9 +111,6 @@ describe('a call that is probably a mistake', () => {
     ['runAt in seconds', (queue) => queue.enqueue(1, { runAt: seconds }), 'enqueue: runAt'],
     ['a Date from seconds', (queue) => queue.change('a', { runAt: new Date(seconds) }), 'change: runAt'],
     ['a duration as expiresAt', (queue) => queue.enqueue(1, { expiresAt: 5_000 }), 'enqueue: expiresAt'],
-    ['options of all jobs', (queue) => queue.enqueueAll([], { priority: 1 } as object), 'option "priority"'],
-    ['a bare signal', (queue) => queue.pause(new AbortController().signal as object), 'pause ignores'],
-    ['a controller', (queue) => queue.resume({ signal: new AbortController() } as object), 'resume ignores'],
     ['a promise in a job', (queue) => queue.enqueue({ user: Promise.resolve() }), 'enqueue: value.user'],
     ['a Map as a result', async (queue) => (await deliveryOf(queue)).ack(new Map()), 'result of a job'],
     ['NaN as progress', async (queue) => (await deliveryOf(queue)).progress(NaN), 'progress: value is NaN'],
@@ -132,7 +129,7 @@ describe('a call that is probably a mistake', () => {
     expect(warnings).toEqual([expect.stringContaining(text)]);
   });
 
-  it('warns of a timestamp as delayMs, but not of a correct time or of the arguments of map', async () => {
+  it('warns of a timestamp as delayMs, but not of a correct time', async () => {
     await using world = await World.open();
     const queue = (await world.client()).queue('timestamps');
     const warnings = collectWarnings();
@@ -140,12 +137,28 @@ describe('a call that is probably a mistake', () => {
     const now = (await queue.receive()).enqueuedAt.getTime();
 
     await queue.enqueue(1, { runAt: now - dayMs, expiresAt: now + dayMs });
-    await Promise.all(['b', 'c'].map(queue.cancel.bind(queue) as (id: string) => Promise<unknown>));
     expect(warnings).toEqual([]);
 
     await queue.enqueue(1, { delayMs: now + 5_000 });
     expect(warnings).toEqual([expect.stringContaining('enqueue: delayMs')]);
   });
+});
+
+it.each<[string, (queue: Queue) => Promise<unknown>]>([
+  ['options of all jobs', (queue) => queue.enqueueAll([], { priority: 1 } as object)],
+  ['a bare signal', (queue) => queue.pause(new AbortController().signal as object)],
+  ['a bare group', (queue) => queue.pause('acme' as never)],
+  ['a misspelled group', (queue) => queue.deadLetters.retryAll({ groupId: 'acme' } as object)],
+  ['a controller', (queue) => queue.resume({ signal: new AbortController() } as object)],
+  ['the index of map', (queue) => queue.cancel('a', 0 as never)],
+])('a call with %s is rejected before any I/O', async (_, call) => {
+  await using world = await World.open();
+  const client = await world.client();
+  const { length } = world.calls(client);
+
+  await expect(call(client.queue('q'))).rejects.toThrow(TypeError);
+
+  expect(world.calls(client)).toHaveLength(length);
 });
 
 it.each<[string, (queue: Queue) => Promise<unknown>]>([

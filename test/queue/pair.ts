@@ -77,7 +77,6 @@ export async function collectEventsUntil(
 
 /** Creates a promise that the test resolves by calling `reach`. */
 export function mark<T = void>(): { readonly reached: Promise<T>; readonly reach: (value: T) => void } {
-  let reach: (value: T) => void = () => {};
-  const reached = new Promise<T>((resolve) => (reach = resolve));
+  const { promise: reached, resolve: reach } = Promise.withResolvers<T>();
   return { reached, reach };
 }

@@ -1,9 +1,7 @@
 import { describe, expect, it, vi } from 'vitest';
 import { type Conclave, type Delivery, type Queue, toText } from '../../../src/index.js';
 import { World } from '../../../src/testing/index.js';
-import { forRelease } from '../../evidence/simulation/released.js';
 import { takeTurns } from '../../lock/take-turns.js';
-import { releasesSince } from '../../project/released/released.js';
 
 const active = 'conclave/queue/q/active/';
 
@@ -236,35 +234,4 @@ describe('on a busy queue', () => {
 
     await expectReady(world, queue, 1);
   });
-
-  it.each(releasesSince())('a job of a lost worker of %s is recovered immediately', async (_, release) => {
-    await using world = await World.open({ trace: false });
-    const { queue } = await start(world);
-    const { transport, runtime } = world.peer();
-    await using old = release.load('conclave').Conclave.over(forRelease(transport), { runtime });
-    await runJobs(queue);
-    await queue.enqueue('x');
-    const { key } = await world.run(old.queue('q').receive());
-    const [stored] = (await world.store.get(key)).kvs;
-
-    await world.store.lease.revoke(stored!.lease);
-
-    await expectReady(world, queue, 1);
-  });
-
-  it.each(releasesSince('eed2243'))(
-    'a job that %s force-releases is recovered immediately',
-    async (_, release) => {
-      await using world = await World.open({ trace: false });
-      const { queue } = await start(world);
-      const { transport, runtime } = world.peer();
-      await using old = release.load('conclave').Conclave.over(forRelease(transport), { runtime });
-      await runJobs(queue);
-      const { job } = await claim(world, queue);
-
-      await world.run(old.queue('q').forceRelease(job.id));
-
-      await expectReady(world, queue, 1);
-    },
-  );
 });

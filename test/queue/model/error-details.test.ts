@@ -50,6 +50,12 @@ describe('the details of a failed attempt', () => {
     expect((await failWith(new FailJob(fetchFailed))).errors[0]?.causes).toEqual(causes);
   });
 
+  it('are not truncated within a surrogate pair', async () => {
+    const [failure] = (await failWith(new Error('😀'.repeat(1_000)))).errors;
+
+    expect(failure?.error).toMatch(/^Error: (😀)+\.{3}$/u);
+  });
+
   it('survive a cycle, a getter that throws and an inherited code', async () => {
     const error = new Error('outer');
     error.cause = Object.assign(new DOMException('inner', 'TimeoutError'), { cause: error });

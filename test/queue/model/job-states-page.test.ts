@@ -1,10 +1,10 @@
 import { readFileSync } from 'node:fs';
-import { fileURLToPath } from 'node:url';
+import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { type State, waitingStates } from '../../../src/queue/model/state.js';
 import { type TransitionRule, transitions } from '../../../src/queue/model/table.js';
 
-const page = fileURLToPath(new URL('../../../docs/reference/queues.md', import.meta.url));
+const page = join(import.meta.dirname, '../../../docs/reference/queues.md');
 const rules: readonly (readonly [string, TransitionRule])[] = Object.entries(transitions);
 const isWaiting = (state: State): boolean => (waitingStates as readonly State[]).includes(state);
 const merged = (state: State): string => (isWaiting(state) ? 'waiting' : state);

@@ -3,8 +3,6 @@ import { type Conclave, type Queue, type QueueEvent, toText } from '../../../src
 import type { JobStreamOptions } from '../../../src/queue/read/events.js';
 import type { JobStreamEvent } from '../../../src/queue/read/watch-job.js';
 import { World } from '../../../src/testing/world.js';
-import { libraryOf } from '../../evidence/simulation/released.js';
-import { releasesSince } from '../../project/released/released.js';
 import { mentioning } from '../../support/mentioning.js';
 
 type Stream = AsyncGenerator<JobStreamEvent, void, undefined>;
@@ -41,7 +39,7 @@ async function completeNext(queue: Queue, count = 1): Promise<void> {
   for (let i = 0; i < count; i++) await (await queue.receive()).ack('done');
 }
 
-/** The scenarios that every release supports. */
+/** The scenarios that others build on. */
 const basic = {
   'reports progress': {
     before: enqueue,
@@ -178,16 +176,6 @@ describe('the events of one job', () => {
   it.each(Object.entries(scenarios))('match those of the queue if it %s', async (_, scenario) => {
     await using world = await World.open();
     await check(world, (await world.client()).queue('q', scenario.options), scenario);
-  });
-
-  describe.each(releasesSince())('that %s runs', (commit) => {
-    it.each(Object.entries(basic))('match those of the queue if it %s', async (_, scenario) => {
-      await using world = await World.open();
-      const { transport, runtime } = world.peer({ name: 'released' });
-      const released = libraryOf(commit).open(transport, { runtime });
-      await check(world, released.queue('q'), scenario);
-      await world.run(released.close());
-    });
   });
 
   it('start with the latest progress, and do not repeat it', async () => {

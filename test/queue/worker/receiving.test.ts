@@ -146,8 +146,7 @@ describe('a receive', () => {
   it('still gets a job if it was about to inherit the job of an aborted call when the session was lost', async () => {
     await using world = await World.open({ trace: false });
     const client = await world.client();
-    let open = (): void => {};
-    const gate = new Promise<void>((resolve) => (open = resolve));
+    const { promise: gate, resolve: open } = Promise.withResolvers<void>();
     const schema: StandardSchema = {
       '~standard': {
         version: 1,

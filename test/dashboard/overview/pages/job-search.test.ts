@@ -1,10 +1,8 @@
 import { describe, expect, it } from 'vitest';
 import { openOverview } from '../../../../src/dashboard/overview/open-overview.js';
 import type { QueueRequest } from '../../../../src/dashboard/overview/views.js';
-import { toText } from '../../../../src/index.js';
+import { prefix, toText } from '../../../../src/index.js';
 import { toRange } from '../../../../src/store/model/operations.js';
-import { libraryOf } from '../../../evidence/simulation/released.js';
-import { releasesSince } from '../../../project/released/released.js';
 import { fixtureForEach, mails, times } from '../fixture.js';
 
 const fixture = fixtureForEach();
@@ -60,17 +58,17 @@ it('finds a job that arrives later', async () => {
   expect(await find({ search: 'ada' })).toMatchObject({ ids: ['a'], searched: 2 });
 });
 
-it.each(releasesSince('493d73e'))('finds the jobs and dead letters of %s', async (commit) => {
-  const peer = fixture.world.peer({ name: 'old' });
-  const released = libraryOf(commit).open(peer.transport, { runtime: peer.runtime, holder: 'old' });
-  const queue = released.queue('mails');
+it('finds dead letters, and delayed jobs whose record lacks their group', async () => {
+  const queue = fixture.api.queue('mails');
   const value = { type: 'welcome', to: 'ada' };
   await queue.enqueue(value, { id: 'dead', group: 'g' });
   await (await fixture.world.run(queue.receive())).fail('no');
   await queue.enqueue(value, { id: 'delayed', group: 'g', delayMs: 3_600_000 });
+  const { store } = fixture.world;
+  const [delayed] = (await store.get(prefix('conclave/queue/mails/delayed/'))).kvs;
+  await store.put(delayed!.key, JSON.stringify({ v: 1, failures: 0, crashes: 0 }));
   for (const state of ['dead', 'delayed'] as const)
     expect((await find({ state, type: 'welcome', search: 'ada', group: 'g' })).ids).toEqual([state]);
-  await fixture.world.run(released.close());
 });
 
 it.each([

@@ -2,8 +2,6 @@ import { describe, expect, it } from 'vitest';
 import { toText } from '../../../../src/base/bytes.js';
 import { Metrics } from '../../../../src/dashboard/ui/metrics.js';
 import { QueueLayout } from '../../../../src/queue/model/keys.js';
-import { libraryOf } from '../../../evidence/simulation/released.js';
-import { releasesBefore } from '../../../project/released/released.js';
 import { fixtureForEach, mails, problem, times } from '../fixture.js';
 
 const fixture = fixtureForEach();

@@ -2,8 +2,6 @@ import { expect, it } from 'vitest';
 import { type Conclave, prefix } from '../../../../src/index.js';
 import { type Age, ageOf, olderBy, thinned } from '../../../../src/queue/maintenance/expiry/ages.js';
 import { World } from '../../../../src/testing/index.js';
-import { libraryOf } from '../../../evidence/simulation/released.js';
-import { releasesSince } from '../../../project/released/released.js';
 
 const minute = 60_000;
 const year = 365 * 1_440 * minute;
@@ -100,10 +98,10 @@ it('a result keeps the keepMs of its writer if maintenance has a shorter one', a
   await expectOnTime(world, 'result/');
 });
 
-it.each(releasesSince())('a result that %s wrote expires on time', async (_, release) => {
+it('a result that was stored without details or ages expires on time', async () => {
   await using world = await World.open({ trace: false });
-  const { transport, runtime } = world.peer();
-  await complete(world, libraryOf(release.commit).open(transport, { runtime }));
+  const { id: lease } = await world.store.lease.grant({ ttlSeconds: (1.25 * keepMs) / 1_000 });
+  await world.store.put(`${start}result/a`, JSON.stringify({ v: 1, state: 'completed', at: 1 }), { lease });
   await startWorker(world);
 
   await expectOnTime(world, 'result/');
