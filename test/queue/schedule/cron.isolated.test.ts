@@ -128,10 +128,60 @@ it('an expression above the limit times out in an outage, because it may be stor
   await expect(world.run(scheduling)).rejects.toMatchObject({ code: 'UNAVAILABLE' });
 });
 
+// A new version of the parser must not change the meaning of a stored schedule. Today is Tuesday, 2023-11-14.
+describe('a list', () => {
+  it.each([
+    ['0 0 *,1 * MON', '2023-11-15'],
+    ['0 0 ?,1 * MON', '2023-11-15'],
+    ['0 0 1,* * MON', '2023-11-15'],
+    ['0 0 1 * *,MON', '2023-11-15'],
+    ['0 0 *,L * MON', '2023-11-20'],
+    ['0 0 L,* * MON', '2023-11-20'],
+    ['0 0 * * SUN-SUN', '2023-11-15'],
+    ['0 0 LW * *', '2023-11-30'],
+  ])('%s fires next on %s', async (cron, next) => {
+    expect(await queue.schedule('s', cron)).toMatchObject({ cron, next: new Date(next) });
+  });
+
+  it('cannot contain LW', async () => {
+    await expect(queue.schedule('s', '0 0 1,LW * *')).rejects.toThrow(errorMatching(RangeError, 'LW cannot'));
+  });
+});
+
+// It is now 2023-11-14T22:13:20Z.
+describe.each([
+  ['0/5 * * * *', '0-59/5 * * * *', '2023-11-14T22:15Z'],
+  ['9/50 * * * * *', '9-59/50 * * * * *', '2023-11-14T22:13:59Z'],
+  ['1,2/30,3-9/2,4/15,*/40 * * * *', '1,2-59/30,3-9/2,4-59/15,*/40 * * * *', '2023-11-14T22:19Z'],
+  ['0 5/6 * * *', '0 5-23/6 * * *', '2023-11-14T23:00Z'],
+  ['0 0 0 1/10,L * ?', '0 0 0 1-31/10,L * ?', '2023-11-21T00:00Z'],
+  ['0 0 1 mar/3 *', '0 0 1 mar-12/3 *', '2023-12-01T00:00Z'],
+  ['0 0 1 FEB-JUN/2,10/4 *', '0 0 1 FEB-JUN/2,10-12/4 *', '2024-02-01T00:00Z'],
+  ['0 0 * * MON/6', '0 0 * * MON-7/6', '2023-11-19T00:00Z'],
+  ['0 0 * * SUN/4', '0 0 * * SUN-7/4', '2023-11-16T00:00Z'],
+  ['0 0 1 * +1/3', '0 0 1 * +1-7/3', '2024-01-01T00:00Z'],
+])('the step %s', (cron, stored, next) => {
+  it(`is stored as ${stored}, and fires next at ${next}`, async () => {
+    const expected = [{ cron: stored, next: new Date(next) }];
+    expect(await queue.scheduleAll('set', [{ name: 's', when: cron }])).toMatchObject(expected);
+    expect(await queue.schedules()).toMatchObject(expected);
+  });
+
+  it('can be declared again in either form without a write', async () => {
+    for (const when of [cron, { cron }, stored, cron]) {
+      await queue.schedule('s', when);
+      await world.advance(1_000);
+    }
+    expect((await world.store.get('conclave/queue/q/schedule/s')).kvs).toMatchObject([{ version: 1n }]);
+  });
+});
+
 describe('a time zone', () => {
   it.each([
     ['BST', 'Asia/Dhaka', '14 4 * * *'],
     ['CST', 'America/Chicago', '14 16 * * *'],
+    ['PST', 'America/Los_Angeles', '14 14 * * *'],
+    ['IST', 'Asia/(Calcutta|Kolkata)', '44 3 * * *'],
   ])('%s causes one warning that names %s, and fires there', async (timeZone, resolved, cron) => {
     const warnings = collectWarnings();
 
