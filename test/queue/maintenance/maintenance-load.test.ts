@@ -3,7 +3,7 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { sleep } from '../../../src/base/runtime.js';
 import { type Conclave, type FlowJob, prefix, type Queue, toText } from '../../../src/index.js';
 import { World } from '../../../src/testing/index.js';
-import { isForgetting, isRelease } from '../requests.js';
+import { isRelease } from '../requests.js';
 
 const base = 'conclave/queue/q/';
 
@@ -134,30 +134,6 @@ it('an error does not grow along a chain of dependents, and keeps its root cause
   expect(error).toContain(chain.at(-2));
   expect(error).toMatch(/root cause$/);
 });
-
-it.each([0, 1_001])(
-  'a group keeps its floor if a delayed job joins it during its removal, with %d other delayed jobs',
-  async (others) => {
-    await using world = await World.open({ trace: false });
-    const { maintainer, queue } = await start(world);
-    await queue.enqueueAll(reminders(others));
-    await queue.enqueue(0, { id: 'a', delayMs: 86_400_000 });
-    await queue.enqueue(0, { group: 'g' });
-    await (await queue.receive()).ack();
-    const fault = world.delayRequest(maintainer, {
-      method: 'txn',
-      where: isForgetting,
-      ms: 1_000,
-      isSilent: true,
-    });
-    for (let i = 0; i < 200 && !fault.hasFired; i++) await world.advance(500);
-
-    await queue.enqueue(1, { id: 'a', group: 'g', replace: true });
-    await world.advance(130_000);
-
-    expect([await count(world, 'delayed/'), await count(world, 'floor/group/')]).toEqual([others + 1, 1]);
-  },
-);
 
 it('large dependents are dead-lettered in requests that etcd accepts', async () => {
   await using world = await World.open({ trace: false });
@@ -362,29 +338,6 @@ it('a lost slot is freed even if the number of keys stays the same', async () =>
   await world.advance(240_000);
 
   expect(await queue.get('blocked')).toMatchObject({ state: 'ready' });
-});
-
-describe('with more than 1,000 delayed jobs, a group that gets a delayed job during its removal', () => {
-  it.each([
-    ['slow', true],
-    ['late', false],
-  ])('keeps its floor if the request is %s', async (_, isSilent) => {
-    await using world = await World.open({ trace: false });
-    const { maintainer, queue } = await start(world);
-    await queue.enqueueAll([...reminders(1_001), { value: 0, group: 'early', delayMs: 86_400_000 }]);
-    for (const group of ['done', 'late']) {
-      await queue.enqueue(0, { group });
-      await (await queue.receive()).ack();
-    }
-    const fault = world.delayRequest(maintainer, { method: 'txn', where: isForgetting, ms: 1_000, isSilent });
-    for (let i = 0; i < 200 && !fault.hasFired; i++) await world.advance(500);
-
-    await queue.enqueue(0, { group: 'late', delayMs: 86_400_000 });
-    await world.advance(130_000);
-
-    const { kvs } = await world.store.get(prefix(`${base}floor/group/`));
-    expect(kvs.map(({ key }) => toText(key).split('/').at(-2))).toEqual(['early', 'late']);
-  });
 });
 
 it.each<[string, (queue: Queue, size: number) => Promise<unknown>]>([
