@@ -17,13 +17,8 @@ async function tickets(world: World, start: string): Promise<readonly KeyValue[]
   return kvs.filter(({ lease }) => lease !== 0n);
 }
 
-/** Checks and omits the flag that every profile has. */
-async function profiles(world: World, start: string): Promise<WorkerProfile[]> {
-  return (await tickets(world, start)).map((ticket) => {
-    const { limits, ...profile } = workerProfileIn(ticket) ?? {};
-    expect(limits).toBe(true);
-    return profile;
-  });
+async function profiles(world: World, start: string): Promise<(WorkerProfile | undefined)[]> {
+  return (await tickets(world, start)).map(workerProfileIn);
 }
 
 /** Returns a handler that sleeps for the job's value in milliseconds, and then throws if it is negative. */
@@ -114,7 +109,7 @@ describe('the capacity in a profile', () => {
     await queue.receive();
 
     const [claim] = await tickets(world, claims);
-    expect(toText(claim!.value)).toMatch(/,"worker":\{"limits":true\}\}$/);
+    expect(toText(claim!.value)).toMatch(/,"worker":\{\}\}$/);
   });
 });
 
@@ -361,7 +356,6 @@ it('the profile stays in the claim and the permit of a job that runs for a long 
 it('the largest profile is within the bytes that a claim reserves for it', () => {
   const max = Number.MAX_SAFE_INTEGER;
   const worker: Required<WorkerProfile> = {
-    limits: true,
     strictGroupOrder: true,
     concurrency: max * max,
     maxRunning: max,
