@@ -133,7 +133,7 @@ function nextOncePerDay(zone: TimeZone, nextLocal: Next): Next {
       const at = zone.toUtc(local);
       if (at > after) return at;
       // `after` is in a repeated hour, so skip the rest of that hour.
-      local = nextLocal(local + zone.changeBetween(at, after) - 1 - at);
+      local = nextLocal(local + zone.changeAfter(at) - 1 - at);
     }
     return undefined;
   };
@@ -155,7 +155,7 @@ function nextEveryHour(zone: TimeZone, nextLocal: Next): Next {
       } else if (zone.offsetAt(at) === offset) {
         return at;
       } else {
-        const change = zone.changeBetween(from, at);
+        const change = zone.changeAfter(from);
         from = change - 1;
         offset = zone.offsetAt(change);
       }

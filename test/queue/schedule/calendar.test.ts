@@ -21,6 +21,23 @@ async function nextOccurrences(
   return iso(occurrences);
 }
 
+it.each([
+  ['PST', '20:00', '19:00'],
+  ['IST', '06:30', '06:30'],
+  ['-0330', '15:30', '15:30'],
+  ['SystemV/HST10', '22:00', '22:00'],
+  ['SystemV/AST4ADT', '16:00', '15:00'],
+  ['systemv/yst9ydt', '21:00', '20:00'],
+])(
+  'noon in the stored time zone %s is at %s UTC in winter and %s in summer',
+  async (timeZone, winter, summer) => {
+    expect(await nextOccurrences({ cron: '0 12 1 1,7 *', timeZone }, '2026-12-01T00:00:00Z', 2)).toEqual([
+      `2027-01-01T${winter}:00.000Z`,
+      `2027-07-01T${summer}:00.000Z`,
+    ]);
+  },
+);
+
 describe('a cron expression', () => {
   it('for 02:30 in Berlin fires at 03:00 on the day that skips 02:30', async () => {
     const timing = { cron: '30 2 * * *', timeZone: 'Europe/Berlin' };
