@@ -88,7 +88,12 @@ export interface TypedQueue<Types extends JobTypes> extends Queue<
     id: TypedJobId<Name> | number,
     options?: WaitOptions,
   ): Promise<JobEnd<JobResult<Types, Name>>>;
-  /** Waits for a job with any kind of id like `Queue.waitFor`. The result can be that of any type. */
+  /**
+   * Waits for a job with any kind of id like `Queue.waitFor`. The result can be that of any type.
+   *
+   * @example
+   * const outcome = await tasks.waitFor(42n, { timeoutMs: 30_000 });
+   */
   waitFor(id: JobId, options?: WaitOptions): Promise<JobEnd<JobResult<Types>>>;
 
   /** Returns the state or outcome of a job like `Queue.get`. The job's type is inferred as in `waitFor`. */

@@ -31,7 +31,7 @@ export class Arrivals {
    * @throws the signal's reason; AuthError or ClosedError if the watch has failed permanently
    */
   async after(revision: bigint, signal: AbortSignal): Promise<void> {
-    const { promise: woken, resolve, reject } = Promise.withResolvers<void>();
+    const { promise: woken, resolve, reject }: PromiseWithResolvers<void> = Promise.withResolvers();
     const recheck = this.#store.runtime.setTimer(resyncIntervalMs, resolve, { background: true });
     this.#wake = (error) => {
       if (error) reject(error);

@@ -71,7 +71,7 @@ export class QueueLimits {
   /** Waits until `permits` is based on a read. Requires `watch`. */
   async untilKnown(wait: Wait): Promise<void> {
     while (this.#revision === 0n || this.#unpermitted === Infinity) {
-      const { promise: change, resolve } = Promise.withResolvers<void>();
+      const { promise: change, resolve }: PromiseWithResolvers<void> = Promise.withResolvers();
       const stopListening = this.onChange(resolve);
       await wait.race(change).finally(stopListening);
     }

@@ -120,7 +120,7 @@ export class MaintenanceCatchUp {
   }
 
   async #untilNextSearch(step: Promise<unknown>): Promise<void> {
-    const { promise: woken, resolve: wake } = Promise.withResolvers<void>();
+    const { promise: woken, resolve: wake }: PromiseWithResolvers<void> = Promise.withResolvers();
     this.#sleepers.add(wake);
     await settledWithin(this.#context.client.runtime, Promise.race([step, woken]), searchEveryMs);
     this.#sleepers.delete(wake);

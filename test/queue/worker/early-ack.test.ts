@@ -15,7 +15,7 @@ describe('a job whose handler outlasts an outage of etcd', () => {
       const client = await world.client();
       const queue = client.queue('q', { attempts: 1, maxCrashes: 1 });
       await queue.enqueue(0);
-      const { promise: work, resolve: finish } = Promise.withResolvers<void>();
+      const { promise: work, resolve: finish }: PromiseWithResolvers<void> = Promise.withResolvers();
       let started = 0;
       const handler = async (job: Delivery) => {
         if (acksFirst) await job.ack();

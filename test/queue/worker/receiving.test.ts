@@ -146,7 +146,7 @@ describe('a receive', () => {
   it('still gets a job if it was about to inherit the job of an aborted call when the session was lost', async () => {
     await using world = await World.open({ trace: false });
     const client = await world.client();
-    const { promise: gate, resolve: open } = Promise.withResolvers<void>();
+    const { promise: gate, resolve: open }: PromiseWithResolvers<void> = Promise.withResolvers();
     const schema: StandardSchema = {
       '~standard': {
         version: 1,

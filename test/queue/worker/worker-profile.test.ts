@@ -73,7 +73,7 @@ describe('the capacity in a profile', () => {
     void client.queue('q').work(sleeper(world, client), { prefetch: 20 });
     await world.advance(100);
 
-    const clientProfiles = (await profiles(world, idle)).filter((each) => each.concurrency !== 100);
+    const clientProfiles = (await profiles(world, idle)).filter((each) => each?.concurrency !== 100);
     expect(clientProfiles).toEqual(repeat(3, { concurrency: 33, rate }));
 
     stop.abort();

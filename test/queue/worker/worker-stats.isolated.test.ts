@@ -24,5 +24,5 @@ it('a client keeps the statistics of its workers, and of only 256 other queues',
   expect(queryObjects(WorkerStats, { format: 'count' }) - before).toBeLessThanOrEqual(257);
   const { kvs } = await world.store.get(prefix('conclave/queue/q/active/'));
   const claims = kvs.filter(({ lease }) => lease !== 0n);
-  expect(claims.map((claim) => workerProfileIn(claim))).toEqual([{ concurrency: 2, limits: true }]);
+  expect(claims.map((claim) => workerProfileIn(claim))).toEqual([{ concurrency: 2 }]);
 });

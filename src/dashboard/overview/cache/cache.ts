@@ -190,7 +190,7 @@ export class Cache {
   }
 
   async #nextChange(signal: AbortSignal): Promise<void> {
-    const { promise: change, resolve: listener } = Promise.withResolvers<void>();
+    const { promise: change, resolve: listener }: PromiseWithResolvers<void> = Promise.withResolvers();
     this.#listeners.add(listener);
     await raceSignal(change, signal).finally(() => this.#listeners.delete(listener));
   }

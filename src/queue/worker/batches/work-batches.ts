@@ -127,7 +127,7 @@ class BatchWorker {
     const { signal } = this.#supervisor.stop;
     whenAborted(signal, () => this.#wake());
     while (!signal.aborted) {
-      const { promise: woken, resolve } = Promise.withResolvers<void>();
+      const { promise: woken, resolve }: PromiseWithResolvers<void> = Promise.withResolvers();
       this.#wake = resolve;
       const delayMs = this.#advance();
       if (delayMs === 0) continue;

@@ -14,7 +14,7 @@ export class Settlements {
    * @param handle runs and settles the job, and calls `onHandled` in between. It must not reject.
    */
   async overlap(handle: (onHandled: () => void) => Promise<void>): Promise<void> {
-    const { promise: handled, resolve: onHandled } = Promise.withResolvers<void>();
+    const { promise: handled, resolve: onHandled }: PromiseWithResolvers<void> = Promise.withResolvers();
     const settled = handle(onHandled);
     void settled.then(onHandled); // the handler may never be called
     await handled;
