@@ -14,7 +14,7 @@ const hint =
 export class DeadlockError extends Error {
   override readonly name = 'DeadlockError';
 
-  /** @hidden */
+  /** @internal */
   constructor(clock: VirtualClock, peers: readonly Peer[], trace: Trace, limitMs: number) {
     const reason =
       clock.nextAt === undefined

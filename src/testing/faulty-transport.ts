@@ -68,12 +68,12 @@ export class FaultyTransport implements Transport {
   readonly hasUser: boolean;
   /** @internal */
   readonly mayDuplicate: boolean;
-  /** @hidden */
+  /** @internal */
   readonly faults: CallFaults;
   /**
    * This transport's routes, followed by the routes of its fork.
    *
-   * @hidden
+   * @internal
    */
   readonly routes: Route[];
   /** Everything sent so far. */

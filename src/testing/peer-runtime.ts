@@ -85,7 +85,7 @@ export class PeerRuntime implements Runtime {
   /**
    * The pending timers, ordered by due time.
    *
-   * @hidden
+   * @internal
    */
   get pendingTimers(): readonly PendingTimer[] {
     return [...this.#timers].sort((a, b) => a.dueAt - b.dueAt);

@@ -48,7 +48,7 @@ export class Peer {
   readonly access: AccessControl;
   readonly #mainRoutes: readonly Route[];
 
-  /** @hidden */
+  /** @internal */
   constructor(
     access: AccessControl,
     { name, namespace, revisions, catchUp, onProbe, onTraffic, hasThread, ...options }: PeerOptions,

@@ -212,12 +212,12 @@ export class Leases {
     }
   }
 
-  /** The callback form of `keepAlive`, for code that must detect a loss before anything else runs. @hidden */
+  /** The callback form of `keepAlive`, for code that must detect a loss before anything else runs. @internal */
   keep(id: bigint, granted: GrantedLease, listener: KeepAliveListener): KeptLease {
     return this.#keepAlive.add(id, granted, listener);
   }
 
-  /** Stops all renewals, including those of the session. `Store.close` calls it. @hidden */
+  /** Stops all renewals, including those of the session. `Store.close` calls it. @internal */
   close(): void {
     this.#keepAlive.close();
     for (const pipe of this.#streams) pipe.fail(new ClosedError('keep-alive: the connection was closed'));

@@ -143,7 +143,7 @@ export class Engine {
    * Returns journal entries that reproduce the current state. They omit compacted history, so they are
    * shorter than the full journal.
    *
-   * @hidden
+   * @internal
    */
   image(): readonly JournalEntry[] {
     const { base, pairs, revisions } = this.#store.image();
@@ -184,14 +184,14 @@ export class Engine {
    * Executes one request synchronously.
    *
    * @throws TransportError with the error that etcd would return
-   * @hidden
+   * @internal
    */
   execute<M extends Method>(method: M, request: Calls[M]['request']): Calls[M]['response'] {
     if (this.#closed) throw etcdError('stopped');
     return this.#handlers[method](request);
   }
 
-  /** @hidden */
+  /** @internal */
   watchStream(listener: StreamListener<WatchMessage>): ServedStream<WatchCommand> {
     const parts = {
       store: this.#store,
@@ -201,7 +201,7 @@ export class Engine {
     return this.#serve(new WatchStream(parts, listener));
   }
 
-  /** @hidden */
+  /** @internal */
   keepAliveStream(listener: StreamListener<KeepAliveMessage>): ServedStream<KeepAliveCommand> {
     const parts = { lessor: this.#lessor, forbidden: this.forbiddenLeases, header: () => this.#header() };
     return this.#serve(new KeepAliveStream(parts, listener));
@@ -230,7 +230,7 @@ export class Engine {
   /**
    * Stops all timers, closes all streams as unavailable, and rejects all further requests. Idempotent.
    *
-   * @hidden
+   * @internal
    */
   close(): void {
     this.#closed = true;
