@@ -16,7 +16,7 @@ const passedTicketsOf = weakMemo<Store, Map<string, Ticket>>(() => new Map());
 
 /**
  * Ensures that at most one undecided ticket has a given id at any revision. Proposers can therefore ignore
- * ids, as released versions do. The id is stored in a marker key that is created and deleted with the ticket.
+ * ids. The id is stored in a marker key that is created and deleted with the ticket.
  */
 export class PartyId {
   readonly id: string;

@@ -7,7 +7,7 @@ import type { OutboxId } from './options.js';
 /** A row that has been enqueued. */
 export interface CheckpointEntry<Id extends OutboxId> {
   readonly id: Id;
-  /** Undefined if a version of Conclave that stores only ids wrote the checkpoint. */
+  /** Undefined if the stored checkpoint has only ids. */
   readonly digest: string | undefined;
 }
 
@@ -21,7 +21,7 @@ export interface Checkpoint<Id extends OutboxId> {
 interface Stored {
   readonly v: number;
   readonly ids: readonly (string | number | { readonly bigint: string })[];
-  /** The digest of the row at the same index of `ids`. */
+  /** The digest of the row at the same index of `ids`. A stored checkpoint may lack the list. */
   readonly digests?: readonly (string | undefined)[];
 }
 

@@ -110,7 +110,10 @@ export class TxnLimit {
     return regrouped.restore(await this.#transmit(endpoint, regrouped.op, options));
   }
 
-  /** Every transaction that writes leaves the store here, so none can make etcd's members diverge. */
+  /**
+   * Every transaction that can write leaves the store here, so none can make etcd's members diverge. Permission
+   * probes bypass this method, but their writes are in a branch that never runs.
+   */
   async #transmit(endpoint: string, op: TxnOp, options: UnaryOptions): Promise<WithHeader<TxnResult>> {
     const sent = nestReads(op);
     try {

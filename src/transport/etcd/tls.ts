@@ -84,7 +84,7 @@ function checkedPem(name: string, value: string | Uint8Array, kind: PemKind): st
 /** Tidying also revives an old block that is indented, so a key that loads as given decides the identity. */
 function checkedIdentity(given: Identity, nameOf: NameOf): Identity {
   const tidied = { cert: tidyPem(given.cert), key: tidyPem(given.key) };
-  const isKeyPlain = /^-----BEGIN .*KEY-----\r?\n\S/m.test(given.key); // Deno and Bun 1.3 load anything
+  const isKeyPlain = /^-----BEGIN .*KEY-----\r?\n\S/m.test(given.key); // Deno loads anything
   let cause: unknown;
   for (const each of [...(isKeyPlain ? [{ ...tidied, key: given.key }, given] : []), tidied]) {
     cause = loadError(each);
