@@ -40,11 +40,7 @@ export function without<T extends object, Key extends keyof T>(object: T, key: K
  */
 export function weakMemo<Key extends object, Value>(create: (key: Key) => Value): (key: Key) => Value {
   const values = new WeakMap<Key, Value>();
-  return (object) => {
-    const key = originalOf(object);
-    if (!values.has(key)) values.set(key, create(key));
-    return values.get(key) as Value;
-  };
+  return (object) => values.getOrInsertComputed(originalOf(object), create);
 }
 
 /** A cache that keeps the entries that were set most recently. */

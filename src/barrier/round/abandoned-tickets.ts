@@ -42,9 +42,7 @@ export class AbandonedTickets {
    */
   track<T>(call: PartyCall, wait: Wait, result: Promise<T>): Promise<T> {
     const record = (): void => {
-      if (!call.ticket) return;
-      const calls = this.#calls.get(call.keys.prefix) ?? new Map<PartyCall, Promise<void>>();
-      this.#calls.set(call.keys.prefix, calls.set(call, settled));
+      if (call.ticket) this.#calls.getOrInsert(call.keys.prefix, new Map()).set(call, settled);
     };
     const settled = result.then(() => this.forget(call), record);
     whenAborted(wait.ended, record);
@@ -145,7 +143,7 @@ function bySession(calls: readonly PartyCall[]): Map<Session, Map<string, PartyC
   for (const call of calls) {
     if (!call.ticket) continue;
     const { session, key } = call.ticket;
-    sessions.set(session, (sessions.get(session) ?? new Map<string, PartyCall>()).set(key, call));
+    sessions.getOrInsert(session, new Map()).set(key, call);
   }
   return sessions;
 }

@@ -58,11 +58,10 @@ export class MemberListReader<Value> {
     const key = toText(kv.key);
     const id = this.#layout.idIn(key);
     if (id === undefined) return undefined;
-    const tickets = this.#tickets.get(id) ?? new Map<string, KeyValue>();
+    const tickets = this.#tickets.getOrInsertComputed(id, () => new Map());
     if (type === 'put') tickets.set(key, kv);
     else tickets.delete(key);
-    if (tickets.size > 0) this.#tickets.set(id, tickets);
-    else this.#tickets.delete(id);
+    if (tickets.size === 0) this.#tickets.delete(id);
     return id;
   }
 

@@ -84,12 +84,8 @@ export class WatcherGroup {
 
   add(watcher: Watcher): void {
     const key = watcher.onlyKey;
-    if (key === undefined) {
-      this.#ofRanges.add(watcher);
-      return;
-    }
-    const watchers = this.#byKey.get(key) ?? new Set();
-    this.#byKey.set(key, watchers.add(watcher));
+    if (key === undefined) this.#ofRanges.add(watcher);
+    else this.#byKey.getOrInsertComputed(key, () => new Set()).add(watcher);
   }
 
   has(watcher: Watcher): boolean {
@@ -111,10 +107,7 @@ export class WatcherGroup {
     const wanted = new Map<Watcher, KeyChange[]>();
     for (const change of changes) {
       for (const watcher of [...(this.#byKey.get(change.key) ?? []), ...this.#ofRanges]) {
-        if (!watcher.wants(change)) continue;
-        const batch = wanted.get(watcher);
-        if (batch === undefined) wanted.set(watcher, [change]);
-        else batch.push(change);
+        if (watcher.wants(change)) wanted.getOrInsertComputed(watcher, () => []).push(change);
       }
     }
     for (const [watcher, batch] of wanted) watcher.accept(batch, revision);
