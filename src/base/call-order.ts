@@ -46,10 +46,7 @@ export class CallOrder {
       () => ({}),
       async (calls) => {
         const earlier = isExclusive ? calls.settled : calls.exclusiveSettled;
-        let end = (): void => {};
-        const ended = new Promise<void>((resolve) => {
-          end = resolve;
-        });
+        const { promise: ended, resolve: end }: PromiseWithResolvers<void> = Promise.withResolvers();
         // A call that aborts ends early, and must not let later calls overtake the earlier ones.
         calls.settled = calls.settled?.then(() => ended) ?? ended;
         if (isExclusive) calls.exclusiveSettled = calls.settled;

@@ -16,7 +16,7 @@ export async function flushTelemetry(runtime: Runtime): Promise<void> {
   const flushes: Flushes = [];
   channel(flushChannel).publish(flushes);
   if (flushes.length === 0) return;
-  const wait = Wait.start(runtime, { timeoutMs }, 'export');
+  using wait = Wait.start(runtime, { timeoutMs }, 'export');
   try {
     await wait.race(Promise.allSettled(flushes)); // a failure must not cut off the other exports
     await Promise.all(flushes);
@@ -25,7 +25,5 @@ export async function flushTelemetry(runtime: Runtime): Promise<void> {
       `shutdown: could not export the last spans or metrics (${String(error)}). Check that the OpenTelemetry collector is reachable.`,
     );
     await sleep(runtime, 0); // warnings are printed asynchronously
-  } finally {
-    wait.end();
   }
 }

@@ -15,18 +15,13 @@ export interface CallParts<Response> {
  * member may still execute the request after that.
  */
 export class FaultyCall<Response> implements Interruptible {
-  readonly response: Promise<Response>;
+  readonly #outcome = Promise.withResolvers<Response>();
+  readonly response: Promise<Response> = this.#outcome.promise;
   readonly #parts: CallParts<Response>;
   readonly #forgetSignal: () => void;
-  #resolve: (response: Response) => void = () => {};
-  #reject: (error: unknown) => void = () => {};
 
   constructor(parts: CallParts<Response>) {
     this.#parts = parts;
-    this.response = new Promise((resolve, reject) => {
-      this.#resolve = resolve;
-      this.#reject = reject;
-    });
     parts.route.add(this);
     this.#forgetSignal = whenAborted(parts.signal, () =>
       this.interrupt(new TransportError('cancelled', 'the call was aborted')),
@@ -70,7 +65,7 @@ export class FaultyCall<Response> implements Interruptible {
 
   interrupt(error: TransportError): void {
     this.#forget();
-    this.#reject(error);
+    this.#outcome.reject(error);
   }
 
   sever(): void {
@@ -83,12 +78,12 @@ export class FaultyCall<Response> implements Interruptible {
       (response) =>
         back(() => {
           this.#forget();
-          this.#resolve(response);
+          this.#outcome.resolve(response);
         }),
       (error: unknown) =>
         back(() => {
           this.#forget();
-          this.#reject(error);
+          this.#outcome.reject(error);
         }),
     );
   }

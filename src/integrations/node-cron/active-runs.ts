@@ -1,4 +1,4 @@
-import { Cancellation, whenAborted } from '../../base/cancellation.js';
+import { Cancellation, untilAborted, whenAborted } from '../../base/cancellation.js';
 import type { ClientContext } from '../../core/context/client-context.js';
 
 /** Limits the memory that a caller uses if it never reports that its runs have finished. */
@@ -40,7 +40,7 @@ export class ActiveRuns {
 
   #delayShutdown(title: string): Cancellation {
     const finished = new Cancellation();
-    const untilFinished = new Promise<void>((resolve) => void whenAborted(finished, resolve));
+    const untilFinished = untilAborted(finished);
     void this.#client.runCallback(() => untilFinished, title);
     const forget = whenAborted(this.#client.closing, () => finished.abort(undefined));
     whenAborted(finished, forget);

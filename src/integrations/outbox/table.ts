@@ -51,13 +51,9 @@ export class TableAdapter<T, Id extends OutboxId> {
     call: (callSignal: AbortSignal) => Promise<Result>,
   ): Promise<Result> {
     const { title, timeoutMs } = this.#options;
-    const wait = Wait.start(this.#runtime, { signal, timeoutMs }, `${title}: ${label}`);
+    using wait = Wait.start(this.#runtime, { signal, timeoutMs }, `${title}: ${label}`);
     wait.setReason('no rows are lost. Check the database, or increase timeoutMs.');
-    try {
-      return await wait.race(inOwnContext(() => call(wait.signal)));
-    } finally {
-      wait.end();
-    }
+    return await wait.race(inOwnContext(() => call(wait.signal)));
   }
 }
 

@@ -84,17 +84,13 @@ export class Membership<T = StandardSchema<string>> implements AsyncDisposable {
    */
   async update(value: InputOf<T>, options: WaitOptions = {}): Promise<void> {
     const { client, title, values, memberValue } = this.#parts;
-    const wait = Wait.start(client.runtime, options, `${title}: update`);
+    using wait = Wait.start(client.runtime, options, `${title}: update`);
     wait.abortOn(this.signal);
     wait.abortOn(this.#leaving.signal);
     const sequence = memberValue.nextSequence();
-    try {
-      const text = await wait.race(values.write(value, `the value of ${title}`));
-      wait.signal.throwIfAborted();
-      await wait.race(memberValue.update({ sequence, text }, wait.ended));
-    } finally {
-      wait.end();
-    }
+    const text = await wait.race(values.write(value, `the value of ${title}`));
+    wait.signal.throwIfAborted();
+    await wait.race(memberValue.update({ sequence, text }, wait.ended));
   }
 
   /**

@@ -67,7 +67,7 @@ export async function saveSnapshot(
     throw new TypeError(`${method}: onProgress must be a function`);
   if (pinned !== undefined) caller.checkEndpoint(pinned, method);
   await caller.load(options);
-  const wait = Wait.start(runtime, { signal, timeoutMs }, method);
+  using wait = Wait.start(runtime, { signal, timeoutMs }, method);
   const report = (progress: SnapshotProgress): void =>
     void reporter.warnIfRejected(onProgress?.(progress), `${method}: onProgress`);
   const save = async (endpoint: string): Promise<SavedSnapshot> => {
@@ -93,8 +93,6 @@ export async function saveSnapshot(
   } catch (error) {
     if (signal?.aborted || !(error instanceof WaitTimeoutError)) throw error;
     throw new UnavailableError(error.message, { cause: error });
-  } finally {
-    wait.end();
   }
 }
 

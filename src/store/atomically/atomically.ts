@@ -87,26 +87,22 @@ export async function runAtomically<T>(
   const { maxAttempts = Infinity, timeoutMs, signal } = options;
   if (maxAttempts !== Infinity) checkIntegerRange(maxAttempts, 'atomically: maxAttempts');
   const { runtime } = committer.store;
-  const wait = Wait.start(runtime, { timeoutMs: timeoutMs ?? Infinity, signal }, 'atomically');
+  using wait = Wait.start(runtime, { timeoutMs: timeoutMs ?? Infinity, signal }, 'atomically');
   wait.store = committer.store;
   let conflicts = 0;
-  try {
-    return await retry(runtime, () => attempt(committer, body, wait.signal), {
-      signal: wait.signal,
-      backoff: fastBackoff,
-      shouldRetry: (error) => {
-        if (!(error instanceof AttemptConflict)) return false;
-        conflicts++;
-        const reason = `conflicted with other writers ${conflicts} ${plural(conflicts, 'time')}, most recently on ${error.on}`;
-        wait.setReason(reason);
-        if (wait.immediate) throw wait.timeout();
-        if (conflicts >= maxAttempts) throw new ConflictError(`atomically: ${reason}`);
-        return true;
-      },
-    });
-  } finally {
-    wait.end();
-  }
+  return await retry(runtime, () => attempt(committer, body, wait.signal), {
+    signal: wait.signal,
+    backoff: fastBackoff,
+    shouldRetry: (error) => {
+      if (!(error instanceof AttemptConflict)) return false;
+      conflicts++;
+      const reason = `conflicted with other writers ${conflicts} ${plural(conflicts, 'time')}, most recently on ${error.on}`;
+      wait.setReason(reason);
+      if (wait.immediate) throw wait.timeout();
+      if (conflicts >= maxAttempts) throw new ConflictError(`atomically: ${reason}`);
+      return true;
+    },
+  });
 }
 
 /** Signals that an attempt conflicted, because other clients changed keys that it depended on. */

@@ -161,15 +161,13 @@ export class Leases {
     checkInt64(id, 'a lease id');
     const { signal, timeoutMs = this.#timeoutMs } = options;
     const what = `keep-alive of lease ${id.toString(16)}`;
-    const wait = Wait.start(this.#runtime, { signal, timeoutMs }, what);
+    using wait = Wait.start(this.#runtime, { signal, timeoutMs }, what);
     try {
       for await (const renewal of this.keepAlive(id, { signal: wait.signal, ttlSeconds: 3 })) return renewal;
       throw new ClosedError(`${what}: the connection was closed`);
     } catch (error) {
       if (signal?.aborted || !(error instanceof WaitTimeoutError)) throw error;
       throw new UnavailableError(error.message, { cause: error });
-    } finally {
-      wait.end();
     }
   }
 

@@ -41,7 +41,7 @@ type FaultPolicy = NonNullable<NonNullable<PoolOptions['faultHandling']>['global
 
 /** A fault policy without retries or a circuit breaker. etcd3 uses only its `execute`. */
 const callOnce = {
-  execute: (call: () => unknown) => new Promise<unknown>((resolve) => resolve(call())),
+  execute: (call: () => unknown) => Promise.try(call),
 } as FaultPolicy;
 
 const channelDefaults = {
