@@ -26,6 +26,11 @@ export function flatMap<T, U>(items: readonly T[], map: (item: T, index: number)
   return results;
 }
 
+/** Checks for an object or an array. `null` and functions fail the check. */
+export function isObject(value: unknown): value is object {
+  return typeof value === 'object' && value !== null;
+}
+
 /** Returns a copy of an object without one property. */
 export function without<T extends object, Key extends keyof T>(object: T, key: Key): Omit<T, Key> {
   const copy = { ...object };

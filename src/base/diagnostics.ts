@@ -2,6 +2,18 @@ import { type Channel, channel } from 'node:diagnostics_channel';
 import { outsideCallbacks } from './callback-context.js';
 import { serializable } from './serializable.js';
 
+/** The fields of a diagnostic event that identify a job. */
+export interface DiagnosticJob {
+  namespace: string;
+  /** A description, such as `queue "mails"`. */
+  queue: string;
+  queueName: string;
+  id: string;
+  group?: string;
+  /** The job's type, if the publishing process declares it in `types`. */
+  type?: string;
+}
+
 /**
  * The events that Conclave publishes through `node:diagnostics_channel`, by channel name. A channel without
  * subscribers computes no payload. Channel names and payloads are public and stable. Times are in
@@ -19,30 +31,14 @@ export interface DiagnosticEvents {
   'conclave:lost': { key: string; fencingToken: bigint; heldMs: number; error: Error };
   /**
    * An attempt of a job failed, or its worker was lost. The process that stores the failure publishes it.
-   * `queue` is a description, such as `queue "mails"`. `error` is never undefined or null. `type` is set only
-   * if that process declares it in `types`.
+   * `error` is never undefined or null.
    */
-  'conclave:job-failed': {
-    namespace: string;
-    queue: string;
-    queueName: string;
-    id: string;
-    group?: string;
-    type?: string;
-    attempt: number;
-    error: unknown;
-  };
+  'conclave:job-failed': DiagnosticJob & { attempt: number; error: unknown };
   /**
    * A job was dead-lettered. `error` is the error of its last attempt, if that caused it. `dependency` is the
    * id of the job whose outcome caused it.
    */
-  'conclave:job-dead': {
-    namespace: string;
-    queue: string;
-    queueName: string;
-    id: string;
-    group?: string;
-    type?: string;
+  'conclave:job-dead': DiagnosticJob & {
     reason: 'failed' | 'crashed' | 'expired' | 'unreadable';
     error?: unknown;
     dependency?: string | undefined;

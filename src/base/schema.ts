@@ -1,3 +1,4 @@
+import { isObject } from './collections.js';
 import { InvalidValueError, type ValueIssue } from './errors.js';
 import { errorMessage } from './thrown.js';
 
@@ -125,10 +126,6 @@ function outputOf(result: SchemaResult<unknown>, what: string): unknown {
 function standardOf(schema: unknown): unknown {
   if (!isObject(schema) && typeof schema !== 'function') return undefined;
   return '~standard' in schema ? schema['~standard'] : undefined;
-}
-
-function isObject(value: unknown): value is object {
-  return typeof value === 'object' && value !== null;
 }
 
 /**

@@ -1,5 +1,5 @@
 import { toText } from '../../base/bytes.js';
-import { contains, type KeySpan, type KeyText, keyText, spanOf } from '../model/key-text.js';
+import { contains, type KeySpan, type KeyText, keyText, sharedLength, spanOf } from '../model/key-text.js';
 import { get, type KeyRange, prefix } from '../model/operations.js';
 import type { Store } from '../store.js';
 import { readLeading } from './read-together.js';
@@ -128,12 +128,6 @@ function branchesOf(next: KeyText, spanStart: KeyText, pageStart: KeyText): read
     branches.push(...later.filter((code) => code <= 0xff).map((code) => stem + String.fromCharCode(code)));
   }
   return branches;
-}
-
-function sharedLength(a: KeyText, b: KeyText): number {
-  let length = 0;
-  while (length < a.length && a[length] === b[length]) length++;
-  return length;
 }
 
 /** Returns the parts of a span that are outside `skipped`, split at each of the ordered `cuts`. */
