@@ -1,6 +1,7 @@
 import { type FileHandle, link, open, rename, rm } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { AlreadyExistsError } from '../../base/errors.js';
+import { syncFolder } from '../../base/sync-folder.js';
 
 /** The error codes of file systems that do not support hard links. */
 const noLinks: readonly string[] = ['EPERM', 'ENOTSUP', 'EOPNOTSUPP', 'ENOSYS', 'EINVAL'];
@@ -38,7 +39,7 @@ export class PartialFile {
     await this.#file.close();
     if (mayOverwrite) await rename(this.#partialPath, this.#path);
     else await this.#moveToFreeName();
-    await syncDirectory(dirname(this.#path));
+    await syncFolder(dirname(this.#path)).catch(() => {}); // some file systems cannot, and the file is complete
   }
 
   /** Deletes the file. Never rejects, so that it cannot mask the error that caused the discard. */
@@ -66,11 +67,4 @@ export class PartialFile {
 
 export function alreadyExists(path: string, cause?: unknown): AlreadyExistsError {
   return new AlreadyExistsError(`the file ${path} already exists`, { cause });
-}
-
-/** Syncs a directory so that the new file name survives a power failure, on systems that support it. */
-async function syncDirectory(path: string): Promise<void> {
-  const directory = await open(path, 'r').catch(() => undefined);
-  await directory?.sync().catch(() => {});
-  await directory?.close();
 }
