@@ -15,7 +15,7 @@ export interface AbortOptions {
 /**
  * Checks the names of a call's options, and returns its signal.
  *
- * @throws TypeError for an unknown option; the signal's reason if it has already aborted
+ * @throws TypeError for invalid options; the signal's reason if it has already aborted
  */
 export function checkAbortOptions(
   options: AbortOptions | undefined,

@@ -81,9 +81,9 @@ export class Leases {
    * @throws NotFoundError if the lease expired before the grant was confirmed
    */
   async grant(lease: GrantOptions, options: CallOptions = {}): Promise<Lease> {
-    const { ttlSeconds, id: givenId } = lease;
     checkOptions(lease, ['ttlSeconds', 'id'], 'the first argument of lease.grant');
     checkOptions(options, callOptions, 'lease.grant');
+    const { ttlSeconds, id: givenId } = lease;
     const id = givenId === undefined ? this.#runtime.id() : checkInt64(givenId, 'a lease id');
     checkIntegerRange(ttlSeconds, 'ttlSeconds', { max: maxTtlSeconds });
     // For 0n, the server would choose an id, and a different one for each retry.

@@ -2,8 +2,8 @@
  * The operation builders that applications use. They reject unknown options, a check that the library's own
  * transactions do not pay for.
  */
-import { checkOptions } from '../../base/wait.js';
 import type { Bytes } from '../../base/bytes.js';
+import { checkOptions } from '../../base/wait.js';
 import * as operations from './operations.js';
 import type {
   GetOp,
