@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, expect, expectTypeOf, it } from 'vitest';
-import { type Conclave, connect, type Json, type NotJson } from '../../src/index.js';
+import { type Conclave, connect, type Json } from '../../src/index.js';
 import { useVirtualClock } from '../support/virtual-clock.js';
 
 // Most of these assertions are checked by the compiler (`npm run check`).
@@ -41,7 +41,6 @@ it('Json accepts types that survive a JSON round trip', () => {
   expectTypeOf<Json<Branded | Color | null>>().toBeUnknown();
   expectTypeOf<Json<{ readonly to: string | undefined }>>().toBeUnknown();
   expectTypeOf<Json<readonly [string, Mail]>>().toBeUnknown();
-  expectTypeOf<NotJson<Mail>>().toBeNever();
 });
 
 it('Json rejects types that a JSON round trip changes, at any depth', () => {
@@ -53,7 +52,6 @@ it('Json rejects types that a JSON round trip changes, at any depth', () => {
   expectTypeOf<Json<{ readonly cents: bigint }>>().toBeNever();
   expectTypeOf<Json<{ readonly then: () => void }>>().toBeNever();
   expectTypeOf<Json<(string | undefined)[]>>().toBeNever();
-  expectTypeOf<NotJson<Date>>().toBeUnknown();
 });
 
 it('an unresolved type parameter is accepted', async () => {
@@ -65,14 +63,14 @@ it('an unresolved type parameter is accepted', async () => {
   expect(await stored<Mail>({ to: 'ada' })).toEqual({ to: 'ada' });
 });
 
-it('code that uses a non-JSON type still compiles and runs', async () => {
-  /* oxlint-disable typescript/no-deprecated -- this is what it says of them */
+it('a type that JSON changes does not compile, because its values would arrive as strings', async () => {
+  // @ts-expect-error -- JSON does not preserve a Date
   const dates = conclave.queue<Date>('dates');
+  // @ts-expect-error -- JSON does not preserve a Date
+  conclave.settings<Date>('dates');
+  // @ts-expect-error -- JSON does not preserve a Date
   const config = conclave.config('date', { fallback: { at: new Date(0) } });
-  expectTypeOf(conclave.settings<Date>('dates').current).toEqualTypeOf<ReadonlyMap<string, Date>>();
-  /* oxlint-enable typescript/no-deprecated */
-  expectTypeOf(config.current.at).toEqualTypeOf<Date>();
   await dates.enqueue(new Date(0));
   expect((await dates.receive()).value).toBe('1970-01-01T00:00:00.000Z');
-  expect(config.current.at).toBe('1970-01-01T00:00:00.000Z');
+  expect(config.current).toEqual({ at: '1970-01-01T00:00:00.000Z' });
 });

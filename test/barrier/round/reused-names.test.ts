@@ -1,10 +1,8 @@
 import { describe, expect, it } from 'vitest';
 import type { ArrivalOptions, Conclave } from '../../../src/index.js';
 import { World } from '../../../src/testing/index.js';
-import { libraryOf } from '../../evidence/simulation/released.js';
 import { opened, watched } from '../../lock/wait-queues.js';
 import { outcome } from '../../lock/observe.js';
-import { releases } from '../../project/released/released.js';
 import { cyclicAt, isEviction, isFence, keysBelow } from '../parties.js';
 
 const arrive = (client: Conclave, options?: ArrivalOptions, parties = 2): Promise<unknown> =>
@@ -75,21 +73,17 @@ describe('a ticket with a reused name at a cyclic barrier', () => {
     expect([fault.hasFired, successor.isResolved]).toEqual([true, false]);
   });
 
-  it.each(releases.map(({ commit }) => commit))(
-    'is counted once per round by release %s',
-    async (version) => {
-      await using world = await World.open();
-      const peer = world.peer();
-      const old = libraryOf(version).open(peer.transport, { runtime: peer.runtime });
-      world.lagWatches(peer, 50);
-      const rounds = [old, await opened(world), await opened(world)].map(async (client) => {
-        for (let round = 0; round < 10; round++) await client.cyclicBarrier('b', { parties: 3 }).wait();
-      });
+  it('is counted once per round by a party whose watches lag', async () => {
+    await using world = await World.open();
+    const lagging = await opened(world);
+    world.lagWatches(lagging, 50);
+    const rounds = [lagging, await opened(world), await opened(world)].map(async (client) => {
+      for (let round = 0; round < 10; round++) await client.cyclicBarrier('b', { parties: 3 }).wait();
+    });
 
-      await world.run(Promise.all(rounds));
-      await world.run(old.close());
+    await world.run(Promise.all(rounds));
+    await world.run(lagging.close());
 
-      expect(await keysBelow(world, cyclicAt('b'))).toEqual([]);
-    },
-  );
+    expect(await keysBelow(world, cyclicAt('b'))).toEqual([]);
+  });
 });

@@ -1,10 +1,9 @@
 import { mkdirSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import type * as present from '../../../src/index.js';
+import { connect } from '../../../src/index.js';
 import { Consumer } from '../../project/consumer.js';
 import { root } from '../../project/program.js';
-import { releasedModule } from '../../project/released/released.js';
 import { Cluster } from '../../support/rig/cluster.js';
 
 interface Printed {
@@ -79,12 +78,10 @@ it('the trace of a job continues in another process', async () => {
   });
 });
 
-it('a worker of the released version processes a traced job normally and preserves its context for the next attempt', async () => {
+it('a worker without instrumentation processes a traced job normally and preserves its context for the next attempt', async () => {
   const { traceId, spanId } = (await spansOf(sender))['enqueue mails']!;
-  await using old = await (releasedModule('index.js') as typeof present).connect({
-    endpoints: cluster.endpoints,
-  });
-  const queue = old.queue('mails');
+  await using plain = await connect({ endpoints: cluster.endpoints });
+  const queue = plain.queue('mails');
   const job = await queue.receive();
   expect(job.value).toEqual({ order: 42 });
   await job.retry({ delayMs: 0 });

@@ -1,8 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { toText } from '../../../src/base/bytes.js';
-import { type Conclave, type KeyValue, prefix } from '../../../src/index.js';
+import { Conclave, type KeyValue, prefix } from '../../../src/index.js';
 import { type RequestTo, World } from '../../../src/testing/index.js';
-import { libraryOf } from '../../evidence/simulation/released.js';
 import { networkFaults } from '../../lock/wait-queues.js';
 import { outcome } from '../../lock/observe.js';
 import { runFleet } from '../../support/fleet.js';
@@ -83,20 +82,13 @@ describe('a contended counter', () => {
     expect(new Set(values).size).toBe(values.length);
   });
 
-  it.each([
-    ['under a low limit on operations', 32, ['current']],
-    [
-      'beside the released versions',
-      128,
-      ['eed2243', '5411ad2', '26dedad', '6248ebd', '12a7474'].flatMap((commit) => ['current', commit]),
-    ],
-  ])('counts a burst exactly %s', async (_, maxTxnOps, versions) => {
+  it.each([32, 128])('counts a burst exactly under a limit of %i operations', async (maxTxnOps) => {
     await using world = await World.open({ trace: false });
     world.engine.maxTxnOps = maxTxnOps;
-    const clients = Array.from({ length: 60 }, (_, i) => {
+    const clients = Array.from({ length: 60 }, () => {
       const peer = world.peer();
       world.latency(peer, { requestMs: 1, replyMs: 1 });
-      return libraryOf(versions[i % versions.length]!).open(peer.transport, { runtime: peer.runtime });
+      return Conclave.over(peer.transport, { runtime: peer.runtime });
     });
     const sums = await world.run(Promise.all(clients.map((client) => client.counter('c').add())));
     expect([new Set(sums).size, await stored(world)]).toEqual([60, '60']);
