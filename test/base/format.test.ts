@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { counted, durationText, exactDurationText, plural } from '../../src/base/format.js';
+import { counted, durationText, exactDurationText, plural, truncate } from '../../src/base/format.js';
 
 it.each([
   [-5_000, '0 s', '0 s'],
@@ -26,4 +26,19 @@ it('uses the singular only for a count of 1', () => {
   expect([0, 1, 1_204].map((count) => counted(count, 'job'))).toEqual(['0 jobs', '1 job', '1,204 jobs']);
   expect([1, 2].map((count) => plural(count, 'is', 'are'))).toEqual(['is', 'are']);
   expect(counted(2, 'job waiting', 'jobs waiting')).toBe('2 jobs waiting');
+});
+
+it.each([
+  ['abc', 3, 'abc'],
+  ['abcd', 3, 'abc…'],
+  ['a', 0, '…'],
+  ['a🔒', 3, 'a🔒'],
+  ['a🔒b', 3, 'a🔒…'],
+  ['a🔒b', 2, 'a…'],
+])('truncates %s after %i code units to %s', (text, length, truncated) => {
+  expect(truncate(text, length)).toBe(truncated);
+});
+
+it('truncates with the given mark', () => {
+  expect(truncate('abcd', 2, '...')).toBe('ab...');
 });
