@@ -106,8 +106,7 @@ describe('raceSignal', () => {
 
   it('rejects with the abort reason and suppresses a later rejection of the promise', async () => {
     const abort = new AbortController();
-    let reject: (error: Error) => void = () => {};
-    const late = new Promise<void>((_, no) => (reject = no));
+    const { promise: late, reject }: PromiseWithResolvers<void> = Promise.withResolvers();
     const race = raceSignal(late, abort.signal);
     abort.abort('enough');
     await expect(race).rejects.toBe('enough');

@@ -204,8 +204,7 @@ it.each<[string, Scenario]>([
     'tasks that start the holder, start beside it, or are woken by it',
     async (client, world) => {
       await nest(client, 'b', 'a');
-      let wake = (): void => {};
-      const woken = new Promise<void>((resolve) => (wake = resolve));
+      const { promise: woken, resolve: wake }: PromiseWithResolvers<void> = Promise.withResolvers();
       const holder = async (): Promise<void> => {
         await using _ = await client.mutex('a').acquire();
         wake();

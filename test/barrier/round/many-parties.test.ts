@@ -236,8 +236,7 @@ describe('parties in a single process', () => {
     const stop = { waiting: new AbortController(), leaving: new AbortController() };
     /** Asserts that the requests that `start` causes wait for the next turn. */
     const inLongTurn = async <T>(start: () => Promise<T>): Promise<T> => {
-      let endTurn = (): void => {};
-      const turning = new Promise<void>((resolve) => (endTurn = resolve));
+      const { promise: turning, resolve: endTurn }: PromiseWithResolvers<void> = Promise.withResolvers();
       const { runtime } = client.store;
       const before = world.calls(client).length;
       runtime.untilLoopTurns = () => turning;

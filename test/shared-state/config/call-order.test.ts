@@ -21,8 +21,7 @@ const stored = async (key = 'c'): Promise<string | undefined> =>
 
 /** Starts an update whose callback blocks until the returned function is called. */
 function blockedUpdate(): () => Promise<unknown> {
-  let resume = (): void => {};
-  const resumed = new Promise<void>((resolve) => (resume = resolve));
+  const { promise: resumed, resolve: resume }: PromiseWithResolvers<void> = Promise.withResolvers();
   const updating = outcome(config().update((value) => resumed.then(() => `${value}u`)));
   return () => (resume(), updating);
 }

@@ -144,8 +144,7 @@ export function atomicallyContract(start: () => Promise<Backend>): void {
       await store.put(at('anna'), 'on call');
       await store.put(at('ben'), 'on call');
       let met = 0;
-      let open = (): void => {};
-      const both = new Promise<void>((resolve) => (open = resolve));
+      const { promise: both, resolve: open }: PromiseWithResolvers<void> = Promise.withResolvers();
       const leave = (client: Store, name: string): Promise<void> =>
         atomically(client, async (txn) => {
           const onCall = (await txn.getAll(prefix(root))).filter(({ value }) => toText(value) === 'on call');

@@ -1,5 +1,5 @@
 import { execFileSync } from 'node:child_process';
-import { mkdtempSync, rmSync } from 'node:fs';
+import { mkdtempDisposableSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 
@@ -123,20 +123,16 @@ describe('a login', () => {
   });
 
   it('survives changes to users and roles when tokens are JWTs', async () => {
-    const directory = mkdtempSync(join(tmpdir(), 'conclave-jwt-'));
-    try {
-      const [key, publicKey] = [join(directory, 'key.pem'), join(directory, 'pub.pem')];
-      execFileSync('openssl', ['genrsa', '-out', key, '2048'], { stdio: 'ignore' });
-      execFileSync('openssl', ['rsa', '-in', key, '-pubout', '-out', publicKey], { stdio: 'ignore' });
-      const flag = `--auth-token=jwt,pub-key=${publicKey},priv-key=${key},sign-method=RS256,ttl=5m`;
-      await using signed = await Cluster.start({ rootPassword: 'secret', flags: [flag] });
-      await using client = new Client(signed.endpoints[0]!, { username: 'root', password: 'secret' });
-      await client.call('put', put('k', ''));
-      await signed.etcdctl('role', 'add', 'another'); // causes "revision of auth store is old"
-      expect(await client.call('put', put('k', ''))).toMatchObject({ header: { revision: 3n } });
-    } finally {
-      rmSync(directory, { recursive: true, force: true });
-    }
+    using directory = mkdtempDisposableSync(join(tmpdir(), 'conclave-jwt-'));
+    const [key, publicKey] = [join(directory.path, 'key.pem'), join(directory.path, 'pub.pem')];
+    execFileSync('openssl', ['genrsa', '-out', key, '2048'], { stdio: 'ignore' });
+    execFileSync('openssl', ['rsa', '-in', key, '-pubout', '-out', publicKey], { stdio: 'ignore' });
+    const flag = `--auth-token=jwt,pub-key=${publicKey},priv-key=${key},sign-method=RS256,ttl=5m`;
+    await using signed = await Cluster.start({ rootPassword: 'secret', flags: [flag] });
+    await using client = new Client(signed.endpoints[0]!, { username: 'root', password: 'secret' });
+    await client.call('put', put('k', ''));
+    await signed.etcdctl('role', 'add', 'another'); // causes "revision of auth store is old"
+    expect(await client.call('put', put('k', ''))).toMatchObject({ header: { revision: 3n } });
   });
 });
 

@@ -1,4 +1,4 @@
-import { mkdtempSync, rmSync, statSync } from 'node:fs';
+import { mkdtempDisposableSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 
@@ -47,17 +47,13 @@ export function maintenanceRow(surface: Surface, isEtcd: boolean): void {
   });
 
   it('saves a snapshot to a file and reports progress', async () => {
-    const folder = mkdtempSync(join(tmpdir(), 'conclave-surface-'));
-    try {
-      const path = join(folder, 'snapshot.db');
-      const received: number[] = [];
-      await surface.store.maintenance.snapshot(path, {
-        onProgress: ({ receivedBytes }) => received.push(receivedBytes),
-      });
-      expect(received.at(-1)).toBe(statSync(path).size);
-    } finally {
-      rmSync(folder, { recursive: true });
-    }
+    using folder = mkdtempDisposableSync(join(tmpdir(), 'conclave-surface-'));
+    const path = join(folder.path, 'snapshot.db');
+    const received: number[] = [];
+    await surface.store.maintenance.snapshot(path, {
+      onProgress: ({ receivedBytes }) => received.push(receivedBytes),
+    });
+    expect(received.at(-1)).toBe(statSync(path).size);
   });
 
   it('accepts moveLeader only for a known member', async () => {

@@ -1,4 +1,4 @@
-import { fileURLToPath } from 'node:url';
+import { basename, join } from 'node:path';
 
 import * as fc from 'fast-check';
 import protobuf from 'protobufjs';
@@ -31,7 +31,7 @@ import { keepAliveTranslation, methods, watchTranslation } from './reference/met
  */
 const definitions = new protobuf.Root();
 definitions.resolvePath = (_, name) =>
-  fileURLToPath(new URL(`../../../../node_modules/etcd3/proto/${name.split('/').at(-1)}`, import.meta.url));
+  join(import.meta.dirname, '../../../../node_modules/etcd3/proto', basename(name));
 definitions.loadSync('rpc.proto', { keepCase: true });
 
 const typeOf = (name: string): protobuf.Type => definitions.lookupType(`etcdserverpb.${name}`);
