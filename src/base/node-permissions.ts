@@ -1,6 +1,7 @@
 import dns from 'node:dns';
 
 import { UnsupportedError } from './errors.js';
+import { errorCode } from './thrown.js';
 
 /**
  * Checks in advance that Node's permission model allows sockets. A denied connection would look like an outage,
@@ -23,5 +24,5 @@ export async function checkNetworkPermission(action: string): Promise<void> {
 
 /** Returns whether Node's permission model caused the error. */
 export function isAccessDenied(error: unknown): boolean {
-  return (error as NodeJS.ErrnoException | undefined)?.code === 'ERR_ACCESS_DENIED';
+  return errorCode(error) === 'ERR_ACCESS_DENIED';
 }

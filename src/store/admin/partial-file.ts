@@ -2,9 +2,10 @@ import { type FileHandle, link, open, rename, rm } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { AlreadyExistsError } from '../../base/errors.js';
 import { syncFolder } from '../../base/sync-folder.js';
+import { errorCode } from '../../base/thrown.js';
 
 /** The error codes of file systems that do not support hard links. */
-const noLinks: readonly string[] = ['EPERM', 'ENOTSUP', 'EOPNOTSUPP', 'ENOSYS', 'EINVAL'];
+const noLinks: readonly unknown[] = ['EPERM', 'ENOTSUP', 'EOPNOTSUPP', 'ENOSYS', 'EINVAL'];
 
 /** A file that appears at its final path only when it is complete. Call either `finish` or `discard`. */
 export class PartialFile {
@@ -57,7 +58,7 @@ export class PartialFile {
       await link(this.#partialPath, this.#path);
       await rm(this.#partialPath);
     } catch (error) {
-      const { code = '' } = error as NodeJS.ErrnoException;
+      const code = errorCode(error);
       if (code === 'EEXIST') throw alreadyExists(this.#path, error);
       if (!noLinks.includes(code)) throw error;
       await rename(this.#partialPath, this.#path);
