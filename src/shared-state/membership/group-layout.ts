@@ -22,7 +22,7 @@ export class GroupLayout {
   }
 
   /**
-   * Returns the wait queue for one id.
+   * Returns the wait queue for one id. It reuses no ticket names, because watchers identify a member by its key.
    *
    * @throws TypeError, RangeError for an invalid id
    */

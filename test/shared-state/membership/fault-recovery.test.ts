@@ -137,6 +137,20 @@ describe('a group watch', () => {
     expect(watcher.history).toEqual(['+a=1 +b=2 +c=3', '~c=4 -b']);
     await watcher.stop();
   });
+
+  it('reports a member that left and rejoined in compacted history as replaced, not as updated', async () => {
+    const member = await one.group('g').join('1', { id: 'a' });
+    const watcher = new Watcher(other.group('g'));
+    await world.settle();
+    world.partition(other);
+    await member.leave();
+    await one.group('g').join('1', { id: 'a' });
+    world.compactUnderWatches(other);
+    world.heal(other);
+    await world.advance(30_000);
+    expect(watcher.history).toEqual(['+a=1', '+a=1 -a']);
+    await watcher.stop();
+  });
 });
 
 describe('shards', () => {
