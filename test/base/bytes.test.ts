@@ -25,6 +25,13 @@ describe('bytes', () => {
     expect(all.map(toText)).toEqual(texts);
   });
 
+  it("share no memory with Node's pool of Buffers, which a clone for another thread would include", () => {
+    for (const value of ['key', Buffer.from('key'), 'k'.repeat(1_000), Buffer.alloc(1_000)]) {
+      const secret = Buffer.from('a secret of the application');
+      expect(Buffer.from(structuredClone(toBytes(value)).buffer).includes(secret)).toBe(false);
+    }
+  });
+
   it('reject a lone surrogate, which would silently become a different key', () => {
     expect(() => toBytes('a\uD800')).toThrow(TypeError);
     expect(() => toBytes('\uDC00a', 'key')).toThrow(/\bkey\b/);
