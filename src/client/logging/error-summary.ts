@@ -1,4 +1,5 @@
 import { isConclaveError } from '../../base/errors.js';
+import { errorCode } from '../../base/thrown.js';
 import { failureText, serializedObjects } from '../../queue/model/attempts.js';
 import { isUnknownJobType } from '../../queue/model/job-types.js';
 import { isFailJob } from '../../queue/worker/fail-job.js';
@@ -84,7 +85,7 @@ function chainOf(error: Error): readonly Error[] {
 }
 
 function codeOf(error: Error): string | undefined {
-  const code: unknown = Reflect.get(error, 'code');
+  const code = errorCode(error);
   return typeof code === 'string' || typeof code === 'number' ? sanitize(String(code)) : undefined;
 }
 

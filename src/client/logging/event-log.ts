@@ -1,3 +1,4 @@
+import { isObject } from '../../base/collections.js';
 import type { DiagnosticEvents } from '../../base/diagnostics.js';
 import { Reporter } from '../../base/reporter.js';
 import type { Clock, Timer } from '../../base/runtime.js';
@@ -102,8 +103,4 @@ class EventLog {
       if (fields.suppressed > 0)
         writeLine(this.#logger, { level, message: `suppressed lines: ${message}`, fields });
   }
-}
-
-function isObject(value: unknown): value is object {
-  return Object(value) === value;
 }

@@ -1,4 +1,4 @@
-import type { DiagnosticEvents } from '../../base/diagnostics.js';
+import type { DiagnosticEvents, DiagnosticJob } from '../../base/diagnostics.js';
 import { TransportError } from '../../store/transport.js';
 import type { LogLine } from './logger.js';
 
@@ -68,26 +68,16 @@ export function logRules(): LogRules {
     'conclave:config-failed': ({ key }) => {
       return { level: 'warn', message: 'configuration not updated', fields: { key }, perMinute: 10 };
     },
-    'conclave:job-failed': ({ namespace, queueName: queue, id, group, type, attempt }) => {
-      const fields = { id, group, type, attempt };
-      return {
-        level: 'warn',
-        message: 'job attempt failed',
-        scope: { namespace, queue },
-        fields,
-        perMinute: 200,
-      };
-    },
-    'conclave:job-dead': ({ namespace, queueName: queue, id, group, type, reason, dependency }) => {
-      const fields = { id, group, type, reason, dependency };
-      return {
-        level: 'error',
-        message: 'job dead-lettered',
-        scope: { namespace, queue },
-        fields,
-        perMinute: 200,
-      };
-    },
+    'conclave:job-failed': (event) => ({
+      level: 'warn',
+      message: 'job attempt failed',
+      ...aboutJob(event, { attempt: event.attempt }),
+    }),
+    'conclave:job-dead': (event) => ({
+      level: 'error',
+      message: 'job dead-lettered',
+      ...aboutJob(event, { reason: event.reason, dependency: event.dependency }),
+    }),
     'conclave:schedule-blocked': ({ namespace, queueName: queue, schedule, id }) => ({
       level: 'warn',
       message: 'schedule is skipping occurrences until its job finishes or is canceled',
@@ -100,4 +90,11 @@ export function logRules(): LogRules {
     },
     'conclave:warning': ({ message }) => ({ level: 'warn', message, fields: {} }),
   };
+}
+
+function aboutJob(
+  { namespace, queueName: queue, id, group, type }: DiagnosticJob,
+  others: LogEntry['fields'],
+): Omit<LogEntry, 'level' | 'message'> {
+  return { scope: { namespace, queue }, fields: { id, group, type, ...others }, perMinute: 200 };
 }

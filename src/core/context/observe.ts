@@ -23,11 +23,7 @@ export async function* observe(
   what: string,
 ): AsyncGenerator<RangeState, void, undefined> {
   checkOptions(options, ['signal'], what);
-  const wait = Wait.start(runtime, options, what);
+  using wait = Wait.start(runtime, options, what);
   wait.abortOn(closing);
-  try {
-    yield* mirror(store, target, { signal: wait.signal });
-  } finally {
-    wait.end();
-  }
+  yield* mirror(store, target, { signal: wait.signal });
 }
