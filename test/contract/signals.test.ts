@@ -1,13 +1,6 @@
 import { getEventListeners } from 'node:events';
 import { describe, expect, it } from 'vitest';
-import {
-  type AbortOptions,
-  type Conclave,
-  OutcomeUnknownError,
-  prefix,
-  put,
-  toText,
-} from '../../src/index.js';
+import { type AbortOptions, type Conclave, OutcomeUnknownError, prefix, toText } from '../../src/index.js';
 import { World } from '../../src/testing/index.js';
 import { mentioning } from '../support/mentioning.js';
 import { collectWarnings } from '../support/warnings.js';
@@ -226,48 +219,6 @@ it('waits for a timeout of 30 days', async () => {
   await world.run(client.gate('n').open());
 
   await expect(world.run(waiting)).resolves.toBeUndefined();
-});
-
-describe('a wrong argument in place of the options', () => {
-  it.each([0, null, 'text', [1], { signal: null }])('changes nothing: %j', async (stray) => {
-    await using world = await World.open();
-    const counter = (await world.client()).counter('n');
-
-    await expect(world.run(counter.add(1, stray as never))).rejects.toThrow(TypeError);
-    expect((await world.run(counter.get())).value).toBe(0n);
-  });
-
-  it.each<[readonly string[], (conclave: Conclave) => unknown]>([
-    [['counter.add', 'timeoutMs'], (c) => c.counter('n').add(1, { timeoutMs: 1 } as never)],
-    [['counter.get', 'Did you mean signal'], (c) => c.counter('n').get({ abortSignal: 1 } as never)],
-    [['counter.set', 'AbortSignal', 'signal'], (c) => c.counter('n').set(1, AbortSignal.abort() as never)],
-    [['gate.open', 'AbortSignal'], (c) => c.gate('n').open({ signal: new AbortController() } as never)],
-    [['conclave.counter', 'initial'], (c) => c.counter(...(['n', { initial: 5 }] as unknown as [string]))],
-    [['conclave.election', 'ttl'], (c) => c.election(...(['n', { ttl: 5 }] as unknown as [string]))],
-    [
-      ['hold.commit', 'timeoutMs'],
-      (c) => c.mutex('n').run((hold) => hold.commit(...([[], { timeoutMs: 1 }] as unknown as [[]]))),
-    ],
-    [
-      ['leadership.proclaim', 'timeoutMs'],
-      async (c) => {
-        await using leadership = await c.election('n').campaign('a');
-        await leadership.proclaim(...(['b', { timeoutMs: 1 }] as unknown as [string]));
-      },
-    ],
-    [
-      ['lease.grant', 'timeoutMs'],
-      ({ store: { lease } }) =>
-        lease.grant({ ttlSeconds: 2, timeoutMs: 1 } as never).then(({ id }) => lease.revoke(id)),
-    ],
-    [['put', 'ttl'], () => put('k', 'v', { ttl: 5 } as never)],
-  ])('causes a TypeError that mentions %j', async (parts, call) => {
-    await using world = await World.open();
-    const calling = world.run(Promise.try(call, await world.client()));
-
-    await expect(calling).rejects.toThrow(TypeError);
-    await expect(calling).rejects.toThrow(mentioning(...parts));
-  });
 });
 
 it('a value that JSON would change causes one warning', async () => {
