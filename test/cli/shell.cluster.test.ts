@@ -71,16 +71,6 @@ it.each([
   expect(printed).toContain('exit 0\n');
 });
 
-it('a result is worded for people on a terminal, and keeps its released wording when piped', async () => {
-  const piped = new ConclaveProgram(['queue', 'retry', 'none', '--all'], {
-    CONCLAVE_ENDPOINTS: server.address,
-  });
-  expect((await piped.feed().ended).stdout).toBe('0 put back\n');
-  await using terminal = new Terminal('queue retry none --all', [server.address]);
-  await terminal.ended;
-  expect(terminal.shown).toContain('0 retried');
-});
-
 it.each([
   ['clear q', 'removed'],
   ['retry q --all', 'retried'],
@@ -102,7 +92,7 @@ it.each([
   expect(await onTerminal(`queue ${line}`)).toBe(`\r${verb} 1 job\x1b[K\r\r\x1b[K1 ${verb}\r\n`);
   expect(await onTerminal(`queue ${line} --json`)).toMatch(/^\{.*:1\}\r\n$/);
   await addJob();
-  expect(await shell(`conclave queue ${line}`)).toMatch(/^1 [a-z ]+\nexit 0\n$/);
+  expect(await shell(`conclave queue ${line}`)).toBe(`1 ${verb}\nexit 0\n`);
 });
 
 it('conclave inspect shows how long a lock has been held and how long its waiters have waited', async () => {

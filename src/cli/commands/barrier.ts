@@ -3,7 +3,7 @@ import { exitStatus } from '../failure.js';
 import type { ValueOption } from '../args/option.js';
 import { parseCount, parseDuration } from '../args/option-values.js';
 import { warnIfUnknown } from '../hints/unknown-resource.js';
-import { escapeControls, wording } from '../io/printing.js';
+import { escapeControls } from '../io/printing.js';
 import { progressBar, StatusLine } from '../io/status-line.js';
 
 const timeout: ValueOption<number> = {
@@ -72,10 +72,7 @@ const arrive = command({
     const remaining = await latch.remaining();
     print(
       { name, isCounted, remaining },
-      wording({
-        terminal: `${isCounted ? 'counted' : 'already counted'}, ${remaining} remaining`,
-        piped: `${isCounted ? 'counted' : 'counted before'}, ${remaining} to come`,
-      }),
+      `${isCounted ? 'counted' : 'already counted'}, ${remaining} remaining`,
     );
   },
 });

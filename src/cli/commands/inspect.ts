@@ -20,7 +20,6 @@ import {
   printTable,
   ticketCells,
   warn,
-  wording,
 } from '../io/printing.js';
 
 export const inspect: Command = command({
@@ -74,15 +73,14 @@ function describeLockDelay({ previousKey, isRunning }: LockDelayInfo): string {
 function printKind(state: KindInUse, name: string): void {
   printLine(`${wordFor(state.kind)} ${name}${describePermits(state)}`);
   if (!isInUse(state)) return printLine('free');
-  const rowOf = (place: string, ticket: TicketInfo | Candidate): readonly string[] => {
-    return [place, ...ticketCells(ticket), ticket.key, ...ageCells(ticket)];
+  const rowOf = (position: string, ticket: TicketInfo | Candidate): readonly string[] => {
+    return [position, ...ticketCells(ticket), ticket.key, ...ageCells(ticket)];
   };
   const rows = [
     ...state.holders.map((ticket) => rowOf('holds', ticket)),
     ...state.waiters.map((ticket, i) => rowOf(String(i + 1), ticket)),
   ];
-  const firstColumns = wording({ terminal: ['POSITION', 'PROCESS'], piped: ['PLACE', 'WHO'] });
-  const header = [...firstColumns, 'SINCE', 'TOKEN', ...optionalColumns, 'KEY', ...ageColumns];
+  const header = ['POSITION', 'PROCESS', 'SINCE', 'TOKEN', ...optionalColumns, 'KEY', ...ageColumns];
   printTable(header, rows, [...optionalColumns, ...ageColumns]);
 }
 

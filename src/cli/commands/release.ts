@@ -12,7 +12,7 @@ import { inspectKind, kindOption, kindsInUse, wordFor } from './kinds.js';
 import { defined, pathOption } from '../args/option.js';
 import { parseInt64, parseTimeout } from '../args/option-values.js';
 import { withHints } from '../hints/unknown-resource.js';
-import { formatHolder, nameOf, printLine, warn, wording } from '../io/printing.js';
+import { formatHolder, nameOf, printLine, warn } from '../io/printing.js';
 
 /** `--force` alone removes the oldest ticket, which may belong to another holder. */
 const forceAdvice = 'To force-release a holder, use --force with the --ticket and --token that inspect shows';
@@ -73,8 +73,7 @@ the notification arrives, so the system that it writes to should check the fenci
     const named = { kind, ...(typeof place === 'string' ? { name: place } : place) };
     if (force) {
       const hit = await conclave.forceRelease(kind, place, defined({ reason, ticket, fencingToken }));
-      const label = wording({ terminal: 'force-released', piped: 'released by force' });
-      print({ ...named, hit: hit ?? null }, hit ? `${label}: ${describe(hit)}` : 'free');
+      print({ ...named, hit: hit ?? null }, hit ? `force-released: ${describe(hit)}` : 'free');
       if (!hit) await warnNotHeld(conclave, place);
       return;
     }
@@ -87,8 +86,7 @@ the notification arrives, so the system that it writes to should check the fenci
         const text = `still held by ${who}, which cannot receive release requests. ${forceAdvice}`;
         throw new Failure(exitStatus.notAcquired, text, { cause: error });
       });
-    const label = wording({ terminal: 'release requested', piped: 'asked' });
-    if (!isJson) for (const each of asked) printLine(`${label}: ${describe(each)}`);
+    if (!isJson) for (const each of asked) printLine(`release requested: ${describe(each)}`);
     const deadline = AbortSignal.any([AbortSignal.timeout(deadlineMs), interruption]);
     const isHeld = await Promise.all(asked.map((each) => isStillHeld(conclave, each, deadline)));
     interruption.throwIfAborted();

@@ -1,7 +1,7 @@
 import { isConclaveError } from '../../index.js';
 import { type Command, command } from '../command.js';
 import { exitStatus, Failure, oneLine } from '../failure.js';
-import { escapeControls, warn, wording } from '../io/printing.js';
+import { escapeControls, warn } from '../io/printing.js';
 import { progressBar, StatusLine } from '../io/status-line.js';
 
 export const snapshotSave: Command = command({
@@ -35,8 +35,7 @@ restore FILE").`,
     });
     const { endpoint, sizeBytes } = await saving.catch(explain);
     line.clear();
-    const verified = wording({ terminal: 'checksum verified', piped: 'checksum right' });
-    print({ path, endpoint, sizeBytes }, `${path}: ${sizeBytes} bytes from ${endpoint}, ${verified}`);
+    print({ path, endpoint, sizeBytes }, `${path}: ${sizeBytes} bytes from ${endpoint}, checksum verified`);
   },
 });
 

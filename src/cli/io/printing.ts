@@ -17,11 +17,6 @@ export function printLine(text: string): void {
   process.stdout.write(`${escapeControls(text)}\n`);
 }
 
-/** Chooses between two wordings of a result. Scripts may match `piped`, so only `terminal` may be reworded. */
-export function wording<T>({ terminal, piped }: { readonly terminal: T; readonly piped: T }): T {
-  return process.stdout.isTTY ? terminal : piped;
-}
-
 /** Prints a human-readable message to stderr. */
 export function warn(message: unknown): void {
   process.stderr.write(`conclave: ${escapeControls(oneLine(message))}\n`);

@@ -137,7 +137,6 @@ describe('a duration with a capital M', () => {
     expect(found.filter(([name]) => isBrief.test(name)).flatMap(([, messages]) => messages)).toEqual([]);
     expect(Object.fromEntries(found.filter(([name]) => !isBrief.test(name)))).toEqual({
       'queue clear --older-than': [rejection('--older-than', '1M', '1m', '30d')],
-      'queue drain --older-than': [rejection('--older-than', '1M', '1m', '30d')],
       'queue clear-finished --older-than': [rejection('--older-than', '1M', '1m', '30d')],
       'queue work --keep-dead': [rejection('--keep-dead', '1M', '1m', '30d')],
       'kv put --ttl': [rejection('--ttl', '1M', '1m', '30d')],

@@ -92,8 +92,8 @@ it('inspect shows the holder, then the waiters in order', async () => {
   const { status, stdout } = await cli.run('inspect', 'orders/42');
   const lines = stdout.trimEnd().split('\n');
   expect(status).toBe(0);
-  expect(lines.map((line) => line.split(' ')[0])).toEqual(['mutex', 'PLACE', 'holds', '1']);
-  expect(lines[1]).toMatch(/^PLACE +WHO +SINCE +TOKEN +KEY$/);
+  expect(lines.map((line) => line.split(' ')[0])).toEqual(['mutex', 'POSITION', 'holds', '1']);
+  expect(lines[1]).toMatch(/^POSITION +PROCESS +SINCE +TOKEN +KEY$/);
   expect(lines[2]).toContain('nightly');
   expect(lines[3]).toContain('other');
 });
@@ -160,7 +160,7 @@ describe('with a resource of every kind', () => {
 
   it('inspect shows every kind that has a ticket under the name', async () => {
     const { stdout } = await cli.run('inspect', 'orders/42');
-    expect(stdout.split('\n').filter((line) => !/^(PLACE|holds|1) /.test(line))).toEqual([
+    expect(stdout.split('\n').filter((line) => !/^(POSITION|holds|1) /.test(line))).toEqual([
       'mutex orders/42',
       'rwlock orders/42',
       expect.stringMatching(/^semaphore orders\/42: \D*2\D+1\D+limit/),
@@ -168,7 +168,7 @@ describe('with a resource of every kind', () => {
       '',
     ]);
     expect(stdout).toMatch(
-      /^PLACE +WHO +SINCE +TOKEN +VALUE +PRIORITY +KEY\nholds +other .+ host-7 +5 +conclave/m,
+      /^POSITION +PROCESS +SINCE +TOKEN +VALUE +PRIORITY +KEY\nholds +other .+ host-7 +5 +conclave/m,
     );
   });
 

@@ -19,7 +19,7 @@ it('requests a release, prints the holder and exits with 0 once the lock is rele
   hold.releaseRequested.addEventListener('abort', () => void hold.release());
   const { status, stdout, stderr } = await release('--reason', 'deploy', '--deadline', '60s');
   expect([status, stderr]).toEqual([0, '']);
-  expect(stdout).toMatch(linePattern('asked'));
+  expect(stdout).toMatch(linePattern('release requested'));
   expect(stdout).toMatch(/\nreleased\n$/);
   const request = hold.releaseRequested.reason as ReleaseRequest;
   expect([request.reason, request.deadlineMs]).toEqual(['deploy', 60_000]);
@@ -29,7 +29,7 @@ it('exits with 75 and names the holder if the lock is still held after the deadl
   await using hold = await cli.other.mutex(cli.name).acquire();
   const { status, stdout, stderr } = await release('--deadline', '200ms');
   expect(status).toBe(75);
-  expect(stdout).toMatch(linePattern('asked'));
+  expect(stdout).toMatch(linePattern('release requested'));
   expect(stderr).toMatch(mentioning('other', process.pid, '--force', '--ticket', '--token'));
   await until(() => hold.releaseRequested.aborted, 'the release is requested');
   expect([hold.isHeld(), hold.releaseRequested.aborted]).toEqual([true, true]);
@@ -47,7 +47,9 @@ it('exits with 0 if the lock is free', async () => {
 it('sends the request to all holders, for every kind of resource', async () => {
   await using reader = await cli.other.rwLock(cli.name).read.acquire();
   await using other = await cli.other.rwLock(cli.name).read.acquire();
-  expect((await release('--kind', 'rwlock', '--deadline', '0')).stdout.match(/^asked: /gm)).toHaveLength(2);
+  expect(
+    (await release('--kind', 'rwlock', '--deadline', '0')).stdout.match(/^release requested: /gm),
+  ).toHaveLength(2);
   await using permit = await cli.other.semaphore(cli.name, { limit: 1 }).acquire();
   await release('--kind', 'semaphore', '--deadline', '0');
   await using leader = await cli.other.election(cli.name).campaign('me');
@@ -90,7 +92,7 @@ it('--force force-releases the lock, prints the holder and passes the reason to 
   const hold = await cli.other.mutex(cli.name).acquire();
   const { status, stdout, stderr } = await release('--force', '--reason', 'stuck since noon');
   expect([status, stderr]).toEqual([0, '']);
-  expect(stdout).toMatch(linePattern('released by force'));
+  expect(stdout).toMatch(linePattern('force-released'));
   await until(() => hold.signal.aborted, 'the holder is notified');
   expect((hold.signal.reason as Error).message).toContain('stuck since noon');
 });
@@ -117,13 +119,13 @@ it('exits with 75 for a holder that is not a Conclave client, which --force can 
   expect(status).toBe(75);
   expect(stderr).toContain('--force');
   const forced = await cli.run('release', '--path', `/raw/${cli.name}`, '--force');
-  expect(forced.stdout).toMatch(/^released by force: .+, token \d+, .+\/694d\n/);
+  expect(forced.stdout).toMatch(/^force-released: .+, token \d+, .+\/694d\n/);
 });
 
 it('exits on a signal and leaves no lease behind', async () => {
   await using hold = await cli.other.mutex(cli.name).acquire();
   await using program = cli.start('release', cli.name, '--deadline', '60s');
-  await program.printed('asked');
+  await program.printed('release requested');
   program.child.kill('SIGTERM');
   expect(await program.ended).toMatchObject({ status: 143, stderr: '' });
   expect((await cli.cluster.etcdctl('lease', 'list')).match(/found \d+ leases/)?.[0]).toBe('found 1 leases');

@@ -1,5 +1,4 @@
 import { type Command, command } from '../../command.js';
-import { wording } from '../../io/printing.js';
 import { notFoundInQueue } from '../../hints/unknown-resource.js';
 
 export const queueCancel: Command = command({
@@ -15,11 +14,6 @@ command receives SIGTERM. If the job still succeeds, it counts as completed.`,
   async run(conclave, { operands: [name, id] }, { print }) {
     const was = await conclave.queue(name).cancel(id);
     if (!was) throw await notFoundInQueue(conclave, name, `no waiting or running job ${JSON.stringify(id)}`);
-    print(
-      { id, was },
-      was === 'waiting'
-        ? 'cancelled'
-        : wording({ terminal: 'cancellation requested', piped: 'told to stop' }),
-    );
+    print({ id, was }, was === 'waiting' ? 'cancelled' : 'cancellation requested');
   },
 });

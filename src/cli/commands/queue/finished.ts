@@ -1,11 +1,11 @@
 import { counted, shellWord } from '../../../base/format.js';
 import { integerFrom, oneOf, parseRetention } from '../../args/option-values.js';
+import { typeIn } from '../../../queue/read/job-search.js';
 import { defined } from '../../args/option.js';
 import { type Command, command } from '../../command.js';
 import { warnIfUnknown } from '../../hints/unknown-resource.js';
-import { printJson, printTable, warn, wording } from '../../io/printing.js';
+import { printJson, printTable, warn } from '../../io/printing.js';
 import { withProgress } from './bulk-progress.js';
-import { typeCell } from './dead.js';
 import { preview } from './jobs.js';
 
 const parseState = oneOf(['completed', 'dead', 'cancelled']);
@@ -34,7 +34,7 @@ the cursor of the next page go to stderr. --json prints one object instead, with
     const rows = jobs.map((job) => [
       job.id,
       job.state,
-      typeCell(job.value),
+      typeIn(job.value) ?? '',
       job.group ?? '',
       String(job.attempts),
       job.finishedAt.toISOString(),
@@ -77,8 +77,7 @@ outcomes that a held or dead job depends on. This command works even while etcd 
     const removed = await withProgress(context, 'removed', (progress) =>
       conclave.queue(name).clearFinished({ ...defined({ olderThanMs }), ...progress }),
     );
-    const terminal = `${counted(removed, 'outcome')} removed, not counting recent records`;
-    context.print({ name, removed }, wording({ terminal, piped: `${removed} removed` }));
+    context.print({ name, removed }, `${counted(removed, 'outcome')} removed, not counting recent records`);
     if (removed === 0) await warnIfUnknown(conclave, { kind: 'queue', name });
   },
 });

@@ -10,7 +10,7 @@ import { oneLine, usageError } from '../../failure.js';
 import { notFoundFailure } from '../../hints/other-namespaces.js';
 import { formatHolder, printJson, printLine, printTable, warn } from '../../io/printing.js';
 import { StatusLine } from '../../io/status-line.js';
-import { deadColumns, deadCells, typeCell } from './dead.js';
+import { deadColumns, deadCells } from './dead.js';
 import { groupOption, inGroup } from './group-option.js';
 import { summary } from './stat.js';
 
@@ -210,7 +210,7 @@ function cellsOf({
   const who = running ? formatHolder(running.holder) : '';
   return [
     id,
-    typeCell(value),
+    typeIn(value) ?? '',
     group,
     String(failures),
     enqueuedAt.toISOString(),

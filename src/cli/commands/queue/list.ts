@@ -1,5 +1,5 @@
 import { type Command, command } from '../../command.js';
-import { printJson, printTable, wording } from '../../io/printing.js';
+import { printJson, printTable } from '../../io/printing.js';
 
 export const queueList: Command = command({
   name: 'queue list',
@@ -18,8 +18,17 @@ Each row shows the number of waiting, running and dead-letter jobs, and the numb
       const counts = [ready, delayed, grouped, held, running.length, dead, workers];
       rows.push([name, ...counts.map(String), isPaused ? 'yes' : '']);
     }
-    const idle = wording({ terminal: 'IDLE WORKERS', piped: 'WORKERS' });
-    const header = ['NAME', 'READY', 'DELAYED', 'GROUPED', 'HELD', 'RUNNING', 'DEAD', idle, 'PAUSED'];
+    const header = [
+      'NAME',
+      'READY',
+      'DELAYED',
+      'GROUPED',
+      'HELD',
+      'RUNNING',
+      'DEAD',
+      'IDLE WORKERS',
+      'PAUSED',
+    ];
     if (!isJson) printTable(header, rows, ['PAUSED']);
     if (rows.length === 0) await reportEmpty('no queues');
   },

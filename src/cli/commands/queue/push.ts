@@ -6,7 +6,7 @@ import { usageError } from '../../failure.js';
 import { defined } from '../../args/option.js';
 import { parseJson } from '../../io/json.js';
 import { oneOf, parseCount, parseDelay, unexpected } from '../../args/option-values.js';
-import { warn, wording } from '../../io/printing.js';
+import { warn } from '../../io/printing.js';
 import { progressBar, StatusLine } from '../../io/status-line.js';
 import { isStdinRedirected, stdinLines } from '../../io/stdin.js';
 
@@ -167,5 +167,5 @@ async function pushLines(
     removeListener();
   }
   status.clear();
-  if (!isJson) print(undefined, wording({ terminal: `${count} enqueued`, piped: `${count} put` }));
+  if (!isJson) print(undefined, `${count} enqueued`);
 }

@@ -4,7 +4,7 @@ import type { QueueState, RunningJob } from '../../../index.js';
 import { Queue } from '../../../queue/queue.js';
 import { observeQueue, type QueueProgress, remaining } from '../../../queue/read/observe.js';
 import { type Command, command, type Context } from '../../command.js';
-import { formatHolder, printTable, wording } from '../../io/printing.js';
+import { formatHolder, printTable } from '../../io/printing.js';
 import { progressBar, StatusLine } from '../../io/status-line.js';
 import { warnRetrying } from '../../retrying.js';
 import { groupOption, inGroup } from './group-option.js';
@@ -80,11 +80,7 @@ export function summary(name: string, state: QueueState, group?: string): string
     `${running.length} running`,
     `${dead} dead`,
   ];
-  const label = wording({
-    terminal: plural(workers, 'idle worker'),
-    piped: plural(workers, 'worker waits', 'workers wait'),
-  });
-  const idle = workers > 0 ? `; ${workers} ${label}` : '';
+  const idle = workers > 0 ? `; ${workers} ${plural(workers, 'idle worker')}` : '';
   const scope = group === undefined ? name : `${name}, group ${group}`;
   return `queue ${scope}${isPaused ? ', paused' : ''}: ${counts.join(', ')}${idle}`;
 }

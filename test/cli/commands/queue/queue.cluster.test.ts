@@ -7,7 +7,6 @@ import { pollOptions } from '../../../support/rig/timeouts.js';
 import { mentioning } from '../../../support/mentioning.js';
 import { type ConclaveProgram, type ExitResult, until } from '../../conclave-program.js';
 import { commandLine } from '../../fixture.js';
-import { Terminal } from '../../terminal.js';
 
 const cli = commandLine();
 let queue: Queue;
@@ -187,7 +186,11 @@ describe('conclave queue work', () => {
     });
 
     expect(await json('clear-finished', '--older-than', '1h')).toEqual({ name: cli.name, removed: 0 });
-    expect(await run('clear-finished')).toEqual({ status: 0, stdout: '2 removed\n', stderr: '' });
+    expect(await run('clear-finished')).toEqual({
+      status: 0,
+      stdout: '2 outcomes removed, not counting recent records\n',
+      stderr: '',
+    });
     expect((await run('recent')).stderr).toMatch(/^conclave: .+ no recent jobs\..+--keep-recent.+\n$/);
     expect(await queue.inspect()).toMatchObject({ dead: 1 });
   });
@@ -351,21 +354,6 @@ describe('conclave queue dead, retry and cancel', () => {
     expect(await queue.inspect()).toMatchObject({ ready: 3, dead: 0 });
   });
 
-  it('keep their deprecated spellings, which name the replacement on stderr', async () => {
-    for (const id of ['a', 'b', 'c']) await deadLetter(id);
-    const spellings = [
-      [['dead', '--retry', 'a'], 'put back\n', 'queue retry NAME ID'],
-      [['dead', '--drop', 'b'], 'dropped\n', 'queue drop NAME ID'],
-      [['dead', '--all'], '1 put back\n', 'queue retry NAME --all'],
-      [['drain'], '2 removed\n', 'queue clear'],
-    ] as const;
-    for (const [[word, ...args], stdout, replacement] of spellings) {
-      const ended = await run(word, ...args);
-      expect(ended).toMatchObject({ status: 0, stdout });
-      expect(ended.stderr).toMatch(mentioning('deprecated', replacement));
-    }
-  });
-
   it('show the error of each attempt', async () => {
     await queue.enqueue('x', { id: 'a', attempts: 2 });
     await (await queue.receive()).retry({ delayMs: 0, error: 'no\nanswer' });
@@ -443,7 +431,9 @@ describe('the queue management commands', () => {
     await queue.enqueue('x', { id: 'later', runAt: Date.now() + 3_600_000 });
     const delivery = await queue.receive();
     const all = await cli.run('queue', 'list');
-    expect(all.stdout).toMatch(new RegExp(`^NAME +READY .*\n(.*\n)*${cli.name} +1 +1 +0 +0 +1 +0 +0`));
+    expect(all.stdout).toMatch(
+      new RegExp(`^NAME +READY .* IDLE WORKERS.*\n(.*\n)*${cli.name} +1 +1 +0 +0 +1 +0 +0`),
+    );
     expect((await run('jobs')).stdout).toMatch(/^ID .* VALUE\nb +g +0 .* \{"to":"ada"\}\n$/);
     expect((await run('jobs', '--state', 'running')).stdout).toMatch(/\na +0 .* other \(.*\) +first line\n$/);
     expect((await run('jobs', '--state', 'delayed', '--json')).stdout).toContain('"id":"later"');
@@ -451,13 +441,6 @@ describe('the queue management commands', () => {
     await delivery.ack();
     expect((await run('show', 'a')).stdout).toBe('state: completed\n');
     expect(await run('show', 'no-such-job')).toMatchObject({ status: 66, stdout: '' });
-  });
-
-  it('label the idle workers on a terminal, and keep the piped column', async () => {
-    await using terminal = new Terminal('queue list', cli.cluster.endpoints);
-    await terminal.ended;
-    expect(terminal.shown).toMatch(/DEAD +IDLE WORKERS/);
-    expect((await cli.run('queue', 'list')).stdout).toMatch(/DEAD +WORKERS/);
   });
 
   it('list waiting and finished jobs, and show the causes of an error', async () => {

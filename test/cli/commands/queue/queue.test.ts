@@ -81,28 +81,19 @@ it.each([[['q']], [['q', 'a', '--all']]])(
   },
 );
 
-it.each([
-  'stat',
-  'jobs',
-  'clear',
-  'drain',
-  'dead',
-  'retry',
-  'drop',
-  'pause',
-  'resume',
-  'limits',
-  'set-limits',
-])('queue %s rejects an empty group', async (name) => {
-  const { command, args } = findCommand(['queue', name, 'q', '--group', '']);
-  expect(await usageErrorOf(command!, args)).toMatch(mentioning('--group', 'empty'));
-});
+it.each(['stat', 'jobs', 'clear', 'dead', 'retry', 'drop', 'pause', 'resume', 'limits', 'set-limits'])(
+  'queue %s rejects an empty group',
+  async (name) => {
+    const { command, args } = findCommand(['queue', name, 'q', '--group', '']);
+    expect(await usageErrorOf(command!, args)).toMatch(mentioning('--group', 'empty'));
+  },
+);
 
 it.each([
   ['drop q --group g', '--all'],
   ['drop q id --group g', '--group'],
   ['retry q id --group g', '--group'],
-  ['dead q --drop id --group g', '--group'],
+  ...['--all', '--retry id', '--drop id'].map((option) => [`dead q ${option}`, 'conclave queue dead --help']),
   ['recent q --state waiting', '--state'],
   ['recent q --limit 0', '--limit'],
   ['recent q --limit 101', '--limit'],

@@ -22,11 +22,11 @@ beforeAll(async () => {
 afterAll(() => server.close());
 
 /** Runs the command in this process. With `interrupts`, its first output triggers a Ctrl-C. */
-async function jobs(args: readonly string[], { isTTY = false, interrupts = false } = {}) {
+async function jobs(args: readonly string[], { interrupts = false } = {}) {
   const signals = new EventEmitter();
   vi.spyOn(process, 'on').mockImplementation(signals.on.bind(signals) as never);
   const write = vi.fn(() => interrupts && signals.emit('SIGINT'));
-  vi.spyOn(process, 'stdout', 'get').mockReturnValue({ isTTY, write } as never);
+  vi.spyOn(process, 'stdout', 'get').mockReturnValue({ write } as never);
   const stderr = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
   const status = await queueJobs
     .run(['q', ...args, '--endpoints', server.address])
@@ -70,9 +70,8 @@ it('shows the part of a long value that matches', async () => {
 it.each([
   ['ready', 'FAILED SINCE VALUE'],
   ['dead', 'REASON ATTEMPTS SINCE ERROR'],
-])('adds the type to the list of %s jobs only on a terminal', async (state, columns) => {
-  expect((await jobs(['--state', state])).lines[0]).toBe(`ID ${columns}`);
-  expect((await jobs(['--state', state], { isTTY: true })).lines[0]).toBe(`ID TYPE ${columns}`);
+])('adds the type to the list of %s jobs', async (state, columns) => {
+  expect((await jobs(['--state', state])).lines[0]).toBe(`ID TYPE ${columns}`);
 });
 
 it.each([
