@@ -1,12 +1,9 @@
 import { openSync } from 'node:fs';
+import { createInterface } from 'node:readline';
 import type { Readable } from 'node:stream';
 import { ReadStream } from 'node:tty';
+import { convertProcessSignalToExitCode } from 'node:util';
 import { exitStatus, Failure } from '../failure.js';
-
-/** The terminal features that the password prompt needs. */
-export interface TerminalInput extends Readable {
-  setRawMode(isRaw: boolean): unknown;
-}
 
 /**
  * Prompts for a password without echoing it. Reads from the controlling terminal, because stdin belongs to
@@ -25,7 +22,7 @@ export async function promptForPassword(prompt: string): Promise<string> {
   return readHidden(terminal, prompt, (text) => process.stderr.write(text));
 }
 
-function openTerminal(): TerminalInput | undefined {
+function openTerminal(): ReadStream | undefined {
   try {
     // Changing the mode of a Windows console requires write access.
     return new ReadStream(
@@ -38,41 +35,19 @@ function openTerminal(): TerminalInput | undefined {
 
 /** Reads a line in raw mode, and always restores the terminal. @throws Failure on Ctrl-C or Ctrl-D */
 export async function readHidden(
-  terminal: TerminalInput,
+  terminal: Readable,
   prompt: string,
   write: (text: string) => void,
 ): Promise<string> {
-  terminal.setRawMode(true);
+  const lines = createInterface({ input: terminal, terminal: true }); // without an output, nothing is echoed
+  lines.on('SIGCONT', () => lines.resume()); // after Ctrl-Z
   write(prompt);
-  const typed = new TypedLine();
   try {
-    // The mode of a destroyed stream cannot be restored.
-    for await (const chunk of terminal.iterator({ destroyOnReturn: false }))
-      if (typed.add(String(chunk))) return typed.text;
-    throw cancelled();
+    for await (const line of lines) return line;
+    throw new Failure(convertProcessSignalToExitCode('SIGINT'), 'canceled');
   } finally {
-    terminal.setRawMode(false);
+    lines.close();
     terminal.destroy();
     write('\n');
   }
-}
-
-/** A minimal line editor, because the terminal does not handle backspace in raw mode. */
-class TypedLine {
-  text = '';
-
-  /** @returns whether the line is complete */
-  add(chunk: string): boolean {
-    for (const character of chunk) {
-      if (character === '\r' || character === '\n') return true;
-      if (character === '\u0003' || character === '\u0004') throw cancelled();
-      if (character === '\u007f' || character === '\b') this.text = this.text.replace(/.$/su, '');
-      else this.text += character;
-    }
-    return false;
-  }
-}
-
-function cancelled(): Failure {
-  return new Failure(exitStatus.signalled + 2, 'canceled');
 }

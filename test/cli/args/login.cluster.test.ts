@@ -7,6 +7,7 @@ import { Certificates } from '../../support/rig/certificates.js';
 import { Cluster } from '../../support/rig/cluster.js';
 import { mentioning } from '../../support/mentioning.js';
 import { conclave, type ExitResult } from '../conclave-program.js';
+import { Terminal } from '../terminal.js';
 
 const password = 'correct horse';
 let certificates: Certificates;
@@ -28,10 +29,16 @@ afterAll(async () => {
   await certificates[Symbol.asyncDispose]();
 });
 
-function ls(args: readonly string[], env: Readonly<Record<string, string>> = {}): Promise<ExitResult> {
+function tlsOptions(): readonly string[] {
   const { authority, client } = certificates;
-  const tls = ['--ca', authority.certFile, '--cert', client.certFile, '--key', client.keyFile];
-  return conclave(['ls', '--json', '--endpoints', cluster.endpoints.join(','), ...tls, ...args], env);
+  return ['--ca', authority.certFile, '--cert', client.certFile, '--key', client.keyFile];
+}
+
+function ls(args: readonly string[], env: Readonly<Record<string, string>> = {}): Promise<ExitResult> {
+  return conclave(
+    ['ls', '--json', '--endpoints', cluster.endpoints.join(','), ...tlsOptions(), ...args],
+    env,
+  );
 }
 
 it('presents its client certificate and reads the password from a file or the environment', async () => {
@@ -60,6 +67,14 @@ it('does not prompt for a password without a terminal', async () => {
   const { status, stderr } = await ls(['--username', 'root']);
   expect(status).toBe(64);
   expect(stderr).toMatch(mentioning('CONCLAVE_PASSWORD', '--password-file'));
+});
+
+it('prompts for a password on a terminal, and does not show it', async () => {
+  await using terminal = new Terminal(`ls --username root ${tlsOptions().join(' ')}`, cluster.endpoints);
+  await terminal.shows('root: ');
+  terminal.type(`${password}\r`);
+  expect(await terminal.ended).toBe(0);
+  expect(terminal.shown).not.toContain(password);
 });
 
 it('exits with 77 for a wrong password, missing credentials or a user without permission', async () => {

@@ -1,8 +1,12 @@
 import { PassThrough } from 'node:stream';
-import { expect, it } from 'vitest';
-import { readHidden, type TerminalInput } from '../../../src/cli/io/password.js';
+import { afterEach, beforeEach, expect, it, vi } from 'vitest';
+import { readHidden } from '../../../src/cli/io/password.js';
 
-class FakeTerminal extends PassThrough implements TerminalInput {
+// A dumb terminal has no line editing.
+beforeEach(() => void vi.stubEnv('TERM', 'xterm'));
+afterEach(() => void vi.unstubAllEnvs());
+
+class FakeTerminal extends PassThrough {
   readonly modes: boolean[] = [];
   shown = '';
 
@@ -15,7 +19,7 @@ class FakeTerminal extends PassThrough implements TerminalInput {
   }
 }
 
-function type(...chunks: string[]): { terminal: FakeTerminal; password: Promise<string> } {
+function type(...chunks: (string | Buffer)[]): { terminal: FakeTerminal; password: Promise<string> } {
   const terminal = new FakeTerminal();
   const password = terminal.prompt();
   for (const chunk of chunks) terminal.write(chunk);
@@ -32,6 +36,15 @@ it('supports backspace', async () => {
   expect(await type('ab\u007fc😀\b!\r').password).toBe('ac!');
 });
 
+it('supports Ctrl-U and the arrow keys', async () => {
+  expect(await type('wrong\u0015ac\u001b[Db\r').password).toBe('abc');
+});
+
+it('keeps spaces, tabs and a character that arrives in two chunks', async () => {
+  const bytes = Buffer.from(' ë\t \r');
+  expect(await type(bytes.subarray(0, 2), bytes.subarray(2)).password).toBe(' ë\t ');
+});
+
 it('restores the terminal mode', async () => {
   const { terminal, password } = type('x\r');
   await password;
@@ -40,10 +53,10 @@ it('restores the terminal mode', async () => {
 });
 
 it.each([
-  ['Ctrl-C', '\u0003'],
-  ['Ctrl-D', '\u0004'],
-])('exits on %s and restores the terminal mode', async (_, key) => {
-  const { terminal, password } = type(`x${key}`);
+  ['Ctrl-C', 'x\u0003'],
+  ['Ctrl-D on an empty line', '\u0004'],
+])('exits on %s and restores the terminal mode', async (_, keys) => {
+  const { terminal, password } = type(keys);
   await expect(password).rejects.toMatchObject({ status: 130 });
   expect(terminal.modes).toEqual([true, false]);
 });
