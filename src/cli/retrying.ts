@@ -1,5 +1,5 @@
 import { subscribe } from 'node:diagnostics_channel';
-import { setTimeout as delay } from 'node:timers/promises';
+import pRetry from 'p-retry';
 import { type ConclaveError, type DiagnosticEvents, isConclaveError } from '../index.js';
 import { isAwaitingCredentials } from '../store/request/rejections.js';
 import { oneLine, withAdvice } from './failure.js';
@@ -35,16 +35,15 @@ export function reportLibraryRetries(): void {
 }
 
 /** Repeats `attempt` with backoff while its error may pass. @throws a final error; the signal's reason */
-export async function retrying<T>(attempt: () => Promise<T>, signal: AbortSignal): Promise<T> {
-  for (let failures = 0; ; failures++) {
-    signal.throwIfAborted();
-    try {
-      return await attempt();
-    } catch (error) {
-      if (!mayPass(error)) throw error;
-      warnRetrying(error);
-      const maxMs = isAwaitingCredentials(error) ? 2_000 : 30_000; // the transport limits the logins
-      await delay(Math.min(maxMs, 500 * 2 ** failures), undefined, { signal }).catch(() => {});
-    }
-  }
+export function retrying<T>(attempt: () => Promise<T>, signal: AbortSignal): Promise<T> {
+  return pRetry(attempt, {
+    signal,
+    retries: Infinity,
+    minTimeout: 500,
+    maxTimeout: 2_000, // short, so that a new password is used soon; the transport limits the logins
+    shouldRetry: ({ error }) => mayPass(error),
+    onFailedAttempt: ({ error }) => {
+      if (mayPass(error)) warnRetrying(error);
+    },
+  });
 }
