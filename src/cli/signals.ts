@@ -1,7 +1,7 @@
-import { constants } from 'node:os';
 import tty from 'node:tty';
+import { convertProcessSignalToExitCode } from 'node:util';
 import { isDiagnosticSignal } from '../base/process-signals.js';
-import { exitStatus, Failure } from './failure.js';
+import { Failure } from './failure.js';
 
 /** The signals commonly used to stop or notify a process. SIGKILL and SIGSTOP cannot be caught. */
 const relayed: readonly NodeJS.Signals[] = ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT', 'SIGUSR1', 'SIGUSR2'];
@@ -44,7 +44,7 @@ export class Signals {
     const since = this.#cleaningSince;
     this.onStop((name) => {
       if (comesFromTerminal(name) && performance.now() - since < lateMs) return;
-      process.exit(statusOfSignal(name));
+      process.exit(convertProcessSignalToExitCode(name));
     });
   }
 
@@ -75,7 +75,7 @@ export class Signals {
 /** The failure for work that a signal interrupted. Its message is not printed. */
 export class Interrupted extends Failure {
   constructor(name: NodeJS.Signals) {
-    super(statusOfSignal(name), `interrupted by ${name}`);
+    super(convertProcessSignalToExitCode(name), `interrupted by ${name}`);
   }
 }
 
@@ -88,9 +88,4 @@ export function comesFromTerminal(name: NodeJS.Signals): boolean {
   if (process.platform === 'win32') return name === 'SIGINT'; // only a console can send it
   // `process.stdin` would make a pipe non-blocking under the command.
   return tty.isatty(0) && (name === 'SIGINT' || name === 'SIGQUIT');
-}
-
-/** Returns the exit status that a shell reports for a process killed by this signal. */
-export function statusOfSignal(name: NodeJS.Signals): number {
-  return exitStatus.signalled + constants.signals[name];
 }

@@ -84,7 +84,7 @@ export function parseRate(text: string, option: string): Rate {
 export function parseTime(text: string, option: string): Date {
   const [, day] = /^(\d{4}-\d\d-\d\d)T\d\d:\d\d(?::\d\d(?:\.\d+)?)?(?:Z|[+-]\d\d:?\d\d)$/.exec(text) ?? [];
   const time = new Date(text);
-  // Date turns February 30 into a day in March.
+  // Date turns February 30 into a day in March. Temporal does not, but it rejects the valid time 24:00.
   if (day && !Number.isNaN(time.getTime()) && new Date(day).toISOString().startsWith(day)) return time;
   throw unexpected(option, 'a time with a zone, such as 2030-01-31T09:00Z or 2030-01-31T10:00+01:00', text);
 }

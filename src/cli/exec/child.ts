@@ -1,12 +1,13 @@
 import type { ChildProcess } from 'node:child_process';
 import { constants } from 'node:os';
+import { convertProcessSignalToExitCode } from 'node:util';
 import { whenAborted } from '../../base/cancellation.js';
 import { type Hold, ReleaseRequest, SessionLostError } from '../../index.js';
 import { CommandProcesses, isExiting } from './command-processes.js';
 import { onReleaseRequest } from './release-request.js';
 import { exitStatus, Failure } from '../failure.js';
 import { warn } from '../io/printing.js';
-import { comesFromTerminal, type Signals, statusOfSignal } from '../signals.js';
+import { comesFromTerminal, type Signals } from '../signals.js';
 
 export interface ChildOptions {
   /** The executable and its arguments. */
@@ -123,7 +124,7 @@ function wasForceReleased(reason: unknown): boolean {
 function waitForExit(child: ChildProcess, program: string): Promise<number> {
   return new Promise((resolve, reject) => {
     child.once('exit', (status, signal) => {
-      resolve(signal === null ? (status ?? exitStatus.internal) : statusOfSignal(signal));
+      resolve(signal === null ? (status ?? exitStatus.internal) : convertProcessSignalToExitCode(signal));
     });
     child.once('error', (error: NodeJS.ErrnoException) => {
       const isMissing = error.code === 'ENOENT';

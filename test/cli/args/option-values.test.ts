@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { parseDuration, parseTimeout } from '../../../src/cli/args/option-values.js';
+import { parseDuration, parseTime, parseTimeout } from '../../../src/cli/args/option-values.js';
 import { mentioning } from '../../support/mentioning.js';
 
 it.each([
@@ -40,4 +40,13 @@ it('rejects 0.5ms because the resolution is 1 ms', () => {
 it('accepts 30d as a duration but not as a deadline, because it exceeds the timer range', () => {
   expect(parseDuration('30d', '--delay')).toBe(2_592_000_000);
   expect(() => parseTimeout('30d', '--deadline')).toThrow(mentioning('--deadline', 24, '"30d"'));
+});
+
+it.each([
+  ['2030-01-31T09:00Z', '2030-01-31T09:00:00.000Z'],
+  ['2030-01-31T10:00:30+0100', '2030-01-31T09:00:30.000Z'],
+  ['2030-01-31T24:00Z', '2030-02-01T00:00:00.000Z'],
+  ['2030-01-31T09:00:00.1234567891-01:00', '2030-01-31T10:00:00.123Z'],
+])('reads the time %s', (text, expected) => {
+  expect(parseTime(text, '--until').toISOString()).toBe(expected);
 });

@@ -1,3 +1,4 @@
+import { convertProcessSignalToExitCode } from 'node:util';
 import { stringifyDeep } from '../../../base/json.js';
 import { type Delivery, isConclaveError } from '../../../index.js';
 import { Queue } from '../../../queue/queue.js';
@@ -11,7 +12,7 @@ import { exitStatus, Failure, oneLine } from '../../failure.js';
 import { warn } from '../../io/printing.js';
 import { StatusLine } from '../../io/status-line.js';
 import { warnRetrying } from '../../retrying.js';
-import { Interrupted, type Signals, statusOfSignal } from '../../signals.js';
+import { Interrupted, type Signals } from '../../signals.js';
 import { barOf } from './stat.js';
 
 export const queueWork: Command = command({
@@ -155,7 +156,7 @@ class Work {
   }
 
   #onSignal(name: NodeJS.Signals): void {
-    if (this.#stop.signal.aborted) process.exit(statusOfSignal(name));
+    if (this.#stop.signal.aborted) process.exit(convertProcessSignalToExitCode(name));
     if (this.#draining.signal.aborted) return this.#stop.abort();
     this.#signal = name;
     this.#draining.abort();

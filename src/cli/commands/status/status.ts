@@ -44,18 +44,14 @@ async function watch(overview: Overview, { isJson, print, signals }: Context): P
     if (home) screen?.show(reportOf(home, Date.now(), viewport()));
   };
   // Ages advance between changes. The timer also keeps the process alive while etcd is unavailable.
-  const ticker = setInterval(draw, 1_000);
-  try {
-    await signals.untilStopped(async (signal) => {
-      for await (const view of overview.watch({ view: 'home' }, signal)) {
-        home = homeIn(view);
-        if (screen) draw();
-        else print(home, ...reportOf(home, Date.now(), viewport()), '');
-      }
-    });
-  } finally {
-    clearInterval(ticker);
-  }
+  using _ticker = setInterval(draw, 1_000);
+  await signals.untilStopped(async (signal) => {
+    for await (const view of overview.watch({ view: 'home' }, signal)) {
+      home = homeIn(view);
+      if (screen) draw();
+      else print(home, ...reportOf(home, Date.now(), viewport()), '');
+    }
+  });
   return exitStatus.ok;
 }
 
