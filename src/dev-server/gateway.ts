@@ -1,5 +1,6 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 
+import { readUpTo } from '../base/read-up-to.js';
 import { asTransportError, statuses } from '../transport/etcd/transport-error.js';
 import { MalformedMessage } from '../transport/etcd/wire/reader.js';
 import { TransportError, type TransportStatus } from '../store/transport.js';
@@ -82,18 +83,12 @@ function startCall(
 }
 
 async function bodyOf(request: IncomingMessage): Promise<string> {
-  const chunks: Buffer[] = [];
-  let bytes = 0;
-  for await (const chunk of request as AsyncIterable<Buffer>) {
-    bytes += chunk.length;
-    if (bytes > maxBodyBytes)
-      throw new TransportError(
-        'resource-exhausted',
-        `the request body exceeds the limit of ${maxBodyBytes} bytes`,
-      );
-    chunks.push(chunk);
-  }
-  return Buffer.concat(chunks).toString();
+  const body = await readUpTo(request, maxBodyBytes);
+  if (body) return body.toString();
+  throw new TransportError(
+    'resource-exhausted',
+    `the request body exceeds the limit of ${maxBodyBytes} bytes`,
+  );
 }
 
 /**

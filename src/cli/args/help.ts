@@ -1,3 +1,4 @@
+import { wrapWords } from '../io/wrap.js';
 import { type Syntax, usageOf } from './arguments.js';
 import { commonOptions, variables } from './connection.js';
 import type { Option, Options } from './option.js';
@@ -82,17 +83,5 @@ function table(rows: readonly (readonly [string, string])[]): string {
 
 /** @param indent the indentation of every line after the first */
 function wrap(text: string, indent = 0): string {
-  let column = indent;
-  return text
-    .split(/\s+/)
-    .map((word, i) => {
-      if (i > 0 && column + 1 + word.length > lineWidth) {
-        column = indent + word.length;
-        return `\n${' '.repeat(indent)}${word}`;
-      }
-      const gap = i === 0 ? '' : ' ';
-      column += gap.length + word.length;
-      return gap + word;
-    })
-    .join('');
+  return wrapWords(text.split(/\s+/), lineWidth - indent).join(`\n${' '.repeat(indent)}`);
 }

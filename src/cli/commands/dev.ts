@@ -1,4 +1,5 @@
 import { untilAborted } from '../../base/cancellation.js';
+import { errorCode } from '../../base/thrown.js';
 import { isConclaveError } from '../../index.js';
 import { parseArguments, type Syntax } from '../args/arguments.js';
 import type { Command } from '../command.js';
@@ -84,9 +85,8 @@ function read(args: readonly string[]): Request {
 
 function startupFailure(error: unknown, port: number): Failure {
   if (isConclaveError(error)) return failureOf(error, { CONFLICT: exitStatus.badData });
-  const { code } = error as NodeJS.ErrnoException;
   const why =
-    code === 'EADDRINUSE'
+    errorCode(error) === 'EADDRINUSE'
       ? `port ${port} is already in use, possibly by etcd or another conclave dev. Use that server, or choose another port with --port`
       : `cannot listen on port ${port}: ${oneLine(error)}`;
   return new Failure(exitStatus.unavailable, why, { cause: error });

@@ -1,6 +1,6 @@
 import { setTimeout as delay } from 'node:timers/promises';
-import { whenAborted } from '../../base/cancellation.js';
 import { plural } from '../../base/format.js';
+import { raceSignal } from '../../base/wait.js';
 import type { Conclave, ListEntry, ListOptions } from '../../index.js';
 import type { Context } from '../command.js';
 import { oneLine, withAdvice } from '../failure.js';
@@ -27,11 +27,12 @@ export async function* poll(
 ): AsyncGenerator<PollResult, void, undefined> {
   while (!signal.aborted) {
     const startedAt = performance.now();
-    const reading = read(conclave, options).catch((error: unknown) => {
+    // The race lets Ctrl-C work while etcd is unavailable.
+    const result = await raceSignal(read(conclave, options), signal).catch((error: unknown) => {
+      if (signal.aborted) return undefined;
       if (mayPass(error)) return error;
       throw error;
     });
-    const result = await unlessAborted(reading, signal);
     if (!result) return;
     const tookMs = result instanceof Error ? 0 : performance.now() - startedAt;
     yield result;
@@ -43,19 +44,6 @@ async function read(conclave: Conclave, options: ListOptions): Promise<readonly 
   const entries: ListEntry[] = [];
   for await (const entry of conclave.list(options)) entries.push(entry);
   return entries;
-}
-
-/** Resolves to `undefined` as soon as the signal aborts, so that Ctrl-C works while etcd is unavailable. */
-async function unlessAborted<T>(work: Promise<T>, signal: AbortSignal): Promise<T | undefined> {
-  let removeListener = (): void => {};
-  const aborted = new Promise<undefined>((resolve) => {
-    removeListener = whenAborted(signal, () => resolve(undefined));
-  });
-  try {
-    return await Promise.race([work, aborted]);
-  } finally {
-    removeListener();
-  }
 }
 
 /** Redraws the list in place on a terminal. Otherwise prints one line for each lock that changed. */

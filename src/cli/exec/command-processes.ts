@@ -3,6 +3,7 @@ import { closeSync, openSync, readdirSync, readFileSync } from 'node:fs';
 import { setTimeout as delay } from 'node:timers/promises';
 import { killWindowsTree, windowsTool } from '../../base/kill-windows-tree.js';
 import { batchArguments, findBatchFile } from './batch-file.js';
+import { errorCode } from '../../base/thrown.js';
 import { warn } from '../io/printing.js';
 
 /**
@@ -169,8 +170,8 @@ function send(target: number, name: NodeJS.Signals): void {
   try {
     process.kill(target, name);
   } catch (error) {
-    const { code = '' } = error as NodeJS.ErrnoException;
-    if (code !== 'ESRCH') warn(`failed to send ${name} to the command: ${code}`);
+    const code = errorCode(error);
+    if (code !== 'ESRCH') warn(`failed to send ${name} to the command: ${String(code)}`);
   }
 }
 

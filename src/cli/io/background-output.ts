@@ -9,6 +9,7 @@ import { Writable } from 'node:stream';
 import { setTimeout as delay } from 'node:timers/promises';
 import { isatty } from 'node:tty';
 import { promisify } from 'node:util';
+import { errorCode } from '../../base/thrown.js';
 
 /** The interval for retrying a full pipe that another process has made non-blocking. */
 const retryMs = 20;
@@ -62,7 +63,7 @@ async function writeAll(fd: number, chunk: Buffer): Promise<void> {
     try {
       offset += (await promisify(write)(fd, chunk, offset)).bytesWritten;
     } catch (error) {
-      if ((error as NodeJS.ErrnoException).code !== 'EAGAIN') throw error;
+      if (errorCode(error) !== 'EAGAIN') throw error;
       await delay(retryMs);
     }
   }

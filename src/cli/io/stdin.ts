@@ -1,6 +1,7 @@
 import { constants } from 'node:buffer';
 import { fstatSync } from 'node:fs';
 import { maxJsonBytes } from '../../base/json.js';
+import { readUpTo } from '../../base/read-up-to.js';
 import { type Failure, usageError } from '../failure.js';
 import { TextReader } from './text-reader.js';
 
@@ -28,14 +29,9 @@ export function isStdinRedirected(): boolean {
  * Reads all of stdin as raw bytes. Call this before connecting, while a signal still terminates the process.
  */
 export async function readStdin(): Promise<Buffer> {
-  const chunks: Buffer[] = [];
-  let bytes = 0;
-  for await (const chunk of process.stdin as AsyncIterable<Buffer>) {
-    bytes += chunk.length;
-    if (bytes > maxBytes) throw tooLong('stdin', maxBytes);
-    chunks.push(chunk);
-  }
-  return Buffer.concat(chunks);
+  const bytes = await readUpTo(process.stdin, maxBytes);
+  if (!bytes) throw tooLong('stdin', maxBytes);
+  return bytes;
 }
 
 /** Reads all of stdin as text. @throws Failure if it is too long, or `TextReader` cannot decode it */

@@ -11,14 +11,14 @@ import {
 import { dirname } from 'node:path';
 import { promisify } from 'node:util';
 import { ConflictError } from '../../base/errors.js';
+import { syncFolder } from '../../base/sync-folder.js';
+import { errorCode, errorMessage } from '../../base/thrown.js';
 import type { Engine } from '../../transport/memory/engine.js';
 import type { JournalEntry } from '../../transport/memory/journal.js';
 import { TransportError } from '../../store/transport.js';
 import { toEntryText } from './entry-text.js';
 import { toLine, type WrittenLines } from './lines.js';
 import type { FileHeader } from './read-data.js';
-import { syncFolder } from '../../base/sync-folder.js';
-import { errorMessage } from '../../base/thrown.js';
 
 /** Files smaller than this are not worth rewriting. */
 const minRewriteBytes = 1024 * 1024;
@@ -105,7 +105,7 @@ export class DataFile {
       if (this.#size === 0) await this.#append(this.#header);
       await this.#append(entries.map(toEntryText));
     } catch (error) {
-      this.#setFull(error instanceof Error && 'code' in error && error.code === 'ENOSPC');
+      this.#setFull(errorCode(error) === 'ENOSPC');
       throw writeError(this.#path, error);
     }
     this.#setFull(false);

@@ -3,6 +3,7 @@ import { rm } from 'node:fs/promises';
 import { createConnection, createServer, type Server } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { errorCode } from '../../base/thrown.js';
 import { UnavailableError } from '../../base/errors.js';
 
 /**
@@ -20,7 +21,7 @@ export async function lockFile(path: string, platform: NodeJS.Platform = process
   try {
     return await listen(address);
   } catch (error) {
-    if (!hasCode(error, 'EADDRINUSE')) throw error;
+    if (errorCode(error) !== 'EADDRINUSE') throw error;
     if (isFile(address) && !(await isListening(address))) {
       await rm(address, { force: true }); // left behind by a killed process
       return listen(address);
@@ -57,8 +58,4 @@ function isListening(address: string): Promise<boolean> {
     socket.on('close', () => resolve(false));
     socket.unref();
   });
-}
-
-function hasCode(error: unknown, code: string): boolean {
-  return error instanceof Error && 'code' in error && error.code === code;
 }

@@ -1,13 +1,13 @@
 import { open, readFile, realpath, rm, stat, truncate } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { ConflictError, isConclaveError, UnavailableError } from '../../base/errors.js';
+import { syncFolder } from '../../base/sync-folder.js';
+import { errorMessage } from '../../base/thrown.js';
 import { Engine, type EngineOptions } from '../../transport/memory/engine.js';
 import { TransportError } from '../../store/transport.js';
 import { DataFile, rewritingPath } from './data-file.js';
 import { lockFile } from './file-lock.js';
 import { readData } from './read-data.js';
-import { syncFolder } from '../../base/sync-folder.js';
-import { errorMessage } from '../../base/thrown.js';
 
 /** An engine whose state is persisted in a file. */
 export interface Data {

@@ -109,7 +109,7 @@ function differenceIn({ newest, states, hashes }: Round): string | undefined {
   return `the hash of revision ${newest.revision} is ${valuesText(hashes, ({ hash }) => hash)}`;
 }
 
-/** Returns a text such as "7 on a and b, but 6 on c". */
+/** Returns a string such as "7 on a and b, but 6 on c". */
 function valuesText<T extends { readonly endpoint: string }>(
   responses: readonly T[],
   valueOf: (response: T) => bigint | number,

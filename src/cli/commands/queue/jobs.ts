@@ -1,4 +1,4 @@
-import { counted, errorDetailLines, numberText } from '../../../base/format.js';
+import { counted, errorDetailLines, numberText, truncate } from '../../../base/format.js';
 import { stringifyDeep } from '../../../base/json.js';
 import type { Conclave, JobInfo, JobsByState } from '../../../index.js';
 import { QueueLayout } from '../../../queue/model/keys.js';
@@ -230,7 +230,7 @@ export function preview(value: unknown, search = ''): string {
 }
 
 function shortened(text: string): string {
-  return text.length > 60 ? `${text.slice(0, 59)}…` : text;
+  return text.length > 60 ? truncate(text, 59) : text;
 }
 
 function textOf(value: unknown): string {

@@ -1,7 +1,7 @@
 import { counted, numberText, plural } from '../../../base/format.js';
 import type { Problem, Summary, Symptom, View } from '../../../dashboard/overview/views.js';
 import { ageOf, escapeControls, tableOf } from '../../io/printing.js';
-import { hangingIndent, minWidth, truncate, wrap } from './fit-text.js';
+import { hangingIndent, minWidth, truncateMiddle, wrap } from './fit-text.js';
 import { droppableColumns, type TextTable, tablesOf } from './tables.js';
 
 export type HomeView = Extract<View, { readonly view: 'home' }>;
@@ -130,7 +130,10 @@ function briefText(
     const text = `${cause}; affects ${names.slice(0, shown).join(', ')}${rest}`;
     if (text.length <= width) return text;
   }
-  return truncate(consequenceCount > 0 ? `${cause}; affects ${numberText(consequenceCount)}` : cause, width);
+  return truncateMiddle(
+    consequenceCount > 0 ? `${cause}; affects ${numberText(consequenceCount)}` : cause,
+    width,
+  );
 }
 
 /** Formats a table. If it is too wide, drops optional columns and truncates the longest cells. */
@@ -140,14 +143,14 @@ function tableLines({ header, rows, count }: TextTable, limit: number, width: nu
   const cutTo = (cell: number): readonly string[] =>
     tableOf(
       header,
-      shown.map((row) => row.map((text, i) => (dropped.has(header[i]) ? '' : truncate(text, cell)))),
+      shown.map((row) => row.map((text, i) => (dropped.has(header[i]) ? '' : truncateMiddle(text, cell)))),
       header,
     );
   const fits = (cell: number): boolean => cutTo(cell).every(({ length }) => length <= width);
   for (const heading of droppableColumns) if (!fits(readableCellWidth)) dropped.add(heading);
   let cell = Math.min(width, Math.max(...shown.flat().map(({ length }) => length)));
   while (cell > minWidth && !fits(cell)) cell--;
-  return ['', ...cutTo(cell).map((line) => truncate(line, width)), ...more(count - shown.length)];
+  return ['', ...cutTo(cell).map((line) => truncateMiddle(line, width)), ...more(count - shown.length)];
 }
 
 /** Returns the totals that replace the tables when no rows are shown. */
