@@ -1,4 +1,4 @@
-import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
+import { mkdtempDisposable, readFile, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
@@ -55,39 +55,31 @@ it('reports that the port is in use and suggests --port', async () => {
 });
 
 it('persists data to a file, even if it is killed', { timeout: 60_000 }, async () => {
-  const folder = await mkdtemp(join(tmpdir(), 'conclave-dev-'));
-  try {
-    const args = ['dev', '--port', '0', '--json', '--data', join(folder, 'dev.etcd')];
-    await using first = new ConclaveProgram(args);
-    await first.printed('}\n');
-    const before = { CONCLAVE_ENDPOINTS: (JSON.parse(first.stdout) as Listening).address };
-    expect((await conclave(['kv', 'put', 'a', '1'], before)).status).toBe(0);
-    first.child.kill('SIGKILL');
-    await first.ended;
+  await using folder = await mkdtempDisposable(join(tmpdir(), 'conclave-dev-'));
+  const args = ['dev', '--port', '0', '--json', '--data', join(folder.path, 'dev.etcd')];
+  await using first = new ConclaveProgram(args);
+  await first.printed('}\n');
+  const before = { CONCLAVE_ENDPOINTS: (JSON.parse(first.stdout) as Listening).address };
+  expect((await conclave(['kv', 'put', 'a', '1'], before)).status).toBe(0);
+  first.child.kill('SIGKILL');
+  await first.ended;
 
-    await using second = new ConclaveProgram(args);
-    await second.printed('}\n');
-    const after = { CONCLAVE_ENDPOINTS: (JSON.parse(second.stdout) as Listening).address };
-    expect((await conclave(['kv', 'get', 'a'], after)).stdout).toBe('1\n');
-  } finally {
-    await rm(folder, { recursive: true });
-  }
+  await using second = new ConclaveProgram(args);
+  await second.printed('}\n');
+  const after = { CONCLAVE_ENDPOINTS: (JSON.parse(second.stdout) as Listening).address };
+  expect((await conclave(['kv', 'get', 'a'], after)).stdout).toBe('1\n');
 });
 
 it(
   'rejects a data file that it did not write and leaves the file unchanged',
   { timeout: 60_000 },
   async () => {
-    const folder = await mkdtemp(join(tmpdir(), 'conclave-dev-'));
-    try {
-      const file = join(folder, 'notes.txt');
-      await writeFile(file, 'buy milk');
-      const { status, stderr } = await conclave(['dev', '--port', '0', '--data', file]);
-      expect(status).toBe(65);
-      expect(stderr).toContain(file);
-      expect(await readFile(file, 'utf8')).toBe('buy milk');
-    } finally {
-      await rm(folder, { recursive: true });
-    }
+    await using folder = await mkdtempDisposable(join(tmpdir(), 'conclave-dev-'));
+    const file = join(folder.path, 'notes.txt');
+    await writeFile(file, 'buy milk');
+    const { status, stderr } = await conclave(['dev', '--port', '0', '--data', file]);
+    expect(status).toBe(65);
+    expect(stderr).toContain(file);
+    expect(await readFile(file, 'utf8')).toBe('buy milk');
   },
 );

@@ -1,7 +1,7 @@
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempDisposableSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { describe, expect, it, onTestFinished } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { rootPassword, Secured } from '../../security/fixture.js';
 import { selectVersions, skipWithout } from '../../support/rig/etcd-version.js';
 import { Proxy } from '../../support/rig/proxy.js';
@@ -43,9 +43,8 @@ describe.each(selectVersions(['installed', '3.6']))('on etcd (%s)', (version) =>
     skipWithout(version)(context);
     await using etcd = await Secured.start({ version });
     await etcd.user('app', { readwrite: ['app/'] });
-    const folder = mkdtempSync(join(tmpdir(), 'conclave-cli-'));
-    onTestFinished(() => rmSync(folder, { recursive: true }));
-    const file = join(folder, 'password');
+    using folder = mkdtempDisposableSync(join(tmpdir(), 'conclave-cli-'));
+    const file = join(folder.path, 'password');
     writeFileSync(file, 'app');
     const options = ['--ttl', '5s', ...login(etcd, 'app'), '--password-file', file];
     const command = ['sh', '-c', 'echo started; cat; exit 7'];

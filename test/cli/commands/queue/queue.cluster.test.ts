@@ -1,4 +1,4 @@
-import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { mkdtempDisposable, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { beforeEach, describe, expect, it, vi } from 'vitest';
@@ -255,16 +255,15 @@ describe('conclave queue work', () => {
   it('waits for running jobs and claims no more after the first signal', async () => {
     await queue.enqueue('x', { id: 'one' });
     await queue.enqueue('x', { id: 'two' });
-    const folder = await mkdtemp(join(tmpdir(), 'conclave-'));
+    await using folder = await mkdtempDisposable(join(tmpdir(), 'conclave-'));
     const script = 'echo began; while [ ! -e "$0/go" ]; do sleep 0.05; done';
-    await using worker = work('--', 'sh', '-c', script, folder);
+    await using worker = work('--', 'sh', '-c', script, folder.path);
     await worker.printed('began');
     worker.child.kill('SIGTERM');
-    await writeFile(join(folder, 'go'), '');
+    await writeFile(join(folder.path, 'go'), '');
     expect((await worker.ended).status).toBe(0);
     expect(await queue.waitFor('one')).toEqual({ state: 'completed', result: undefined });
     expect(await queue.inspect()).toMatchObject({ ready: 1, running: [] });
-    await rm(folder, { recursive: true });
   });
 
   it('stops running jobs on the second signal and returns them without counting the attempt', async () => {
