@@ -10,7 +10,8 @@ import { openData } from './data/open-data.js';
 import type { Flushed } from './response-queue.js';
 import { GrpcHandler } from './grpc.js';
 import { HttpHandler } from './http.js';
-import { servicesOf } from './services/all.js';
+import { loadMethods, type Method } from './methods.js';
+import { rpcsOf } from './services/all.js';
 
 /** Loopback only, so that other machines cannot connect. */
 const host = '127.0.0.1';
@@ -64,12 +65,16 @@ export class DevServer implements AsyncDisposable {
   #port = 0;
   #closing: Promise<void> | undefined;
 
-  private constructor({ engine, flushed, close }: Backend, options: DevServerOptions) {
+  private constructor(
+    { engine, flushed, close }: Backend,
+    methods: readonly Method[],
+    options: DevServerOptions,
+  ) {
     const { runtime = systemRuntime, progressNotifyMs = 10 * 60_000 } = options;
     this.engine = engine;
     this.#closeBackend = close;
     this.#runtime = runtime;
-    const rpcs = servicesOf(engine, {
+    const rpcs = rpcsOf(methods, engine, {
       runtime,
       progressNotifyMs: warnOfTimestamp(progressNotifyMs, 'progressNotifyMs'),
       fragmentBytes: maxRequestBytes,
@@ -92,8 +97,9 @@ export class DevServer implements AsyncDisposable {
     const { runtime = systemRuntime, port = 0, data } = options;
     checkIntegerRange(port, 'port', { min: 0, max: 65_535 });
     await checkNetworkPermission('start the dev server');
+    const methods = await loadMethods();
     const store = await openBackend(pathText(data), { runtime, keptRevisions });
-    const server = new DevServer(store, options);
+    const server = new DevServer(store, methods, options);
     try {
       await server.#listen(port);
       return server;

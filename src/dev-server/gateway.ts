@@ -1,8 +1,9 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
+import type { JsonValue } from '@bufbuild/protobuf';
 
 import { readUpTo } from '../base/read-up-to.js';
+import { errorMessage } from '../base/thrown.js';
 import { asTransportError, statuses } from '../transport/etcd/transport-error.js';
-import { MalformedMessage } from '../transport/etcd/wire/reader.js';
 import { TransportError, type TransportStatus } from '../store/transport.js';
 import { ResponseQueue, type Flushed } from './response-queue.js';
 import type { Requests, Rpc } from './rpc.js';
@@ -40,13 +41,12 @@ export async function serveJson(
     else sendError(response, error);
   };
   try {
-    const messages = parse(await bodyOf(request)).map((json) => rpc.request.fromJson(json));
+    const messages = messagesIn(await bodyOf(request), rpc);
     const requests = startCall(rpc, response, new ResponseQueue(flushed, fail), fail);
     for (const message of messages) requests.message(message);
     requests.end();
   } catch (error) {
-    const isClientError = error instanceof MalformedMessage || error instanceof SyntaxError;
-    fail(isClientError ? new TransportError('invalid-argument', error.message) : asTransportError(error));
+    fail(asTransportError(error));
   }
 }
 
@@ -67,7 +67,7 @@ function startCall(
   return rpc.serve({
     signal: disconnected.signal,
     send: (message) => {
-      const json = rpc.response.toJson(message);
+      const json = rpc.toJson(message);
       const text = rpc.isStream ? `${JSON.stringify({ result: json })}\n` : JSON.stringify(json);
       responses.add(() => {
         if (!response.headersSent) response.writeHead(200, { 'content-type': 'application/json' });
@@ -91,16 +91,34 @@ async function bodyOf(request: IncomingMessage): Promise<string> {
   );
 }
 
+function messagesIn(body: string, rpc: Rpc): readonly object[] {
+  try {
+    return parse(body).map((json) => rpc.fromJson(json));
+  } catch (error) {
+    throw error instanceof TransportError
+      ? error
+      : new TransportError('invalid-argument', errorMessage(error));
+  }
+}
+
 /**
  * Parses a request body. Multiple messages are separated by newlines, and an empty body is an empty message.
  */
-function parse(body: string): readonly unknown[] {
+function parse(body: string): readonly JsonValue[] {
   if (body.trim() === '') return [{}];
   try {
-    return [JSON.parse(body)];
+    return [parseExactly(body)];
   } catch (error) {
     const lines = body.split('\n').filter((line) => line.trim() !== '');
     if (lines.length < 2) throw error;
-    return lines.map((line) => JSON.parse(line) as unknown);
+    return lines.map(parseExactly);
   }
+}
+
+/** Keeps the digits of a large integer, such as a lease ID without quotes, which JavaScript would round. */
+function parseExactly(text: string): JsonValue {
+  if (!/\d{16}/.test(text)) return JSON.parse(text) as JsonValue; // a reviver is slow, and recursive
+  return JSON.parse(text, (_key, value: unknown, { source }) =>
+    typeof value === 'number' && !Number.isSafeInteger(value) ? source : value,
+  ) as JsonValue;
 }

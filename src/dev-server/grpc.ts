@@ -10,6 +10,7 @@ import type { Socket } from 'node:net';
 import { systemRuntime } from '../base/runtime.js';
 import { asTransportError, statuses } from '../transport/etcd/transport-error.js';
 import { Splitter } from '../transport/etcd/wire/splitter.js';
+import { framePrefixBytes } from '../transport/etcd/wire/writer.js';
 import { TransportError } from '../store/transport.js';
 import { ResponseQueue, type Flushed } from './response-queue.js';
 import type { RpcCaller, Requests, Rpc } from './rpc.js';
@@ -139,7 +140,7 @@ class Call implements RpcCaller<object> {
 
   send(response: object): void {
     if (this.#isEnded) return;
-    const frame = this.#rpc.response.toFrame(response);
+    const frame = frameOf(this.#rpc.toBinary(response));
     this.#responses.add(() => {
       if (this.#stream.closed || this.#stream.writableEnded) return;
       if (!this.#stream.headersSent)
@@ -156,11 +157,18 @@ class Call implements RpcCaller<object> {
 
   #receive(chunk: Buffer, requests: Requests<object>): void {
     try {
-      for (const message of this.#messages.push(chunk)) requests.message(this.#rpc.request.read(message));
+      for (const message of this.#messages.push(chunk)) requests.message(this.#rpc.fromBinary(message));
     } catch (error) {
       this.end(asTransportError(error));
     }
   }
+}
+
+/** Prefixes a message with a zero byte, which means "not compressed", and its length. */
+function frameOf(message: Uint8Array): Buffer {
+  const frame = Buffer.concat([new Uint8Array(framePrefixBytes), message]);
+  frame.writeUInt32BE(message.length, 1);
+  return frame;
 }
 
 function sendEnd(stream: ServerHttp2Stream, error: TransportError | undefined): void {

@@ -1,23 +1,35 @@
+import type { DescMethod, DescService, Message, MessageInitShape, MessageShape } from '@bufbuild/protobuf';
+import type { GenMessage } from '@bufbuild/protobuf/codegenv2';
 import { asTransportError } from '../transport/etcd/transport-error.js';
 import { TransportError } from '../store/transport.js';
-import type { Message, EncodableOf, ValuesOf } from './message.js';
+import type { Method } from './methods.js';
 
-/** An API method, independent of the protocol used to call it. */
-export interface Rpc extends RpcName {
+/** An API method and its handler, independent of the protocol used to call it. */
+export interface Rpc extends Method {
   /** Whether the method can return multiple messages. */
   readonly isStream: boolean;
   /** Starts serving a call. It does not send a response or end the call before it returns. */
   serve(caller: RpcCaller<object>): Requests<object>;
 }
 
-interface RpcName<Request extends Message = Message, Response extends Message = Message> {
-  /** The gRPC path, such as `/etcdserverpb.KV/Range`. */
-  readonly path: string;
-  /** The JSON gateway paths. Empty if etcd has none for this method. */
-  readonly httpPaths: readonly string[];
-  readonly request: Request;
-  readonly response: Response;
-}
+/** A response to encode. Omitted fields are zero. */
+export type Encodable<Response extends Message> = MessageInitShape<GenMessage<Response>>;
+
+/** The handlers of all methods of a service. */
+export type Service<S extends DescService> = {
+  readonly [Name in keyof S['method']]: Handler<S['method'][Name]>;
+};
+
+type Handler<M extends DescMethod> = M['methodKind'] extends 'unary'
+  ? UnaryHandler<MessageShape<M['input']>, MessageInitShape<M['output']>>
+  : StreamHandler<MessageShape<M['input']>, MessageInitShape<M['output']>>;
+
+/** An error that the handler throws is sent to the client. */
+type UnaryHandler<Request, Response> = (
+  request: Request,
+  signal: AbortSignal,
+) => Response | Promise<Response>;
+type StreamHandler<Request, Response> = (caller: RpcCaller<Response>) => Requests<Request>;
 
 /** The client of a call. */
 export interface RpcCaller<Response> {
@@ -35,16 +47,13 @@ export interface Requests<Request> {
   end(): void;
 }
 
-/** Defines a method with one request and one response. An error thrown by `handle` is sent to the client. */
-export function unary<Request extends Message, Response extends Message>(
-  name: RpcName<Request, Response>,
-  handle: (
-    request: ValuesOf<Request>,
-    signal: AbortSignal,
-  ) => EncodableOf<Response> | Promise<EncodableOf<Response>>,
-): Rpc {
+/** @param handler the entry of a `Service` for this method */
+export function rpcOf(method: Method, handler: unknown): Rpc {
+  if (method.descriptor.methodKind !== 'unary')
+    return { ...method, isStream: true, serve: handler as StreamHandler<object, object> };
+  const handle = handler as UnaryHandler<object, object>;
   return {
-    ...name,
+    ...method,
     isStream: false,
     serve: (caller) => {
       let hasRequest = false;
@@ -52,7 +61,7 @@ export function unary<Request extends Message, Response extends Message>(
         message: (request) => {
           if (hasRequest) return;
           hasRequest = true;
-          void respondOnce(caller, () => handle(request as ValuesOf<Request>, caller.signal));
+          void respondOnce(caller, () => handle(request, caller.signal));
         },
         end: () => {
           if (!hasRequest) caller.end(new TransportError('internal', 'the request has no message'));
@@ -71,12 +80,4 @@ async function respondOnce(caller: RpcCaller<object>, handle: () => object | Pro
   } catch (error) {
     caller.end(asTransportError(error));
   }
-}
-
-/** Defines a bidirectional streaming method. */
-export function stream<Request extends Message, Response extends Message>(
-  name: RpcName<Request, Response>,
-  serve: (caller: RpcCaller<EncodableOf<Response>>) => Requests<ValuesOf<Request>>,
-): Rpc {
-  return { ...name, isStream: true, serve };
 }

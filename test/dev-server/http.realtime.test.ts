@@ -56,9 +56,13 @@ describe('the JSON gateway', () => {
     expect(await post('/v3/kv/txn', tooMany)).toMatchObject({
       message: 'etcdserver: too many operations in txn request',
     });
-    expect(await post('/v3/kv/range', { kye: '' })).toMatchObject({
+    expect(await post('/v3/kv/range', { key: base64('a'), sort_target: 9 })).toMatchObject({
       code: 3,
-      message: 'unknown field "kye"',
+      message: 'etcdserver: invalid sort option',
+    });
+    expect(await post('/v3/kv/txn', { compare: [{ key: base64('a'), result: 9 }] })).toMatchObject({
+      code: 3,
+      message: 'invalid comparison with target 0 and result 9',
     });
   });
 

@@ -1,6 +1,7 @@
 import type { Engine } from '../../transport/memory/engine.js';
-import type { Rpc } from '../rpc.js';
-import { administrationServices } from './administration.js';
+import type { Method } from '../methods.js';
+import { type Rpc, rpcOf } from '../rpc.js';
+import { authService, clusterService } from './administration.js';
 import { electionService } from './election.js';
 import { healthService } from './health.js';
 import { kvService } from './kv.js';
@@ -14,16 +15,25 @@ export interface ServiceSettings extends WatchSettings {
   readonly address: () => string;
 }
 
-/** Returns all methods that the server implements. */
-export function servicesOf(engine: Engine, settings: ServiceSettings): readonly Rpc[] {
-  return [
-    ...kvService(engine),
-    ...leaseService(engine),
-    ...watchService(engine, settings),
-    ...maintenanceService(engine),
-    ...administrationServices(engine, settings.address),
-    ...lockService(engine),
-    ...electionService(engine),
-    ...healthService,
-  ];
+/** Pairs each method with its handler. */
+export function rpcsOf(
+  methods: readonly Method[],
+  engine: Engine,
+  settings: ServiceSettings,
+): readonly Rpc[] {
+  const services: Readonly<Record<string, Readonly<Record<string, unknown>>>> = {
+    KV: kvService(engine),
+    Lease: leaseService(engine),
+    Watch: watchService(engine, settings),
+    Maintenance: maintenanceService(engine),
+    Cluster: clusterService(engine, settings.address),
+    Auth: authService(engine),
+    Lock: lockService(engine),
+    Election: electionService(engine),
+    Health: healthService,
+  };
+  return methods.map((method) => {
+    const { parent, localName } = method.descriptor;
+    return rpcOf(method, services[parent.name]?.[localName]);
+  });
 }

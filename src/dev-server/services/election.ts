@@ -4,63 +4,42 @@ import { compare, get, type Op, put, remove, txn } from '../../store/model/opera
 import type { WithHeader, Header, KeyValue } from '../../store/model/results.js';
 import { TransportError } from '../../store/transport.js';
 import type { Engine } from '../../transport/memory/engine.js';
-import { bytes, int64, Message, nested, type ValuesOf } from '../message.js';
-import { type RpcCaller, type Rpc, stream, unary } from '../rpc.js';
-import { header, HeaderResponse, keyValue } from './responses.js';
+import type { Election, LeaderKey, LeaderResponse } from '../etcd-api.js';
+import type { Encodable, RpcCaller, Service } from '../rpc.js';
 import { waitQueueRange, joinWaitQueue, untilOldest } from './wait-queue.js';
 
-const LeaderKey = new Message({ name: bytes(1), key: bytes(2), rev: int64(3), lease: int64(4) });
-const leader = (number: number) => nested(number, () => LeaderKey);
-
-const CampaignRequest = new Message({ name: bytes(1), lease: int64(2), value: bytes(3) });
-const CampaignResponse = new Message({ header, leader: leader(2) });
-const ProclaimRequest = new Message({ leader: leader(1), value: bytes(2) });
-const ResignRequest = new Message({ leader: leader(1) });
-const LeaderRequest = new Message({ name: bytes(1) });
-const LeaderResponse = new Message({ header, kv: keyValue(2) });
-
-type Leader = ValuesOf<typeof LeaderKey>;
+type Leader = Pick<LeaderKey, 'key' | 'rev' | 'lease'>;
 
 /** Returns the election service, for clients that let the server do the waiting. */
-export function electionService(engine: Engine): readonly Rpc[] {
-  const name = (method: string): Pick<Rpc, 'path' | 'httpPaths'> => ({
-    path: `/v3electionpb.Election/${method}`,
-    httpPaths: [`/v3/election/${method.toLowerCase()}`],
-  });
-  return [
-    unary(
-      { ...name('Campaign'), request: CampaignRequest, response: CampaignResponse },
-      async (request, signal) => {
-        const entry = joinWaitQueue(engine, request);
-        const own = { name: request.name, key: entry.key, rev: entry.createRevision, lease: entry.lease };
-        if (entry.value && compareBytes(entry.value, request.value) !== 0)
-          proclaim(engine, own, request.value);
-        try {
-          await untilOldest(engine, waitQueueRange(request.name), own.rev, signal);
-        } catch (error) {
-          ifLeading(engine, own, remove(own.key));
-          throw error;
-        }
-        return { header: entry.header, leader: own };
-      },
-    ),
-    unary({ ...name('Proclaim'), request: ProclaimRequest, response: HeaderResponse }, (request) => ({
-      header: proclaim(engine, requireLeaderKey(request.leader), request.value),
-    })),
-    unary({ ...name('Resign'), request: ResignRequest, response: HeaderResponse }, (request) => {
-      const own = requireLeaderKey(request.leader);
+export function electionService(engine: Engine): Service<Election> {
+  return {
+    campaign: async (request, signal) => {
+      const entry = joinWaitQueue(engine, request);
+      const own = { name: request.name, key: entry.key, rev: entry.createRevision, lease: entry.lease };
+      if (entry.value && compareBytes(entry.value, request.value) !== 0) proclaim(engine, own, request.value);
+      try {
+        await untilOldest(engine, waitQueueRange(request.name), own.rev, signal);
+      } catch (error) {
+        ifLeading(engine, own, remove(own.key));
+        throw error;
+      }
+      return { header: entry.header, leader: own };
+    },
+    proclaim: ({ leader, value }) => ({ header: proclaim(engine, requireLeaderKey(leader), value) }),
+    resign: ({ leader }) => {
+      const own = requireLeaderKey(leader);
       return { header: ifLeading(engine, own, remove(own.key)).header };
-    }),
-    unary({ ...name('Leader'), request: LeaderRequest, response: LeaderResponse }, (request) => {
-      const { kv, header: responseHeader } = leaderOf(engine, request.name);
-      if (kv) return { header: responseHeader, kv };
+    },
+    leader: ({ name }) => {
+      const { kv, header } = leaderOf(engine, name);
+      if (kv) return { header, kv };
       throw new TransportError('unknown', 'election: no leader');
-    }),
-    stream({ ...name('Observe'), request: LeaderRequest, response: LeaderResponse }, (caller) => ({
-      message: (request) => observe(engine, request.name, caller),
+    },
+    observe: (caller) => ({
+      message: ({ name }) => observe(engine, name, caller),
       end: () => {}, // the stream stays open until the client disconnects
-    })),
-  ];
+    }),
+  };
 }
 
 function requireLeaderKey(own: Leader | undefined): Leader {
@@ -69,12 +48,8 @@ function requireLeaderKey(own: Leader | undefined): Leader {
 }
 
 function proclaim(engine: Engine, own: Leader, value: Uint8Array): Header {
-  const { succeeded, header: responseHeader } = ifLeading(
-    engine,
-    own,
-    put(own.key, value, { lease: own.lease }),
-  );
-  if (succeeded) return responseHeader;
+  const { succeeded, header } = ifLeading(engine, own, put(own.key, value, { lease: own.lease }));
+  if (succeeded) return header;
   throw new TransportError('unknown', 'election: not leader');
 }
 
@@ -92,22 +67,18 @@ function leaderOf(
   name: Uint8Array,
 ): { readonly header: Header; readonly kv: KeyValue | undefined } {
   const first = get(waitQueueRange(name), { sort: ['create', 'ascend'], limit: 1 });
-  const { header: responseHeader, kvs } = engine.execute('get', first);
-  return { header: responseHeader, kv: kvs[0] };
+  const { header, kvs } = engine.execute('get', first);
+  return { header, kv: kvs[0] };
 }
 
 /** Streams the current leader, each new leader, and every value that a leader proclaims. */
-function observe(
-  engine: Engine,
-  name: Uint8Array,
-  caller: RpcCaller<{ readonly header?: Header; readonly kv?: KeyValue }>,
-): void {
+function observe(engine: Engine, name: Uint8Array, caller: RpcCaller<Encodable<LeaderResponse>>): void {
   let lastSentRevision = 0n;
   const sendLeader = (): void => {
-    const { header: responseHeader, kv } = leaderOf(engine, name);
+    const { header, kv } = leaderOf(engine, name);
     if (!kv || kv.modRevision === lastSentRevision) return;
     lastSentRevision = kv.modRevision;
-    caller.send({ header: responseHeader, kv });
+    caller.send({ header, kv });
   };
   const watch = engine.watchStream({ message: sendLeader, ended: (error) => caller.end(error) });
   whenAborted(caller.signal, () => watch.close());

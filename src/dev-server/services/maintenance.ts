@@ -4,54 +4,13 @@ import { fromKey, get } from '../../store/model/operations.js';
 import type { Header } from '../../store/model/results.js';
 import { TransportError } from '../../store/transport.js';
 import {
-  bool,
-  int64,
-  integer,
-  list,
-  Message,
-  nested,
-  type EncodableOf,
-  text,
-  uint64,
-  enumField,
-} from '../message.js';
-import { type Rpc, unary } from '../rpc.js';
-import { EmptyRequest, header, HeaderResponse } from './responses.js';
-
-const StatusResponse = new Message({
-  header,
-  version: text(2),
-  dbSize: int64(3),
-  leader: uint64(4),
-  raftIndex: uint64(5),
-  raftTerm: uint64(6),
-  raftAppliedIndex: uint64(7),
-  errors: list(text(8)),
-  dbSizeInUse: int64(9),
-  isLearner: bool(10),
-  storageVersion: text(11),
-  dbSizeQuota: int64(12),
-});
-
-const alarmTypes = ['NONE', 'NOSPACE', 'CORRUPT'] as const;
-const AlarmRequest = new Message({
-  action: enumField(1, ['GET', 'ACTIVATE', 'DEACTIVATE']),
-  memberID: uint64(2),
-  alarm: enumField(3, alarmTypes),
-});
-const AlarmMember = new Message({ memberID: uint64(1), alarm: enumField(2, alarmTypes) });
-const AlarmResponse = new Message({ header, alarms: list(nested(2, () => AlarmMember)) });
-
-const HashKVRequest = new Message({ revision: int64(1) });
-const HashKVResponse = new Message({
-  header,
-  hash: integer(2),
-  compact_revision: int64(3),
-  hash_revision: int64(4),
-});
-const HashResponse = new Message({ header, hash: integer(2) });
-
-const MoveLeaderRequest = new Message({ targetID: uint64(1) });
+  AlarmRequest_AlarmAction as AlarmAction,
+  AlarmType,
+  type Maintenance,
+  type StatusResponse,
+} from '../etcd-api.js';
+import type { Encodable, Service } from '../rpc.js';
+import { noClusterChanges } from './administration.js';
 
 /**
  * The database size of an empty etcd, used as the minimum size to report. The engine reports 0, and etcdctl
@@ -61,51 +20,40 @@ const emptyBytes = 20n * 1024n;
 /** etcd's default quota. */
 const quotaBytes = 2n * 1024n ** 3n;
 
-export function maintenanceService(engine: Engine): readonly Rpc[] {
-  const name = (method: string, httpMethod?: string): Pick<Rpc, 'path' | 'httpPaths'> => ({
-    path: `/etcdserverpb.Maintenance/${method}`,
-    httpPaths: httpMethod === undefined ? [] : [`/v3/maintenance/${httpMethod}`],
-  });
+const noSnapshots = 'conclave dev does not support snapshots. To persist its data, start it with --data FILE';
+
+export function maintenanceService(engine: Engine): Service<Maintenance> {
   const currentHeader = (): Header => engine.execute('status', {}).header;
-  return [
-    unary({ ...name('Status', 'status'), request: EmptyRequest, response: StatusResponse }, () =>
-      statusOf(engine),
-    ),
-    unary({ ...name('Alarm', 'alarm'), request: AlarmRequest, response: AlarmResponse }, (request) => {
-      const { action, alarm } = request;
-      if (action !== 'GET' && alarm === 'NOSPACE') engine.noSpace = action === 'ACTIVATE';
-      const { memberId: memberID } = currentHeader();
-      const isWanted = engine.noSpace && (alarm === 'NONE' || alarm === 'NOSPACE');
-      return { header: currentHeader(), alarms: isWanted ? [{ memberID, alarm: 'NOSPACE' as const }] : [] };
-    }),
-    unary(
-      { ...name('Defragment', 'defragment'), request: EmptyRequest, response: HeaderResponse },
-      () => ({}),
-    ),
-    unary(
-      { ...name('HashKV', 'hash'), request: HashKVRequest, response: HashKVResponse },
-      ({ revision }) => ({
-        header: currentHeader(),
-        hash: hashOf(engine, revision),
-        compact_revision: engine.compactedRevision,
-        hash_revision: revision === 0n ? currentHeader().revision : revision,
-      }),
-    ),
-    unary({ ...name('Hash'), request: EmptyRequest, response: HashResponse }, () => ({
+  return {
+    status: () => statusOf(engine),
+    alarm: ({ action, alarm }) => {
+      if (action !== AlarmAction.GET && alarm === AlarmType.NOSPACE)
+        engine.noSpace = action === AlarmAction.ACTIVATE;
+      const header = currentHeader();
+      const isWanted = engine.noSpace && (alarm === AlarmType.NONE || alarm === AlarmType.NOSPACE);
+      return { header, alarms: isWanted ? [{ memberID: header.memberId, alarm: AlarmType.NOSPACE }] : [] };
+    },
+    defragment: () => ({}),
+    hashKV: ({ revision }) => ({
       header: currentHeader(),
-      hash: hashOf(engine, 0n),
-    })),
-    unary(
-      { ...name('MoveLeader', 'transfer-leadership'), request: MoveLeaderRequest, response: HeaderResponse },
-      ({ targetID }) => {
-        if (targetID === currentHeader().memberId) return {};
-        throw new TransportError('failed-precondition', 'etcdserver: bad leader transferee');
-      },
-    ),
-  ];
+      hash: hashOf(engine, revision),
+      compactRevision: engine.compactedRevision,
+      hashRevision: revision === 0n ? currentHeader().revision : revision,
+    }),
+    hash: () => ({ header: currentHeader(), hash: hashOf(engine, 0n) }),
+    moveLeader: ({ targetID }) => {
+      if (targetID === currentHeader().memberId) return {};
+      throw new TransportError('failed-precondition', 'etcdserver: bad leader transferee');
+    },
+    downgrade: noClusterChanges,
+    snapshot: (caller) => ({
+      message: () => caller.end(new TransportError('unimplemented', noSnapshots)),
+      end: () => {},
+    }),
+  };
 }
 
-function statusOf(engine: Engine): EncodableOf<typeof StatusResponse> {
+function statusOf(engine: Engine): Encodable<StatusResponse> {
   const { header, version, dbSizeBytes, leader } = engine.execute('status', {});
   const size = dbSizeBytes > emptyBytes ? dbSizeBytes : emptyBytes;
   const alarms = engine.noSpace ? [`memberID:${header.memberId} alarm:NOSPACE `] : [];

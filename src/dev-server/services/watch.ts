@@ -4,61 +4,23 @@ import type { StoreEvent } from '../../store/model/results.js';
 import type { WatchMessage } from '../../store/transport.js';
 import type { Engine } from '../../transport/memory/engine.js';
 import {
-  bool,
-  bytes,
-  int64,
-  list,
-  Message,
-  nested,
-  type EncodableOf,
-  text,
-  type ValuesOf,
-  enumField,
-  enumList,
-} from '../message.js';
-import { type RpcCaller, type Requests, type Rpc, stream } from '../rpc.js';
-import { EmptyRequest, header, keyRange, keyValue } from './responses.js';
+  type Event,
+  Event_EventType as EventType,
+  type Watch,
+  type WatchCreateRequest,
+  WatchCreateRequest_FilterType as FilterType,
+  type WatchRequest,
+  type WatchResponse,
+} from '../etcd-api.js';
+import type { Encodable, RpcCaller, Requests, Service } from '../rpc.js';
+import { keyRange } from './key-range.js';
 
-const Event = new Message({
-  type: enumField(1, ['PUT', 'DELETE']),
-  kv: keyValue(2),
-  prev_kv: keyValue(3),
-});
+type Response = Encodable<WatchResponse>;
 
-const WatchCreateRequest = new Message({
-  key: bytes(1),
-  range_end: bytes(2),
-  start_revision: int64(3),
-  progress_notify: bool(4),
-  filters: enumList(5, ['NOPUT', 'NODELETE']),
-  prev_kv: bool(6),
-  watch_id: int64(7),
-  fragment: bool(8),
-});
-
-const WatchCancelRequest = new Message({ watch_id: int64(1) });
-
-/** A protobuf `oneof`. */
-const WatchRequest = new Message({
-  create_request: nested(1, () => WatchCreateRequest),
-  cancel_request: nested(2, () => WatchCancelRequest),
-  progress_request: nested(3, () => EmptyRequest),
-});
-
-const WatchResponse = new Message({
-  header,
-  watch_id: int64(2),
-  created: bool(3),
-  canceled: bool(4),
-  compact_revision: int64(5),
-  cancel_reason: text(6),
-  fragment: bool(7),
-  events: list(nested(11, () => Event)),
-});
-
-type Response = EncodableOf<typeof WatchResponse>;
-type Request = ValuesOf<typeof WatchRequest>;
-type CreateRequest = ValuesOf<typeof WatchCreateRequest>;
+const excludedEvents: Readonly<Record<number, StoreEvent['type']>> = {
+  [FilterType.NOPUT]: 'put',
+  [FilterType.NODELETE]: 'delete',
+};
 
 interface OpenWatch {
   readonly startRevision: bigint;
@@ -76,22 +38,12 @@ export interface WatchSettings {
   readonly fragmentBytes: number;
 }
 
-export function watchService(engine: Engine, settings: WatchSettings): readonly Rpc[] {
-  return [
-    stream(
-      {
-        path: '/etcdserverpb.Watch/Watch',
-        httpPaths: ['/v3/watch'],
-        request: WatchRequest,
-        response: WatchResponse,
-      },
-      (caller) => new Watches(engine, settings, caller),
-    ),
-  ];
+export function watchService(engine: Engine, settings: WatchSettings): Service<Watch> {
+  return { watch: (caller) => new Watches(engine, settings, caller) };
 }
 
 /** The watches of one stream. */
-class Watches implements Requests<Request> {
+class Watches implements Requests<WatchRequest> {
   readonly #engine: Engine;
   readonly #settings: WatchSettings;
   readonly #caller: RpcCaller<Response>;
@@ -116,13 +68,13 @@ class Watches implements Requests<Request> {
     whenAborted(caller.signal, () => this.#close());
   }
 
-  message({ create_request: create, cancel_request: cancel, progress_request: progress }: Request): void {
-    if (create) {
-      this.#create(create);
-    } else if (cancel) {
-      this.#open.delete(cancel.watch_id);
-      this.#stream.send({ kind: 'cancel', watchId: cancel.watch_id });
-    } else if (progress) {
+  message({ requestUnion: request }: WatchRequest): void {
+    if (request.case === 'createRequest') {
+      this.#create(request.value);
+    } else if (request.case === 'cancelRequest') {
+      this.#open.delete(request.value.watchId);
+      this.#stream.send({ kind: 'cancel', watchId: request.value.watchId });
+    } else if (request.case === 'progressRequest') {
       this.#stream.send({ kind: 'progress' });
     }
   }
@@ -130,22 +82,22 @@ class Watches implements Requests<Request> {
   /** Keeps the stream open, because a client that has finished sending may still be listening. */
   end(): void {}
 
-  #create(request: CreateRequest): void {
-    const watchId = request.watch_id === 0n ? this.#freeId() : request.watch_id;
+  #create(request: WatchCreateRequest): void {
+    const watchId = request.watchId === 0n ? this.#freeId() : request.watchId;
     if (!this.#open.has(watchId))
       this.#open.set(watchId, {
-        startRevision: request.start_revision,
+        startRevision: request.startRevision,
         allowsFragments: request.fragment,
-        wantsProgress: request.progress_notify,
+        wantsProgress: request.progressNotify,
         isIdle: true,
       });
     this.#stream.send({
       kind: 'create',
       watchId,
       range: keyRange(request),
-      startRevision: request.start_revision,
-      prevKv: request.prev_kv,
-      exclude: request.filters.map((filter) => (filter === 'NOPUT' ? 'put' : 'delete')),
+      startRevision: request.startRevision,
+      prevKv: request.prevKv,
+      exclude: request.filters.flatMap((filter) => excludedEvents[filter] ?? []),
     });
   }
 
@@ -166,11 +118,11 @@ class Watches implements Requests<Request> {
     fragments.forEach((events, i) =>
       this.#caller.send({
         header: message.header,
-        watch_id: message.watchId,
+        watchId: message.watchId,
         created: message.created,
         canceled: message.canceled,
-        compact_revision: message.compactRevision,
-        cancel_reason: message.cancelReason,
+        compactRevision: message.compactRevision,
+        cancelReason: message.cancelReason,
         events: events.map(toEventMessage),
         fragment: i < fragments.length - 1,
       }),
@@ -203,7 +155,7 @@ class Watches implements Requests<Request> {
     const { header } = this.#engine.execute('status', {});
     for (const [watchId, watch] of this.#open) {
       if (watch.wantsProgress && watch.isIdle && watch.startRevision <= header.revision)
-        this.#caller.send({ header, watch_id: watchId });
+        this.#caller.send({ header, watchId });
       watch.isIdle = true;
     }
   }
@@ -214,12 +166,8 @@ class Watches implements Requests<Request> {
   }
 }
 
-function toEventMessage({ type, kv, prevKv }: StoreEvent): EncodableOf<typeof Event> {
-  return {
-    type: type === 'put' ? 'PUT' : 'DELETE',
-    kv,
-    prev_kv: prevKv,
-  };
+function toEventMessage({ type, kv, prevKv }: StoreEvent): Encodable<Event> {
+  return { type: type === 'put' ? EventType.PUT : EventType.DELETE, kv, prevKv };
 }
 
 function sizeOf({ kv, prevKv }: StoreEvent): number {

@@ -1,0 +1,31 @@
+import { expect, it } from 'vitest';
+import { httpPaths } from '../../src/dev-server/etcd-api.js';
+import { loadMethods } from '../../src/dev-server/methods.js';
+import { devServer } from '../../src/testing/index.js';
+
+it('every path of the JSON gateway has a handler', async () => {
+  await using server = await devServer();
+  const streams = /watch|observe/; // they would wait for a change
+  const paths = Object.values(httpPaths).flatMap((each) => each.filter((path) => !streams.test(path)));
+  expect(paths).toContain('/v3/kv/lease/revoke');
+  for (const path of paths) {
+    const response = await fetch(server.address + path, {
+      method: 'POST',
+      body: JSON.stringify({ name: btoa(path) }),
+    });
+    expect(await response.text(), path).toMatch(
+      /^\{\}$|"header"|etcdserver: |conclave dev |election: |leader/,
+    );
+  }
+});
+
+it.each(['request_txn', 'requestTxn'])(
+  'decodes JSON with %s as deeply nested as etcd allows',
+  async (name) => {
+    const txn = (await loadMethods()).find(({ path }) => path === '/etcdserverpb.KV/Txn')!;
+    const nested = (depth: number): never =>
+      (depth === 0 ? {} : { failure: [{ [name]: nested(depth - 1) }] }) as never;
+    expect(txn.fromJson(nested(128))).toHaveProperty('failure.length', 1);
+    expect(() => txn.fromJson(nested(129))).toThrow('too many operations');
+  },
+);
