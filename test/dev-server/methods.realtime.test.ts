@@ -1,4 +1,5 @@
-import { expect, it } from 'vitest';
+import { runInNewContext } from 'node:vm';
+import { expect, it, onTestFinished, vi } from 'vitest';
 import { httpPaths } from '../../src/dev-server/etcd-api.js';
 import { loadMethods } from '../../src/dev-server/methods.js';
 import { devServer } from '../../src/testing/index.js';
@@ -27,5 +28,19 @@ it.each(['request_txn', 'requestTxn'])(
       (depth === 0 ? {} : { failure: [{ [name]: nested(depth - 1) }] }) as never;
     expect(txn.fromJson(nested(128))).toHaveProperty('failure.length', 1);
     expect(() => txn.fromJson(nested(129))).toThrow('too many operations');
+  },
+);
+
+it.each(['lock/lock', 'election/campaign'])(
+  '%s returns its key where Uint8Array is replaced, as under jsdom',
+  async (path) => {
+    await using server = await devServer();
+    vi.stubGlobal('Uint8Array', runInNewContext('Uint8Array'));
+    onTestFinished(() => void vi.unstubAllGlobals());
+    const response = await fetch(`${server.address}/v3/${path}`, {
+      method: 'POST',
+      body: JSON.stringify({ name: btoa('ab') }),
+    });
+    expect(await response.text()).toContain(`"key":"${btoa('ab/')}`);
   },
 );

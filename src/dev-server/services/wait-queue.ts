@@ -31,7 +31,8 @@ export function joinWaitQueue(
   { name, lease: requestedLease, value }: { name: Uint8Array; lease: bigint; value: Uint8Array },
 ): WaitQueueEntry {
   const lease = requestedLease || engine.execute('leaseGrant', { id: 0n, ttlSeconds: sessionTtlSeconds }).id;
-  const key = Buffer.concat([name, Buffer.from(`/${lease.toString(16)}`)]);
+  // The JSON encoder rejects a Buffer under jsdom, which replaces the global Uint8Array.
+  const key = new Uint8Array(Buffer.concat([name, Buffer.from(`/${lease.toString(16)}`)]));
   const request = txn({
     if: [compare.createRevision(key, '=', 0n)],
     then: [put(key, value, { lease })],
