@@ -1,8 +1,10 @@
+import { execFileSync } from 'node:child_process';
 import { runInNewContext } from 'node:vm';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { httpPaths } from '../../src/dev-server/etcd-api.js';
 import { loadMethods } from '../../src/dev-server/methods.js';
 import { devServer } from '../../src/testing/index.js';
+import { root } from '../project/program.js';
 
 it('every path of the JSON gateway has a handler', async () => {
   await using server = await devServer();
@@ -44,3 +46,20 @@ it.each(['lock/lock', 'election/campaign'])(
     expect(await response.text()).toContain(`"key":"${btoa('ab/')}`);
   },
 );
+
+it('conclave/testing loads the protobuf library only when a server starts', () => {
+  const program = `
+    let isLoaded = false;
+    process.getBuiltinModule('node:module').registerHooks({
+      load: (url, context, next) => {
+        isLoaded ||= url.includes('/@bufbuild/');
+        return next(url, context);
+      },
+    });
+    const { devServer } = await import('conclave/testing');
+    const before = isLoaded;
+    await (await devServer()).close();
+    console.log(JSON.stringify([before, isLoaded]));`;
+  const args = ['--input-type=module', '--eval', program];
+  expect(execFileSync(process.execPath, args, { cwd: root, encoding: 'utf8' })).toBe('[false,true]\n');
+});
