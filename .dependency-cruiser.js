@@ -51,6 +51,7 @@ const layers = {
     'base/quota.ts',
     'base/read-up-to.ts',
     'base/thrown.ts',
+    'base/wait.ts',
     'queue/manage/bulk-scan.ts',
     'queue/model/keys.ts',
     'queue/read/job-search.ts',
@@ -120,6 +121,7 @@ export default {
     },
     ...Object.entries({
       'transport/etcd': ['etcd3', '@grpc', '@protobufjs', 'protobufjs'],
+      'dev-server': ['@bufbuild'],
       'integrations/nestjs': ['@nestjs'],
       'integrations/otel': ['@opentelemetry'],
       'integrations/node-cron': ['node-cron'],

@@ -38,16 +38,6 @@ export class Reader {
     return this.#varint();
   }
 
-  /** Reads a repeated integer field: a single element, or all elements if the field is packed. */
-  integers(): number[] {
-    if (this.#type === varint) return [this.#varint()];
-    const end = this.#endOfValue();
-    const values: number[] = [];
-    while (this.#at < end) values.push(this.#varint());
-    if (this.#at > end) throw new MalformedMessage('a packed field ends in the middle of a number');
-    return values;
-  }
-
   flag(): boolean {
     return this.integer() !== 0;
   }
