@@ -2,9 +2,7 @@
  * `npm run search -- --minutes N` runs fresh seeds of all simulated workloads on all cores. It continues after
  * failures, and counts them by kind. Ctrl-C or a SIGTERM to its process group ends it early, with its summary.
  *
- * - `--workload`, which may be repeated, `--first-seed` and `--processes` replace the defaults.
- * - `--write` adds the search to the tally in docs/internals/evidence.md.
- * - `--reset`, alone, restarts that tally after a fix.
+ * `--workload`, which may be repeated, `--first-seed` and `--processes` replace the defaults.
  *
  * A replaced child process loads the current build, so edit and rebuild in another checkout during a search.
  */
@@ -13,30 +11,20 @@ import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { orUsage } from '../../project/arguments.js';
 import { root } from '../../project/program.js';
-import { cleanCommit, updatePage } from '../simulation/evidence.js';
 import type { Finding } from '../simulation/findings.js';
 import { replayCommand } from '../simulation/trial.js';
 import { type Options, optionsOf } from './options.js';
 import { ProcessRunner } from './process-runner.js';
 import { cpuHoursOf, search, type SearchResult } from './search.js';
-import { readLastFix, withFix, withSearch } from './tally.js';
 
 const worker = fileURLToPath(new URL('worker.js', import.meta.url));
 /** The slowest trials take a few seconds. The rest allows for a busy machine. */
 const trialLimitMs = 180_000;
 
 const options = orUsage(() => optionsOf(process.argv.slice(2)));
-const lastFix = readLastFix(root);
-if (options === 'reset') {
-  updatePage(root, (page) => withFix(page, lastFix));
-  console.log(`the tally in evidence.md counts from the last fix (${lastFix})`);
-} else {
-  const commit = options.write ? orUsage(() => cleanCommit(root)) : undefined;
-  const result = await runSearch(options);
-  report(options, result);
-  if (commit !== undefined) record(result, commit);
-  if (result.failed > 0) process.exitCode = 1;
-}
+const result = await runSearch(options);
+report(options, result);
+if (result.failed > 0) process.exitCode = 1;
 
 async function runSearch({ minutes, workloads, firstSeed, processes }: Options): Promise<SearchResult> {
   console.log(
@@ -77,13 +65,4 @@ function report({ firstSeed }: Options, result: SearchResult): void {
 function describe({ rule, what, workloads, examples }: Finding): string {
   const lines = [`${rule}: ${what.slice(0, 300)}`, `in ${workloads.join(', ')}`];
   return [...lines, ...examples.map(replayCommand)].join('\n    ');
-}
-
-function record(result: SearchResult, commit: string): void {
-  if (readLastFix(root) === lastFix) {
-    updatePage(root, (page) => withSearch(page, { ...result, lastFix, commit }));
-  } else {
-    console.error('not added to the tally, because corpus.json got a new fix during the search');
-    process.exitCode = 1;
-  }
 }

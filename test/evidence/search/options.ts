@@ -9,7 +9,6 @@ export interface Options {
   readonly workloads: readonly string[];
   readonly firstSeed: number;
   readonly processes: number;
-  readonly write: boolean;
 }
 
 /** `Random` uses the low 32 bits of a seed, so larger seeds repeat smaller ones. */
@@ -22,7 +21,7 @@ const headroom = 2 ** 27;
 const maxMinutes = 10_080;
 
 /** @throws TypeError or RangeError if the arguments are invalid */
-export function optionsOf(args: readonly string[]): Options | 'reset' {
+export function optionsOf(args: readonly string[]): Options {
   const { values } = parseArgs({
     args: [...args],
     options: {
@@ -30,26 +29,15 @@ export function optionsOf(args: readonly string[]): Options | 'reset' {
       workload: { type: 'string', multiple: true },
       'first-seed': { type: 'string' },
       processes: { type: 'string', default: String(availableParallelism()) },
-      write: { type: 'boolean', default: false },
-      reset: { type: 'boolean', default: false },
     },
   });
-  if (values.reset) {
-    if (args.length > 1) throw new RangeError('--reset cannot be combined with other options');
-    return 'reset';
-  }
-  const { workload, 'first-seed': firstSeed, processes, write } = values;
-  if (write && (workload !== undefined || firstSeed !== undefined))
-    throw new RangeError(
-      '--write records only fresh seeds of all workloads; omit --workload and --first-seed',
-    );
+  const { workload, 'first-seed': firstSeed, processes } = values;
   const workloads = workload?.map(simulatedWorkloadNamed) ?? simulatedWorkloads;
   return {
     minutes: minutesOf(values.minutes),
     workloads: [...new Set(workloads.map(({ name }) => name))],
     firstSeed: firstSeed === undefined ? randomInt(firstFreshSeed, seedLimit - headroom) : seedOf(firstSeed),
     processes: numberOf('processes', processes, { isInteger: true, min: 1 }),
-    write,
   };
 }
 

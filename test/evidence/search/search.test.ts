@@ -85,9 +85,7 @@ it('the schedule gives each workload and size the same time, and consecutive see
 
 describe('the options', () => {
   it('start at a random 32-bit seed above those of all other runs', () => {
-    const seeds = Array.from({ length: 20 }, () => optionsOf(['--minutes=1'])).map((options) =>
-      options === 'reset' ? 0 : options.firstSeed,
-    );
+    const seeds = Array.from({ length: 20 }, () => optionsOf(['--minutes=1']).firstSeed);
     expect(new Set(seeds).size).toBeGreaterThan(1);
     expect(Math.min(...seeds)).toBeGreaterThanOrEqual(2 ** 31);
     expect(Math.max(...seeds)).toBeLessThan(2 ** 32);
@@ -101,9 +99,6 @@ describe('the options', () => {
     ['--minutes=1 --processes=0', '--processes'],
     ['--minutes=1 --workload=mutx', 'mutx'],
     ['--minutes=1 --first-seed=4294967296', '--first-seed'],
-    ['--minutes=1 --write --first-seed=1', '--write'],
-    ['--minutes=1 --write --workload=mutex', '--write'],
-    ['--minutes=1 --reset', '--reset'],
   ])('reject %s', (args, mentioned) => {
     expect(() => optionsOf(args.split(' '))).toThrow(mentioned);
   });

@@ -27,7 +27,7 @@ export function printCheck(check: Check): Check {
 }
 
 /** Returns, for example, "12 passed, 1 failed". */
-export function countsOf(checks: readonly Check[]): string {
+function countsOf(checks: readonly Check[]): string {
   const counts = (['passed', 'failed', 'skipped'] as const).flatMap((state) => {
     const { length } = checks.filter((each) => each.state === state);
     return length > 0 ? [`${length} ${state}`] : [];

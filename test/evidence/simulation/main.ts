@@ -4,7 +4,6 @@
  *
  * - `--short` runs only the corpus and a fixed number of seeds of every workload. It needs no etcd.
  * - `--only PART` runs some parts; `--long --scenario 18` and `--connection idle` select within a part.
- * - `--write`, which `--long` implies, records each part that ran in full in docs/internals/evidence.md.
  * - `--workload`, `--size` and `--seed` replay one seed. `--workload`, `--seconds` and `--first-seed` run more seeds, and
  *   check that they reach the workload's rare states. To look for bugs, use `npm run search`.
  * - `--version eed2243` runs `--workload` (by default `mixed-queue`) on a release, from `--first-seed` to `--last-seed`,
@@ -19,7 +18,6 @@ import { inspect } from 'node:util';
 import { argumentsOf, numberOf, oneOf, orUsage } from '../../project/arguments.js';
 import { Batch } from './batch.js';
 import { type Check, check, output, summaryOf, writeReport } from './check.js';
-import { cleanCommit, recordRun } from './evidence.js';
 import { forbidNondeterminism } from './guard.js';
 import { partsOf, type Part, shortPartsOf } from './parts.js';
 import { survey } from './survey.js';
@@ -40,7 +38,6 @@ const { values } = argumentsOf({
     verbose: { type: 'boolean', default: false },
     version: { type: 'string', multiple: true },
     'last-seed': { type: 'string' },
-    write: { type: 'boolean', default: false },
   },
 });
 output.isVerbose = values.verbose || values.long;
@@ -61,7 +58,7 @@ const scenarios = orUsage(() =>
   values.scenario?.map((number) => numberOf('scenario', number, { isInteger: true })),
 );
 orUsage(() => {
-  const other = (['long', 'seconds', 'write'] as const).find((option) => values[option]);
+  const other = (['long', 'seconds'] as const).find((option) => values[option]);
   if (values.short && other)
     throw new RangeError(`--short cannot be combined with --${other}; omit one of them`);
   if (scenarios && !values.long)
@@ -131,23 +128,9 @@ async function runAll(only: readonly string[] | undefined): Promise<void> {
   });
   for (const name of only ?? []) orUsage(() => oneOf('only', name, Object.keys(all)));
   const chosenParts = Object.entries(all).filter(([name]) => only?.includes(name) ?? true);
-  // A partial run, or one on another etcd, must not be recorded as the standard one.
-  const isComplete = [
-    values.workload,
-    seconds,
-    scenarios,
-    values.connection,
-    process.env['CHAOS_ETCD'],
-  ].every((each) => each === undefined);
-  const commit = isComplete && (long || values.write) ? orUsage(() => cleanCommit(root)) : undefined;
   const checks: Check[] = [];
-  const runAndRecord = async ([part, run]: readonly [string, Part]): Promise<void> => {
-    const results = await runPart(part, run);
-    checks.push(...results);
-    const script = long ? 'chaos:long' : 'simulate';
-    const command = `npm run ${script} -- --only ${part}${part === 'seeds' ? ` --first-seed ${seedsFrom}` : ''}`;
-    // Recorded per part, because a run that takes hours may be interrupted.
-    if (commit !== undefined) recordRun(root, { part, checks: results, commit, command });
+  const runAndCollect = async ([part, run]: readonly [string, Part]): Promise<void> => {
+    checks.push(...(await runPart(part, run)));
   };
   const [onClusters, sequential] = divide(chosenParts, ([name]) =>
     ['scenarios', 'connections', 'versions'].includes(name),
@@ -156,10 +139,10 @@ async function runAll(only: readonly string[] | undefined): Promise<void> {
   // The parts on real clusters mostly wait, so the others run beside them at low priority. `versions` runs alone,
   // because two sets of scenarios would starve each other on two cores.
   const [alone, concurrent] = divide(onClusters, ([name]) => name === 'versions');
-  for (const part of alone) await runAndRecord(part);
-  const running = Promise.all(concurrent.map(runAndRecord));
+  for (const part of alone) await runAndCollect(part);
+  const running = Promise.all(concurrent.map(runAndCollect));
   if (concurrent.length > 0) setPriority(constants.priority.PRIORITY_LOW);
-  for (const part of sequential) await runAndRecord(part);
+  for (const part of sequential) await runAndCollect(part);
   await running;
   report(checks);
 }

@@ -105,8 +105,6 @@ export function partsOf({
     lasting: () => each(withShortRounds, (workload) => runPermanentFaults(workload, isLong ? 1 : 5)),
     month: () => runMonth(isLong ? 30 : 5),
     leaks: () => checkLeaks(withRounds),
-    // Importing it loads the compiler.
-    options: async () => (await import('../options/check-options.js')).checkOptions(root),
     scenarios: () => runScenarios({ extent: isLong ? 'full' : 'standard', only: scenarios }),
     versions: () => runOnOtherVersions(isLong ? 'all' : 'standard'),
     connections: () => runEnduranceTests(isLong, connection),
