@@ -1,33 +1,14 @@
 // node scripts/evidence.js simulation|search|chaos|mutants [arguments]: runs a program of `test/evidence`.
-//
-// Node does not resolve an import of `.js` to a `.ts` file, so the test code is first transpiled to `.evidence`, where
-// `src` links to `.modules`.
-import { buildSync } from 'esbuild';
-import { lstatSync, readdirSync, rmSync, symlinkSync } from 'node:fs';
+import { enableCompileCache } from 'node:module';
+import { resolve } from 'node:path';
 import './build.js';
+import './evidence-hooks.js';
 
-buildSync({
-  absWorkingDir: process.cwd(),
-  entryPoints: readdirSync('test', { recursive: true, encoding: 'utf8' })
-    .filter((name) => /(?<!\.test|\.d)\.ts$/.test(name))
-    .map((name) => `test/${name}`),
-  outbase: '.',
-  outdir: '.evidence',
-  target: 'es2025',
-  sourcemap: true,
-});
-link('.evidence/src', '../.modules');
-link('.evidence/scripts', '../scripts');
+// The programs start many child processes, which inherit the hooks, and strip the types of each file only once.
+process.env['NODE_OPTIONS'] =
+  `${process.env['NODE_OPTIONS'] ?? ''} --import=${import.meta.resolve('./evidence-hooks.js')}`;
+process.env['NODE_COMPILE_CACHE'] = resolve('.cache/compiled');
+enableCompileCache();
 
 const [program] = process.argv.splice(2, 1);
-await import(`../.evidence/test/evidence/${program}/main.js`);
-
-/**
- * @param {string} path
- * @param {string} target
- */
-function link(path, target) {
-  if (lstatSync(path, { throwIfNoEntry: false })?.isSymbolicLink()) return;
-  rmSync(path, { recursive: true, force: true });
-  symlinkSync(target, path);
-}
+await import(`../test/evidence/${program}/main.ts`);

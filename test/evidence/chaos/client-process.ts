@@ -5,7 +5,7 @@ import type { Trigger, ClientOptions, Command, Report } from './client/protocol.
 import type { Subprocess } from './rig/subprocess.js';
 import type { Rig } from './rig/rig.js';
 
-const program = join(import.meta.dirname, 'client/main.js');
+const program = join(import.meta.dirname, 'client/main.ts');
 
 /** The resource usage of a process over several samples. */
 export interface Footprint {

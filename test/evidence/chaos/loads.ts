@@ -25,7 +25,7 @@ export async function workloadNamed(name: string): Promise<Workload> {
 
 async function find(folder: string, name: string): Promise<Workload | undefined> {
   for (const file of [name, name.slice(name.indexOf('-') + 1)]) {
-    const workloads = Object.values(await modulesOf(`${folder}/${file}.js`)).filter(isWorkload);
+    const workloads = Object.values(await modulesOf(`${folder}/${file}.ts`)).filter(isWorkload);
     const found = workloads.find((each) => each.name === name);
     if (found) return found;
   }
@@ -35,7 +35,7 @@ async function find(folder: string, name: string): Promise<Workload | undefined>
 async function names(): Promise<readonly string[]> {
   const files = folders.flatMap((folder) =>
     readdirSync(new URL(folder, import.meta.url))
-      .filter((file) => file.endsWith('.js'))
+      .filter((file) => !file.endsWith('.test.ts') && file.endsWith('.ts'))
       .map((file) => `${folder}/${file}`),
   );
   const modules = await Promise.all(files.map(modulesOf));

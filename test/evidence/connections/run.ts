@@ -1,5 +1,5 @@
 import { fork } from 'node:child_process';
-import { fileURLToPath } from 'node:url';
+import { join } from 'node:path';
 
 import { type Check, printCheck } from '../simulation/check.js';
 import type { EnduranceTest } from './endurance.js';
@@ -8,7 +8,7 @@ import { enduranceTests } from './list.js';
 /** Timeouts far above the duration of any scenario. */
 const limitMinutes = { long: 90, short: 5 };
 
-const worker = fileURLToPath(new URL('worker.js', import.meta.url));
+const worker = join(import.meta.dirname, 'worker.ts');
 
 /**
  * Runs the connection scenarios, each in its own process.

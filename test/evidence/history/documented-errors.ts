@@ -1,4 +1,4 @@
-import { existsSync, readdirSync, readFileSync } from 'node:fs';
+import { readdirSync, readFileSync } from 'node:fs';
 import type { Operation, Violation } from './record.js';
 
 /** The errors that docs/reference/errors.md allows for every method. */
@@ -12,9 +12,7 @@ export class DocumentedErrors {
 
   /** Reads the sources of the library. */
   static read(): DocumentedErrors {
-    // The compiled form of this file is one folder deeper, under `.evidence`.
-    const near = new URL('../../../src/', import.meta.url);
-    const src = existsSync(new URL('index.ts', near)) ? near : new URL('../../src/', near);
+    const src = new URL('../../../src/', import.meta.url);
     const files = readdirSync(src, { recursive: true, encoding: 'utf8' }).filter((file) =>
       file.endsWith('.ts'),
     );

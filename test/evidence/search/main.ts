@@ -8,7 +8,6 @@
  */
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { fileURLToPath } from 'node:url';
 import { orUsage } from '../../project/arguments.js';
 import { root } from '../../project/program.js';
 import type { Finding } from '../simulation/findings.js';
@@ -17,7 +16,7 @@ import { type Options, optionsOf } from './options.js';
 import { ProcessRunner } from './process-runner.js';
 import { cpuHoursOf, search, type SearchResult } from './search.js';
 
-const worker = fileURLToPath(new URL('worker.js', import.meta.url));
+const worker = join(import.meta.dirname, 'worker.ts');
 /** The slowest trials take a few seconds. The rest allows for a busy machine. */
 const trialLimitMs = 180_000;
 

@@ -1,11 +1,11 @@
 import { execFile } from 'node:child_process';
-import { fileURLToPath } from 'node:url';
+import { join } from 'node:path';
 import { promisify } from 'node:util';
 import type { Workload } from '../workload/workload.js';
 import { type Check, check } from './check.js';
 import { leakThreshold } from './leaks.js';
 
-const worker = fileURLToPath(new URL('leaks-worker.js', import.meta.url));
+const worker = join(import.meta.dirname, 'leaks-worker.ts');
 
 /** Uses a separate process, because the count covers the whole heap. */
 export async function checkLeaks(workloads: readonly Workload[]): Promise<Check[]> {

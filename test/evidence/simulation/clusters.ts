@@ -1,5 +1,5 @@
 import { fork } from 'node:child_process';
-import { fileURLToPath } from 'node:url';
+import { join } from 'node:path';
 import type { EtcdVersion } from '../../support/rig/etcd-version.js';
 import { chaosVersion } from '../chaos/rig/version.js';
 import { type Check, output, printCheck } from './check.js';
@@ -7,7 +7,7 @@ import { type Check, output, printCheck } from './check.js';
 /** Far more than the scenarios need, because each has its own timeout. */
 const limitMinutes = { long: 150, short: 40 };
 
-const worker = fileURLToPath(new URL('clusters-worker.js', import.meta.url));
+const worker = join(import.meta.dirname, 'clusters-worker.ts');
 
 /** `standard` is that suite and `all` is both suites, with a tenth of the repetitions. `full` is both in full. */
 export type Extent = 'standard' | 'all' | 'full';

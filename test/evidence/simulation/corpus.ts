@@ -20,11 +20,9 @@ export interface Regression {
 /**
  * Replays every plan that once failed, and checks that it passes. A plan with rounds runs with both kinds of
  * scheduling, because it may reach its bug only with the kind under which it was recorded. Fleets have only one kind.
- *
- * @param root the root of the checkout, with a trailing "/"
  */
-export async function runCorpus(root: string): Promise<Check[]> {
-  const path = `${root}test/evidence/simulation/corpus.json`;
+export async function runCorpus(): Promise<Check[]> {
+  const path = new URL('corpus.json', import.meta.url);
   const corpus = JSON.parse(readFileSync(path, 'utf8')) as readonly Regression[];
   const checks: Check[] = [];
   for (const { what, plan, bugOf } of corpus) {

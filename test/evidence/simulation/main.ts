@@ -13,9 +13,9 @@
  */
 import { spawnSync } from 'node:child_process';
 import { constants, setPriority } from 'node:os';
-import { fileURLToPath } from 'node:url';
 import { inspect } from 'node:util';
 import { argumentsOf, numberOf, oneOf, orUsage } from '../../project/arguments.js';
+import { root } from '../../project/program.js';
 import { Batch } from './batch.js';
 import { type Check, check, output, summaryOf, writeReport } from './check.js';
 import { forbidNondeterminism } from './guard.js';
@@ -41,7 +41,6 @@ const { values } = argumentsOf({
   },
 });
 output.isVerbose = values.verbose || values.long;
-const root = fileURLToPath(new URL('../../../../', import.meta.url));
 const chosen = orUsage(() => values.workload?.map(simulatedWorkloadNamed)) ?? simulatedWorkloads;
 const size = orUsage(() => {
   if (values.size !== undefined && values.seed === undefined)
@@ -115,7 +114,6 @@ async function runAll(only: readonly string[] | undefined): Promise<void> {
   // Each long run explores new seeds.
   const seedsFrom = firstSeed ?? (long ? Math.floor(Date.now() / 1_000) : 1);
   const all = (short ? shortPartsOf : partsOf)({
-    root,
     workloads: chosen,
     isLong: long,
     seconds: seconds ?? (long ? 1_500 : 60),
@@ -149,7 +147,7 @@ async function runAll(only: readonly string[] | undefined): Promise<void> {
 
 function requireEtcd(): void {
   for (const script of ['ensure-etcd.js', 'build-etcd.js']) {
-    const { status } = spawnSync(process.execPath, [`${root}scripts/${script}`], { stdio: 'inherit' });
+    const { status } = spawnSync(process.execPath, [`${root}/scripts/${script}`], { stdio: 'inherit' });
     if (status !== 0) process.exit(1);
   }
 }
@@ -169,7 +167,7 @@ function divide<T>(all: readonly T[], isFirst: (each: T) => boolean): [T[], T[]]
 }
 
 function report(checks: readonly Check[]): void {
-  writeReport(`${root}test-results/${values.long ? 'chaos-long' : 'simulate'}.json`, checks);
+  writeReport(`${root}/test-results/${values.long ? 'chaos-long' : 'simulate'}.json`, checks);
   const count = (state: Check['state']): number => checks.filter((check) => check.state === state).length;
   console.log(`${count('passed')} passed, ${count('failed')} failed`);
   if (count('failed') > 0) process.exitCode = 1;

@@ -16,8 +16,6 @@ import type { SimulatedWorkload } from './simulated-workload.js';
 export type Part = () => Promise<readonly Check[]>;
 
 export interface PartsOptions {
-  /** The root of the checkout, with a trailing "/". */
-  readonly root: string;
   readonly workloads: readonly SimulatedWorkload[];
   readonly isLong: boolean;
   /** The CPU time that each process spends on seeds. */
@@ -54,10 +52,10 @@ const pairedProbes: readonly Probe[] = [
 ];
 
 /** The parts of `--short`. They run the same seeds on every machine, too few to require rare states. */
-export function shortPartsOf({ root, workloads, firstSeed, maxSeconds }: PartsOptions): Record<string, Part> {
+export function shortPartsOf({ workloads, firstSeed, maxSeconds }: PartsOptions): Record<string, Part> {
   const microRuns = 20;
   return {
-    corpus: () => runCorpus(root),
+    corpus: runCorpus,
     seeds: () =>
       runSeeds({
         workloads,
@@ -75,7 +73,6 @@ export function shortPartsOf({ root, workloads, firstSeed, maxSeconds }: PartsOp
 
 /** All parts of a run, in order. docs/internals/evidence.md describes each. */
 export function partsOf({
-  root,
   workloads,
   isLong,
   seconds,
@@ -98,7 +95,7 @@ export function partsOf({
   // A round of every-method waits for longer than the limit even without a fault.
   const withShortRounds = withRounds.filter(({ name }) => name !== 'every-method');
   return {
-    corpus: () => runCorpus(root),
+    corpus: runCorpus,
     determinism: async () => [await checkDeterminism(withRounds, isLong ? 1_000 : 100)],
     placements: () =>
       each(withTwoClients, (workload) => runPlacements(workload, pairedProbes, isLong ? 1 : 9)),

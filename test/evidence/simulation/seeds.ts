@@ -1,5 +1,5 @@
 import { fork } from 'node:child_process';
-import { fileURLToPath } from 'node:url';
+import { join } from 'node:path';
 import type { SimulatedWorkload } from './simulated-workload.js';
 import { type Check, check, output } from './check.js';
 import type { Job, Report } from './worker.js';
@@ -23,7 +23,7 @@ export interface SeedsOptions {
   readonly maxSeconds: number;
 }
 
-const worker = fileURLToPath(new URL('worker.js', import.meta.url));
+const worker = join(import.meta.dirname, 'worker.ts');
 
 /** Runs seeds of all workloads on all cores for a while, and reports the results. */
 export async function runSeeds(options: SeedsOptions): Promise<Check[]> {

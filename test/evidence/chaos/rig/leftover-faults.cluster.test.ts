@@ -1,23 +1,10 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import {
-  copyFileSync,
-  existsSync,
-  mkdirSync,
-  mkdtempSync,
-  readdirSync,
-  readFileSync,
-  rmSync,
-  writeFileSync,
-} from 'node:fs';
+import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-
-import ts from 'typescript';
-import { afterAll, beforeAll, beforeEach, describe, expect, it, vi } from 'vitest';
-
+import { beforeEach, describe, expect, it, vi } from 'vitest';
 import { root } from '../../../project/program.js';
 import { pollOptions } from '../../../support/rig/timeouts.js';
-import { asset } from './assets.js';
 import { skipIf } from './skip.js';
 import { lacks, type Tool } from './tools.js';
 
@@ -25,16 +12,11 @@ const tools: readonly Tool[] = ['etcd', 'netns', 'freezer', 'cpu quota', 'strace
 const skipReason = tools.map(lacks).find((reason) => reason !== undefined);
 
 describe('a run that uses every feature of the rig', () => {
-  let compiled: string;
-  beforeAll(() => {
-    compiled = compile('test/evidence/chaos/rig', 'test/support/rig');
-  });
   beforeEach(skipIf(skipReason));
-  afterAll(() => rmSync(compiled, { recursive: true, force: true }));
 
   it.each(['disposes of its rig', 'is killed'])('leaves nothing behind when it %s', async (end) => {
     const mark = `CONCLAVE_TEST_RUN=${process.pid}-${performance.now()}`;
-    const run = start(compiled, mark);
+    const run = start(mark);
     try {
       const [{ directory }] = (await once(run, 'message')) as [{ directory: string }];
       const before = leftovers(run.pid!, mark);
@@ -55,9 +37,10 @@ describe('a run that uses every feature of the rig', () => {
   });
 });
 
-function start(compiled: string, mark: string): ChildProcess {
+function start(mark: string): ChildProcess {
   const [name = '', value] = mark.split('=');
-  return spawn(process.execPath, [asset('leftover-process.js'), compiled, asset('probe-process.js')], {
+  const hooks = join(root, 'scripts/evidence-hooks.js');
+  return spawn(process.execPath, ['--import', hooks, join(import.meta.dirname, 'leftover-process.js')], {
     stdio: ['ignore', 'inherit', 'inherit', 'ipc'],
     env: { ...process.env, [name]: value },
   });
@@ -92,22 +75,4 @@ function commandOf(pid: string): string {
   } catch {
     return pid;
   }
-}
-
-/** Compiles these folders to JavaScript inside the package, as for a run outside vitest. */
-function compile(...folders: readonly string[]): string {
-  mkdirSync(join(root, '.cache'), { recursive: true });
-  const target = mkdtempSync(join(root, '.cache/rig-'));
-  for (const folder of folders) {
-    mkdirSync(join(target, folder), { recursive: true });
-    for (const name of readdirSync(join(root, folder)).filter((each) => /(?<!\.test)\.ts$/.test(each))) {
-      const source = readFileSync(join(root, folder, name), 'utf8');
-      const compilerOptions = { module: ts.ModuleKind.ESNext, target: ts.ScriptTarget.ES2022 };
-      const { outputText } = ts.transpileModule(source, { compilerOptions });
-      writeFileSync(join(target, folder, name.replace(/ts$/, 'js')), outputText);
-    }
-  }
-  mkdirSync(join(target, 'scripts'));
-  copyFileSync(join(root, 'scripts/etcd-versions.js'), join(target, 'scripts/etcd-versions.js'));
-  return target;
 }

@@ -1,9 +1,10 @@
-// The child process of the cleanup test. It takes the path of the compiled rig and uses every feature of the
-// rig concurrently. It then reports a data directory to the parent, and disposes of the rig on request.
-const [, , compiled, script] = process.argv;
-const { Rig } = await import(`${compiled}/test/evidence/chaos/rig/rig.js`);
-const { between } = await import(`${compiled}/test/evidence/chaos/rig/node.js`);
+// The child process of the cleanup test. It uses every feature of the rig concurrently. It then reports a data directory
+// to the parent, and disposes of the rig on request.
+import { join } from 'node:path';
+import { between } from './node.ts';
+import { Rig } from './rig.ts';
 
+const script = join(import.meta.dirname, 'probe-process.js');
 const rig = await Rig.start({ tier: 'netns', clients: 2, fsync: true });
 for (const slot of [0, 1])
   await rig.launch(slot, script, ['9000'], { stdio: ['ignore', 'inherit', 'inherit', 'ipc'] });

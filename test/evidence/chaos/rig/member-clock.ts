@@ -2,7 +2,6 @@ import { spawnSync } from 'node:child_process';
 import { mkdtempSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { asset } from './assets.js';
 
 /** The rate and offset of a member's clocks. */
 export interface ClockOptions {
@@ -22,7 +21,7 @@ export class MemberClocks implements Disposable {
   constructor(members: number) {
     this.#directory = mkdtempSync(join(tmpdir(), 'conclave-clock-'));
     const program = join(this.#directory, 'clock-shim');
-    const { status, stderr } = spawnSync('gcc', ['-O2', '-o', program, asset('clock-shim.c')], {
+    const { status, stderr } = spawnSync('gcc', ['-O2', '-o', program, join(import.meta.dirname, 'clock-shim.c')], {
       encoding: 'utf8',
     });
     if (status !== 0) {

@@ -1,8 +1,8 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';
+import { join } from 'node:path';
 
-import { asset } from './assets.js';
 
 /** Exposes addresses in another network namespace on loopback ports of this process. */
 export class Relay implements AsyncDisposable {
@@ -20,7 +20,7 @@ export class Relay implements AsyncDisposable {
     enter: readonly string[],
     targets: readonly { readonly host: string; readonly port: number }[],
   ): Promise<Relay> {
-    const [program, ...args] = [...enter, process.execPath, asset('relay-process.js')];
+    const [program, ...args] = [...enter, process.execPath, join(import.meta.dirname, 'relay-process.js')];
     const child = spawn(program, args, { stdio: ['ignore', 'ignore', 'inherit', 'ipc'] });
     const ports: number[] = [];
     try {

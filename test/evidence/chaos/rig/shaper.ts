@@ -1,8 +1,8 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
+import { join } from 'node:path';
 import { createInterface, type Interface } from 'node:readline';
 
-import { asset } from './assets.js';
 import type { Counts, Quality } from './links.js';
 import type { Namespaces } from './namespaces.js';
 import type { Link } from './node.js';
@@ -31,7 +31,7 @@ export class Shaper implements AsyncDisposable {
       ...namespaces.enter('switch'),
       'python3',
       '-I',
-      asset('shaper.py'),
+      join(import.meta.dirname, 'shaper.py'),
       String(seed),
       ...ports,
     ];

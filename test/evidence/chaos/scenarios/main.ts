@@ -1,4 +1,4 @@
-// node .evidence/test/evidence/chaos/scenarios/main.js [--suite standard|long] [--full] [--only 9,10] [--seed 7]
+// node scripts/evidence.js chaos/scenarios [--suite standard|long] [--full] [--only 9,10] [--seed 7]
 import { argumentsOf, numberOf, oneOf, orUsage } from '../../../project/arguments.js';
 import { scenarios } from './list.js';
 import { runScenarios, type ScenariosOptions } from './run-scenarios.js';

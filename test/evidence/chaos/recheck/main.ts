@@ -1,13 +1,13 @@
-// Reruns the checkers on archived runs: node .evidence/test/evidence/chaos/recheck.js DIR...
+// Reruns the checkers on archived runs: node scripts/evidence.js chaos/recheck DIR...
 import { existsSync } from 'node:fs';
-import { argumentsOf, orUsage } from '../../project/arguments.js';
-import { Archive } from './archive.js';
-import { holdCoverage, checkRun } from './check-run.js';
-import { workloadNamed } from './loads.js';
+import { argumentsOf, orUsage } from '../../../project/arguments.js';
+import { Archive } from '../archive.js';
+import { holdCoverage, checkRun } from '../check-run.js';
+import { workloadNamed } from '../loads.js';
 
 const { positionals } = argumentsOf({ allowPositionals: true });
 orUsage(() => {
-  if (positionals.length === 0) throw new TypeError('usage: recheck.js DIR...');
+  if (positionals.length === 0) throw new TypeError('usage: node scripts/evidence.js chaos/recheck DIR...');
   const missing = positionals.find((directory) => !existsSync(directory));
   if (missing !== undefined) throw new TypeError(`there is no directory ${missing}`);
 });
