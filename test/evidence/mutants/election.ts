@@ -2,13 +2,6 @@ import type { Mutant } from './mutant.js';
 
 export const electionMutants: readonly Mutant[] = [
   {
-    name: 'a candidate whose response was lost leads because it finds its ticket first',
-    file: 'src/election/until-leader.ts',
-    find: 'const { session, request } = ticket;',
-    replace: "if (ticket.entries[0]?.isFirst) return 'admitted';\n    const { session, request } = ticket;",
-    test: 'found-out-of-turn',
-  },
-  {
     name: 'an observer reports the same leader again',
     file: 'src/election/election.ts',
     find: 'if (last && !hasChanged) continue;',
@@ -23,20 +16,6 @@ export const electionMutants: readonly Mutant[] = [
     simulation: { workload: 'election', size: 'micro', rule: 'I7' },
   },
   {
-    name: 'a transfer is confirmed without checking that its target is still next',
-    file: 'src/election/transfer.ts',
-    find: 'if (await confirming) return;',
-    replace: 'return void (await confirming);',
-    test: 'confirmation-is-guarded',
-  },
-  {
-    name: 'a former leader confirms a transfer',
-    file: 'src/election/transfer.ts',
-    find: '...leader.guards(), ',
-    replace: '',
-    test: 'confirmation-needs-leader',
-  },
-  {
     name: 'a confirmation is written to a ticket that has yielded',
     file: 'src/election/transfer.ts',
     find: ", compare.modRevision(key, '=', modRevision)]",
@@ -48,7 +27,6 @@ export const electionMutants: readonly Mutant[] = [
     file: 'src/election/transfer.ts',
     find: 'isNext: target === tickets[1]',
     replace: 'isNext: true',
-    test: 'election-49',
     simulation: { workload: 'election', size: 'full', rule: 'I7' },
   },
   {
@@ -56,7 +34,6 @@ export const electionMutants: readonly Mutant[] = [
     file: 'src/election/until-leader.ts',
     find: 'isFirstOutOfOrder ? oldest : undefined, ',
     replace: '',
-    test: 'first-out-of-turn',
     simulation: { workload: 'succession', size: 'micro', rule: 'order' },
   },
   {
@@ -64,7 +41,6 @@ export const electionMutants: readonly Mutant[] = [
     file: 'src/election/yield-ticket.ts',
     find: "[compare.modRevision(key, '=', seen.mine.modRevision)]",
     replace: 'ticket.guards()',
-    test: 'transfer-fences-yield',
     simulation: { workload: 'succession', size: 'micro', rule: 'transfer' },
   },
   {

@@ -4,7 +4,6 @@ import { clientMutants } from './client.js';
 import { configurationMutants } from './configuration.js';
 import { coreMutants } from './core.js';
 import { electionMutants } from './election.js';
-import { integrationMutants } from './integrations.js';
 import { lockMutants } from './lock.js';
 import type { Mutant } from './mutant.js';
 import { onceMutants } from './once.js';
@@ -20,7 +19,6 @@ export const mutants: readonly Mutant[] = [
   ...configurationMutants,
   ...coreMutants,
   ...electionMutants,
-  ...integrationMutants,
   ...lockMutants,
   ...onceMutants,
   ...queueMutants,

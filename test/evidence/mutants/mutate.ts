@@ -1,7 +1,7 @@
 /** Preloaded with `node --import`. Mutates the library while it loads, as specified by `CONCLAVE_MUTANT`. */
 import { registerHooks } from 'node:module';
 
-/** JavaScript source by module URL. */
+/** TypeScript source by module URL. */
 export type MutatedModules = Readonly<Record<string, string>>;
 
 const mutated = JSON.parse(process.env['CONCLAVE_MUTANT'] ?? '{}') as MutatedModules;
@@ -9,6 +9,6 @@ const mutated = JSON.parse(process.env['CONCLAVE_MUTANT'] ?? '{}') as MutatedMod
 registerHooks({
   load(url, context, nextLoad) {
     const source = mutated[url];
-    return source === undefined ? nextLoad(url, context) : { format: 'module', source, shortCircuit: true };
+    return source === undefined ? nextLoad(url, context) : { format: 'module-typescript', source, shortCircuit: true };
   },
 });

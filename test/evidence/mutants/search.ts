@@ -1,6 +1,4 @@
 import { fork } from 'node:child_process';
-import { readFileSync } from 'node:fs';
-import { transformSync } from 'esbuild';
 import { applyEdits, type Edit } from './edit.js';
 import type { Simulation } from './mutant.js';
 import type { MutatedModules } from './mutate.js';
@@ -17,21 +15,19 @@ export interface SearchResult {
   readonly what: string;
 }
 
-const worker = new URL('search-worker.js', import.meta.url);
+const worker = new URL('search-worker.ts', import.meta.url);
 const execArgv = [
   '--disable-warning=ConclaveWarning',
   '--import',
-  new URL('mutate.js', import.meta.url).href,
+  import.meta.resolve('./mutate.ts'),
 ];
-/** This file runs in compiled form, under `.evidence` in the checkout. */
-const checkout = new URL('../../../../', import.meta.url);
 /** Only guards against a mutant that loops without advancing virtual time. */
 const timeoutMs = 1_800_000;
 
 /** Runs seeds in a process with the edited library. Rejects if an edit does not apply, or the process crashes or hangs. */
 export function search(edits: readonly Edit[], task: Search): Promise<SearchResult> {
   return new Promise((resolve, reject) => {
-    const env = { ...process.env, CONCLAVE_MUTANT: JSON.stringify(compile(edits)) };
+    const env = { ...process.env, CONCLAVE_MUTANT: JSON.stringify(mutatedModules(edits)) };
     const child = fork(worker, { execArgv, env, timeout: timeoutMs, killSignal: 'SIGKILL' });
     const kill = (): void => void child.kill('SIGKILL');
     process.once('exit', kill);
@@ -46,14 +42,8 @@ export function search(edits: readonly Edit[], task: Search): Promise<SearchResu
   });
 }
 
-/** Compiles in this process, so that the process of a mutant need not load a compiler. */
-function compile(edits: readonly Edit[]): MutatedModules {
-  const sources = applyEdits(edits, (file) => readFileSync(new URL(file, checkout), 'utf8'));
-  const tsconfigRaw = { compilerOptions: { verbatimModuleSyntax: true } };
-  return Object.fromEntries(
-    [...sources].map(([file, source]) => [
-      new URL(file.replace(/^src(.*)\.ts$/, '.modules$1.js'), checkout).href,
-      transformSync(source, { loader: 'ts', target: 'es2025', tsconfigRaw }).code,
-    ]),
-  );
+function mutatedModules(edits: readonly Edit[]): MutatedModules {
+  const urlOf = (file: string): string =>
+    import.meta.resolve(file.replace(/^src(.*)\.ts$/, '../../../.modules$1.js'));
+  return Object.fromEntries(applyEdits(edits).entries().map(([file, source]) => [urlOf(file), source]));
 }

@@ -1,11 +1,12 @@
 import { expect, it } from 'vitest';
 import { select } from './selection.js';
 
+const simulation = { workload: 'mutex', size: 'micro', rule: 'I1' } as const;
 const mutants = [
-  { name: 'no guard', file: 'src/lock/mutex.ts', test: 'lock-1' },
-  { name: 'no clock', file: 'src/queue/worker/claim.ts', test: 'lock-12' },
+  { name: 'no guard', file: 'src/lock/mutex.ts' },
+  { name: 'no clock', file: 'src/queue/worker/claim.ts' },
   { name: 'no limit', file: 'src/queue/worker-options.ts' },
-].map((mutant) => ({ ...mutant, find: 'a', replace: 'b' }));
+].map((mutant) => ({ ...mutant, find: 'a', replace: 'b', simulation }));
 
 it.each([
   [[], ['no guard', 'no clock', 'no limit']],
@@ -13,7 +14,6 @@ it.each([
   [['./src/lock/'], ['no guard']],
   [['src/queue/worker'], ['no clock']],
   [['queue/worker-options.ts'], ['no limit']],
-  [['lock-1'], ['no guard']],
   [
     ['clock', 'queue'],
     ['no clock', 'no limit'],

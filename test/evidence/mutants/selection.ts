@@ -5,7 +5,7 @@ import { editsOf, type Mutant } from './mutant.js';
 
 /**
  * Returns the mutants that match any filter, or all of them if there is none. A filter is a folder or file of `src`,
- * a test id, or part of a name. The first meaning that matches applies, so `lock` selects only that folder.
+ * or part of a name. The first meaning that matches applies, so `lock` selects only that folder.
  *
  * @throws RangeError if a filter matches no mutant
  */
@@ -19,11 +19,10 @@ function matching(mutants: readonly Mutant[], filter: string): Mutant[] {
   const isFolder = existsSync(join(root, path));
   const found = [
     mutants.filter((mutant) => editsOf(mutant).some(({ file }) => `${file}/`.startsWith(path))),
-    mutants.filter(({ test }) => test === filter),
     mutants.filter(({ name }) => !isFolder && name.includes(filter)),
   ].find(({ length }) => length > 0);
   if (found) return found;
   throw new RangeError(
-    `no mutant matches ${JSON.stringify(filter)}; pass a folder or file (src/lock), a test id (lock-6) or part of a name`,
+    `no mutant matches ${JSON.stringify(filter)}; pass a folder or file (src/lock) or part of a name`,
   );
 }

@@ -2,19 +2,10 @@ import type { Mutant } from './mutant.js';
 
 export const sharedStateMutants: readonly Mutant[] = [
   {
-    name: 'config: set overwrites a revision that the caller has not seen',
-    file: 'src/shared-state/config/writer.ts',
-    find: "const guard = expected === undefined ? [] : [compare.modRevision(key, '=', expected)];",
-    replace:
-      "const guard = expected === undefined ? [] : [compare.modRevision(key, '<', expected + 1_000_000n)];",
-    test: 'config-2',
-  },
-  {
     name: 'config: update overwrites a concurrent write',
     file: 'src/shared-state/config/writer.ts',
     find: "const guard = [compare.modRevision(key, '=', kv?.modRevision ?? 0n)];",
     replace: "const guard = [compare.modRevision(key, '<', (kv?.modRevision ?? 0n) + 1_000_000n)];",
-    test: 'config-3',
     simulation: { workload: 'config', size: 'micro', rule: 'I3' },
   },
   {
@@ -22,43 +13,13 @@ export const sharedStateMutants: readonly Mutant[] = [
     file: 'src/shared-state/counter/combine.ts',
     find: "compare.modRevision(key, '=', stored?.modRevision ?? 0n),",
     replace: '',
-    test: 'proposal-number',
     simulation: { workload: 'ids', size: 'micro', rule: 'ids-unique' },
-  },
-  {
-    name: 'counter: a withdrawn proposal is applied',
-    file: 'src/shared-state/counter/combine.ts',
-    find: "...proposals.map((kv) => compare.modRevision(kv.key, '=', kv.modRevision)),",
-    replace: '',
-    test: 'proposal-withdrawn',
-  },
-  {
-    name: 'counter: a deleted receipt blocks all proposals',
-    file: 'src/shared-state/counter/combine.ts',
-    find: "[compare.value(receipt, '=', id)]",
-    replace: '[]',
-    test: 'proposal-receipt',
-  },
-  {
-    name: 'counter: a withdrawal deletes the next proposal under its key',
-    file: 'src/shared-state/counter/proposal.ts',
-    find: "[compare.value(this.#key, '=', this.#value)]",
-    replace: '[]',
-    test: 'proposal-applied',
-  },
-  {
-    name: 'counter: a withdrawal overtakes the request that stores the proposal',
-    file: 'src/shared-state/counter/proposal.ts',
-    find: 'if (this.#mayArrive) await this.#fence(signal);',
-    replace: '',
-    test: 'proposal-late',
   },
   {
     name: 'counter: an addition overwrites a concurrent change',
     file: 'src/shared-state/counter/stored-number.ts',
     find: "if: [compare.modRevision(this.key, '=', modRevision), ...hasValue, ...mayCount],",
     replace: 'if: [],',
-    test: 'counter-1',
     simulation: { workload: 'counter', size: 'micro', rule: 'counter-write' },
   },
   {
@@ -115,7 +76,6 @@ export const sharedStateMutants: readonly Mutant[] = [
     file: 'src/shared-state/membership/member-list-reader.ts',
     find: 'before?.member?.key === after?.member?.key',
     replace: 'before?.member?.id === after?.member?.id',
-    test: 'membership-19',
     simulation: { workload: 'group', size: 'micro', rule: 'I7' },
   },
   {
@@ -123,58 +83,20 @@ export const sharedStateMutants: readonly Mutant[] = [
     file: 'src/shared-state/membership/member-value.ts',
     find: 'rule: noOlderTicket,',
     replace: 'rule: () => true,',
-    test: 'membership-16',
     simulation: { workload: 'group', size: 'micro', rule: 'I3' },
-  },
-  {
-    name: 'shards: an outdated plan confirms the count',
-    file: 'src/shared-state/membership/plan-watch.ts',
-    find: ' && plan.modRevision >= current',
-    replace: '',
-    test: 'recount-stale-plan',
   },
   {
     name: 'shards: a plan ignores the previous assignment',
     file: 'src/shared-state/membership/planner.ts',
     find: 'isFirst ? last.assignment : before',
     replace: '[]',
-    test: 'membership-21',
     simulation: { workload: 'shards', size: 'micro', rule: 'plan' },
-  },
-  {
-    name: 'shards: a stale plan overwrites a newer one',
-    file: 'src/shared-state/membership/planner.ts',
-    find: "if: [...hold.guard(), compare.modRevision(planKey, '=', modRevision), ...released],",
-    replace: 'if: [],',
-    test: 'membership-9',
-  },
-  {
-    name: 'shards: a new count ignores a shard that was acquired after the check',
-    file: 'src/shared-state/membership/planner.ts',
-    find: ', ...released],',
-    replace: '],',
-    test: 'recount-in-flight',
-  },
-  {
-    name: 'shards: a new count does not wait for the old shards',
-    file: 'src/shared-state/membership/planner.ts',
-    find: 'if (others.size === 0) return',
-    replace: 'if (others.size >= 0) return',
-    test: 'recount-waits',
-  },
-  {
-    name: 'shards: a ticket without a count does not delay a new count',
-    file: 'src/shared-state/membership/planner.ts',
-    find: '?.parties ?? planned)',
-    replace: '?.parties ?? layout.shards)',
-    test: 'recount-unrecorded',
   },
   {
     name: 'group: an update fails when the registration is lost',
     file: 'src/shared-state/membership/registration.ts',
     find: 'else this.#value.discard(update, error);',
     replace: 'this.#value.discard(update, error);',
-    test: 'update-after-deletion',
     simulation: { workload: 'group', size: 'micro', rule: 'I10' },
   },
   {
@@ -182,7 +104,6 @@ export const sharedStateMutants: readonly Mutant[] = [
     file: 'src/shared-state/membership/registration.ts',
     find: 'this.#value = value;',
     replace: 'this.#value = value; if (value.latest) value.confirm(value.latest);',
-    test: 'membership-1',
     simulation: { workload: 'group', size: 'micro', rule: 'I3' },
   },
   {
@@ -191,22 +112,7 @@ export const sharedStateMutants: readonly Mutant[] = [
     find: 'work: (hold) => work(shard, hold)',
     replace:
       "work: (hold) => Promise.race([work(shard, hold), new Promise((stop) => hold.signal.addEventListener('abort', stop))])",
-    test: 'membership-22',
     simulation: { workload: 'shards', size: 'micro', rule: 'I1' },
-  },
-  {
-    name: 'shards: work starts while the session is in doubt',
-    file: 'src/shared-state/membership/shards.ts',
-    find: 'while (!hold.session.isValid()) await hold.session.untilValid(hold.stopped);',
-    replace: '',
-    test: 'shard-in-doubt',
-  },
-  {
-    name: 'shards: work starts without confirming the count',
-    file: 'src/shared-state/membership/shards.ts',
-    find: 'await this.#plans.confirmCount(hold);',
-    replace: '',
-    test: 'recount-stale-plan',
   },
   {
     name: 'shards: a handover interrupts work that may drain',

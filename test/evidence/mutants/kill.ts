@@ -3,9 +3,13 @@ import { Mutex } from 'async-mutex';
 import { drawFor } from '../simulation/plan.js';
 import { run } from '../simulation/run.js';
 import { simulatedWorkloadNamed } from '../simulation/workloads.js';
-import { editsOf, type SimulatedMutant } from './mutant.js';
+import { editsOf, type Mutant } from './mutant.js';
 import { search } from './search.js';
-import type { Verdict } from './verdict.js';
+
+export interface Verdict {
+  readonly isKilled: boolean;
+  readonly reason: string;
+}
 
 /**
  * Over ten times the seeds that the rarer mutants need on average (about 400 and 40), so that a change of scheduling
@@ -16,10 +20,10 @@ const defaultMaxSeeds = { micro: 5_000, full: 500 };
 const control = new Mutex();
 
 /** Searches, for each mutant, for a seed that violates its rule and passes with the unmodified library. */
-export async function killBySimulation(
-  mutants: readonly SimulatedMutant[],
+export async function kill(
+  mutants: readonly Mutant[],
   firstSeed: number,
-  onVerdict: (mutant: SimulatedMutant, verdict: Verdict) => void,
+  onVerdict: (mutant: Mutant, verdict: Verdict) => void,
 ): Promise<void> {
   const pending = [...mutants];
   const work = async (): Promise<void> => {
@@ -34,7 +38,7 @@ export async function killBySimulation(
   await Promise.all(Array.from({ length: availableParallelism() }, work));
 }
 
-async function simulate(mutant: SimulatedMutant, firstSeed: number): Promise<Verdict> {
+async function simulate(mutant: Mutant, firstSeed: number): Promise<Verdict> {
   const { simulation } = mutant;
   const lastSeed = firstSeed + (simulation.maxSeeds ?? defaultMaxSeeds[simulation.size]) - 1;
   const { seed, what } = await search(editsOf(mutant), { ...simulation, firstSeed, lastSeed });
