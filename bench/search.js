@@ -1,14 +1,14 @@
 // `npm run bench -- search`: the memory of a job search, and its effect on the latency of a lock.
 import { execFile } from 'node:child_process';
 import { setTimeout as delay } from 'node:timers/promises';
-import { fileURLToPath } from 'node:url';
+import { join } from 'node:path';
 import { parseArgs, promisify } from 'node:util';
 import { connect } from 'conclave';
 import { machine, table } from './comparison/report.js';
 import { servers } from './comparison/servers.js';
 import { formatMedian, formatNumber, median, percentiles } from './comparison/statistics.js';
 
-const cli = fileURLToPath(new URL('../dist/cli/main.js', import.meta.url));
+const cli = join(import.meta.dirname, '../dist/cli/main.js');
 const printPeakMemory = `data:text/javascript,process.on('exit', () => console.log(process.resourceUsage().maxRSS))`;
 
 export async function main(args) {

@@ -1,14 +1,11 @@
-// `npm run bench -- startup`: how long the package takes to load, compared with the latest release.
+// `npm run bench -- startup`: how long the package takes to load.
 import { execFileSync } from 'node:child_process';
-import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
-import { unpackRelease } from '../scripts/unpack-release.js';
-import { previous } from './comparison/previous-release.js';
+import { builds } from './comparison/builds.js';
 import { formatMedian, median } from './comparison/statistics.js';
 import { writeResults } from './comparison/results-file.js';
 import { machine, table } from './comparison/report.js';
 
-const root = fileURLToPath(new URL('..', import.meta.url));
 const evaluate = (code) => ['--input-type=module', '--eval', code];
 const programs = {
   "`import 'conclave'`": evaluate("import 'conclave'"),
@@ -20,19 +17,21 @@ export function main(args) {
   const { values } = parseArgs({ args, options: { tiny: flag, full: flag, write: flag } });
   if (values.write && (!values.full || values.tiny)) throw new Error('--write needs --full');
   const rounds = values.tiny ? 1 : values.full ? 11 : 5;
-  const released = unpackRelease(root, previous.commit);
+  const compared = Object.values(builds);
   const rows = Object.entries(programs).map(([title, program]) => {
-    const measureRound = () => [timeMs(root, evaluate('')), timeMs(root, program), timeMs(released, program)];
+    const measureRound = () => ({
+      nodeMs: timeMs(builds.conclave.folder, evaluate('')),
+      times: compared.map(({ folder }) => timeMs(folder, program)),
+    });
     measureRound(); // fills the page cache
     const samples = Array.from({ length: rounds }, measureRound);
-    const nodeMs = median(samples.map(([ms]) => ms)).value;
-    const [current, old] = [1, 2].map((i) => median(samples.map((round) => round[i] - nodeMs)));
-    const times = [current, old].map((ms) => `${formatMedian(ms)} ms`);
-    return [title, ...times, (current.value / old.value).toFixed(2)];
+    const nodeMs = median(samples.map((round) => round.nodeMs)).value;
+    const medians = compared.map((_, i) => median(samples.map(({ times }) => times[i] - nodeMs)));
+    return [title, ...medians.map((ms) => `${formatMedian(ms)} ms`)];
   });
   const parts = {
     'startup machine': machine([]),
-    'startup times': table([['Program', 'Conclave', previous.title, 'Ratio'], ...rows]),
+    'startup times': table([['Program', ...compared.map(({ title }) => title)], ...rows]),
   };
   console.log(Object.values(parts).join('\n\n'));
   if (values.write) writeResults(parts);

@@ -1,6 +1,6 @@
 // Usage: node transport-worker.js FOLDER ADDRESS
 //
-// A worker process of bench/transport.js. It loads the Conclave build in FOLDER, connects to the etcd at
+// A worker process of bench/transport.js. It loads the built checkout in FOLDER, connects to the etcd at
 // ADDRESS, and runs the measurements that its parent requests.
 import { setTimeout as delay } from 'node:timers/promises';
 import { setMaxListeners } from 'node:events';
@@ -8,11 +8,11 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 
 const [folder, endpoint] = process.argv.slice(2);
-/** Imports the first file that exists, because 0.1 has another layout. */
+/** Imports the first file that exists, because 493d73e, which uses grpc-js, has another layout. */
 const load = (...files) => import(files.map((file) => join(folder, file)).find(existsSync));
-const { EtcdTransport } = await load('transport/etcd/transport.js', 'etcd/transport.js');
-const { systemRuntime } = await load('base/runtime.js');
-const { compare, get, put, remove, txn } = await load('store/model/operations.js', 'store/operations.js');
+const { EtcdTransport } = await load('.modules/transport/etcd/transport.js', 'dist/etcd/transport.js');
+const { systemRuntime } = await load('.modules/base/runtime.js', 'dist/base/runtime.js');
+const { compare, get, put, remove, txn } = await load('.modules/store/model/operations.js', 'dist/store/operations.js');
 
 const transport = new EtcdTransport({ endpoints: [endpoint], runtime: systemRuntime, dialTimeoutMs: 20_000 });
 const { signal } = new AbortController();

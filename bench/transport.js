@@ -1,39 +1,24 @@
-// Compares the cost of a request over Conclave's HTTP/2 transport with grpc-js, which 0.1 build 1 uses,
-// and prints the medians. Each transport runs in its own process. They alternate on one etcd, so that
+// Compares the cost of a request over this build's transport with that of the checkout, and prints the medians. A
+// checkout of 493d73e uses grpc-js. Each transport runs in its own process. They alternate on one etcd, so that
 // background load affects them equally.
-import { execFileSync, fork } from 'node:child_process';
+import { fork } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
-import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
 import { Etcd, findEtcd } from '../examples/demo/etcd.js';
+import { builds } from './comparison/builds.js';
 
 const rounds = 5;
 const roundMs = 2_000;
-const root = fileURLToPath(new URL('..', import.meta.url));
 
 const program = findEtcd();
-if (!program) {
-  console.error('This benchmark needs etcd on the PATH.');
+if (!program || !builds.checkout) {
+  console.error('This benchmark needs etcd on the PATH, and a built checkout in BENCH_CHECKOUT.');
   process.exit(1);
 }
-// Unpack inside the project, so that the released package can resolve its dependencies.
-mkdirSync(join(root, '.cache'), { recursive: true });
-const released = mkdtempSync(join(root, '.cache/bench-'));
-execFileSync('tar', [
-  '-xzf',
-  join(root, 'test/support/fixtures/released/conclave-493d73e.tar.gz'),
-  '-C',
-  released,
-]);
 const etcd = new Etcd();
-process.on('exit', () => {
-  etcd.stopNow();
-  rmSync(released, { recursive: true, force: true });
-});
+process.on('exit', () => etcd.stopNow());
 await etcd.start(program);
 
-const workers = [join(released, 'package/dist'), join(root, '.modules')].map((folder) =>
+const workers = [builds.checkout, builds.conclave].map(({ folder }) =>
   fork(new URL('transport-worker.js', import.meta.url), [folder, etcd.endpoint]),
 );
 await Promise.all(workers.map((worker) => once(worker, 'message')));
@@ -53,7 +38,7 @@ function median(values) {
 }
 
 console.log(
-  '| Operation | In flight | grpc-js: per second | CPU ms | HTTP/2: per second | CPU ms | Throughput ratio | CPU ratio |',
+  '| Operation | In flight | Checkout: per second | CPU ms | Conclave: per second | CPU ms | Throughput ratio | CPU ratio |',
 );
 console.log('|---|---|---|---|---|---|---|---|');
 for (const operation of ['a transaction', 'put and remove']) {

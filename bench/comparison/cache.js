@@ -1,15 +1,12 @@
 // Installs and caches the benchmark's extra dependencies, so that later runs can reuse them.
 import { spawnSync } from 'node:child_process';
-import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, renameSync, rmSync } from 'node:fs';
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { homedir } from 'node:os';
 import { delimiter, join } from 'node:path';
-import { fileURLToPath } from 'node:url';
-import { unpackRelease } from '../../scripts/unpack-release.js';
 
-const root = fileURLToPath(new URL('../..', import.meta.url));
 const cache = join(process.env.XDG_CACHE_HOME || join(homedir(), '.cache'), 'conclave', 'bench');
-const goSource = fileURLToPath(new URL('../peers/go', import.meta.url));
+const goSource = join(import.meta.dirname, '../peers/go');
 /** The npm packages that each peer needs. */
 const packages = {
   'redis-semaphore': ['redis-semaphore@6.0.0', 'ioredis@6.2.0'],
@@ -57,27 +54,6 @@ export function install(peer) {
   } finally {
     rmSync(scratch, { recursive: true, force: true });
   }
-}
-
-/** Unpacks a release of Conclave. @returns {string} the folder of its package */
-export function unpack(commit) {
-  try {
-    return unpackRelease(root, commit);
-  } catch (error) {
-    if (error.code !== 'ENOENT') throw error;
-    throw new MissingDependencyError(`needs conclave-${commit}.tar.gz in test/support/fixtures/released`);
-  }
-}
-
-/** @returns {string[]} the commits that `unpack` accepts */
-export function releases() {
-  const files = readdirSync(join(root, 'test/support/fixtures/released'));
-  return files.flatMap((file) => /^conclave-(\w+)\.tar\.gz$/.exec(file)?.[1] ?? []);
-}
-
-/** @param {string} version `conclave` for the current version, or the commit of a release */
-export function loadConclave(version) {
-  return createRequire(join(version === 'conclave' ? root : unpack(version), 'package.json'))('conclave');
 }
 
 /** @param {keyof typeof packages} peer an installed peer @param {string} name one of its packages */

@@ -28,7 +28,8 @@ const figures = {
  * @returns {Goal[]}
  */
 export function goalsOf({ scenario, results, rounds }, peers) {
-  return (scenario.goals ?? []).map(({ figure = 'rate', of = 'conclave', over, ...bounds }) => {
+  const goals = (scenario.goals ?? []).filter(({ over }) => over === undefined || over in peers);
+  return goals.map(({ figure = 'rate', of = 'conclave', over, ...bounds }) => {
     const title = `${scenario.title} (${peers[of].title}): ${figures[figure]}`;
     if (over === undefined) return { title, value: results[of]?.[figure].value, ...bounds };
     // The machine's speed drifts, so only figures of the same round are divided.

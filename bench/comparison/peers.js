@@ -1,13 +1,13 @@
 // The lock implementations to compare, and the server that each one uses.
-import { fileURLToPath } from 'node:url';
-import { buildGoPeer, install, unpack, versionOf } from './cache.js';
-import { previous } from './previous-release.js';
+import { join } from 'node:path';
+import { checkoutPeer } from './builds.js';
+import { buildGoPeer, install, versionOf } from './cache.js';
 
 /** Workers inherit Node's options, such as `--cpu-prof`. */
 const worker = [
   process.execPath,
   ...process.execArgv,
-  fileURLToPath(new URL('../peers/worker.js', import.meta.url)),
+  join(import.meta.dirname, '../peers/worker.js'),
 ];
 
 /** @type {Record<string, import('./testbed.js').Peer>} */
@@ -18,14 +18,7 @@ export const peers = {
     isCurrent: true,
     command: () => [...worker, 'conclave'],
   },
-  [previous.commit]: {
-    title: previous.title,
-    server: 'etcd',
-    command() {
-      unpack(previous.commit);
-      return [...worker, 'previous-release'];
-    },
-  },
+  ...checkoutPeer({ server: 'etcd', command: () => [...worker, 'checkout'] }),
   go: {
     title: "etcd's Go client",
     version: versionOf('go'),

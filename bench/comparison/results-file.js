@@ -1,9 +1,8 @@
 // Updates results.md, in which the text between each pair of markers is generated.
 import { readFileSync, writeFileSync } from 'node:fs';
-import { fileURLToPath } from 'node:url';
 
 const folder = new URL('../', import.meta.url);
-const page = fileURLToPath(new URL('results.md', folder));
+const page = new URL('results.md', folder);
 
 /** @param {string} text @param {Record<string, string>} parts the generated text, by marker name */
 export function replaceSections(text, parts) {

@@ -1,5 +1,5 @@
 // The lock scenarios and Conclave's goals for them. Each `task` is run by bench/peers/worker.js.
-import { noRegression, previous } from './previous-release.js';
+import { noRegression } from './builds.js';
 
 /** Workload sizes: `tiny` for testing the benchmark, `short` for a quick run, and `full` for results.md. */
 export const sizes = {
@@ -47,13 +47,13 @@ const batchSize = 64;
 export function scenarios({ durationMs, tasks, processes }) {
   const all = {
     conclave: {},
-    [previous.commit]: {},
+    checkout: {},
     go: {},
     etcd3: {},
     redis: {},
     writes: { use: 'putAndRemove' },
   };
-  const blocking = { conclave: {}, [previous.commit]: {}, go: {}, redis: {} };
+  const blocking = { conclave: {}, checkout: {}, go: {}, redis: {} };
   const free = (inFlight, goals) => ({
     name: `free-${inFlight}`,
     title: inFlight === 1 ? 'Uncontended locks, sequential' : `Uncontended locks, concurrency ${inFlight}`,
@@ -68,7 +68,7 @@ export function scenarios({ durationMs, tasks, processes }) {
     name: `run-${task.tasks}`,
     title: `${title}, with \`run\``,
     task: { ...task, use: 'run' },
-    peers: { conclave: {}, [previous.commit]: {} },
+    peers: { conclave: {}, checkout: {} },
     goals,
   });
   const permits = 10;
@@ -131,7 +131,7 @@ export function scenarios({ durationMs, tasks, processes }) {
       name: 'election',
       title: 'Uncontested election, campaign and resign',
       task: { use: 'election', sessions: 1, tasks: 1, durationMs },
-      peers: { conclave: {}, [previous.commit]: {}, go: {} },
+      peers: { conclave: {}, checkout: {}, go: {} },
     },
     withRun(free(1)),
     withRun(free(256, [noRegression])),

@@ -1,13 +1,13 @@
 // Scenarios that do not measure throughput: a heavily used lock, very many waiters, and a waiter with a short
 // timeout.
 import { execFile } from 'node:child_process';
-import { fileURLToPath } from 'node:url';
+import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { shareWithTimeout } from './timeout-fairness.js';
 import { growth } from './history-growth.js';
 import { formatNumber } from './statistics.js';
 
-const waiting = fileURLToPath(new URL('waiters-worker.js', import.meta.url));
+const waiting = join(import.meta.dirname, 'waiters-worker.js');
 
 /**
  * @typedef {object} StressTest

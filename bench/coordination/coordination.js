@@ -1,11 +1,11 @@
 // `npm run bench -- coordination`: elections and barriers.
-import { fileURLToPath } from 'node:url';
+import { join } from 'node:path';
 import { buildGoPeer, versionOf } from '../comparison/cache.js';
 import { CoordinationDriver } from './coordination-driver.js';
 import { stressTests } from './stress-tests.js';
 import { scenarios, sizes } from './scenarios.js';
 
-const worker = fileURLToPath(new URL('worker.js', import.meta.url));
+const worker = join(import.meta.dirname, 'worker.js');
 
 /** @type {import('../comparison/main.js').Suite} */
 export const coordination = {

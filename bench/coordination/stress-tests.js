@@ -1,10 +1,10 @@
 // Measures how Conclave's cost grows with the number of candidates or parties in one process.
-import { fileURLToPath } from 'node:url';
+import { join } from 'node:path';
 import { formatMedian, formatNumber } from '../comparison/statistics.js';
 import { compare } from '../comparison/rounds.js';
 import { Driver } from '../comparison/driver.js';
 
-const worker = fileURLToPath(new URL('scaling-worker.js', import.meta.url));
+const worker = join(import.meta.dirname, 'scaling-worker.js');
 /** The description of each workload of scaling-worker.js. */
 const workloads = {
   candidates: 'candidates with equal priorities',

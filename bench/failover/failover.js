@@ -3,26 +3,20 @@
 import { spawn } from 'node:child_process';
 import { createInterface } from 'node:readline';
 import { setTimeout as delay } from 'node:timers/promises';
-import { fileURLToPath } from 'node:url';
+import { join } from 'node:path';
 import { parseArgs } from 'node:util';
-import { buildGoPeer, MissingDependencyError, unpack, versionOf } from '../comparison/cache.js';
-import { previous } from '../comparison/previous-release.js';
+import { checkoutPeer } from '../comparison/builds.js';
+import { buildGoPeer, MissingDependencyError, versionOf } from '../comparison/cache.js';
 import { isNoisy, median } from '../comparison/statistics.js';
 import { writeResults } from '../comparison/results-file.js';
 import { machine, table } from '../comparison/report.js';
 import { now } from '../coordination/clock.js';
 import { Cluster } from './cluster.js';
 
-const worker = fileURLToPath(new URL('worker.js', import.meta.url));
+const worker = join(import.meta.dirname, 'worker.js');
 const peers = {
   conclave: { title: 'Conclave', command: () => [process.execPath, worker, 'conclave'] },
-  [previous.commit]: {
-    title: previous.title,
-    command() {
-      unpack(previous.commit);
-      return [process.execPath, worker, previous.commit];
-    },
-  },
+  ...checkoutPeer({ command: () => [process.execPath, worker, 'checkout'] }),
   go: { title: "etcd's Go client", command: () => [buildGoPeer('failover')] },
 };
 

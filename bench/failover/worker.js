@@ -4,10 +4,8 @@
 // kind of operation. It prints a line once all are running. When stdin closes, it prints its `Operation`s as
 // one line of JSON and exits.
 import { once } from 'node:events';
-import { createRequire } from 'node:module';
-import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { unpack } from '../comparison/cache.js';
+import { loadConclave } from '../comparison/builds.js';
 import { now } from '../coordination/clock.js';
 
 /** @typedef {{ kind: string, startedAt: number, endedAt?: number, error?: string }} Operation */
@@ -15,10 +13,7 @@ import { now } from '../coordination/clock.js';
 const pauseMs = 50;
 const [version, address] = process.argv.slice(2);
 const endpoints = address.split(',');
-const { connect } =
-  version === 'conclave'
-    ? await import('conclave')
-    : createRequire(join(unpack(version), 'package.json'))('conclave');
+const { connect } = loadConclave(version);
 
 /** The clients compete for the lock and the election, so the fault finds holders as well as waiters. */
 const kinds = {

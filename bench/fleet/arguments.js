@@ -1,6 +1,6 @@
 // The command line of the fleet benchmark.
 import { parseArgs } from 'node:util';
-import { releases } from '../comparison/cache.js';
+import { builds } from '../comparison/builds.js';
 import { defaults, hasGroups, shapeOf } from './shape.js';
 import { realSuites, suites } from './suites.js';
 import { legend } from './table.js';
@@ -16,8 +16,7 @@ Options:
   --real        use the etcd and redis-server on the PATH, with their data in memory
   --production  use three members of etcd on disk, with TLS and a restricted role, and Redis on disk
   --rounds N    report the median of N rounds, each with the next seed (default: 3, or 1 in virtual time)
-  --peers LIST  compare conclave, bullmq, a release such as 5411ad2, or a fleet whose processes
-                alternate between versions, such as conclave+5411ad2
+  --peers LIST  compare conclave, bullmq, or checkout: the built checkout that BENCH_CHECKOUT names
 
 Suites: ${Object.keys(suites).join(', ')}
 
@@ -74,11 +73,8 @@ export function parseArguments(args) {
 }
 
 function checkPeer(peer) {
-  const versions = ['conclave', ...releases()];
-  if (peer === 'bullmq' || peer.split('+').every((version) => versions.includes(version))) return;
-  throw new RangeError(
-    `unknown peer "${peer}"; expected bullmq, ${versions.join(', ')}, or versions joined by +`,
-  );
+  if (peer === 'bullmq' || Object.hasOwn(builds, peer)) return;
+  throw new RangeError(`unknown peer "${peer}"; expected conclave, bullmq, or checkout with BENCH_CHECKOUT set`);
 }
 
 /** @returns {Map<string, import('./shape.js').Shape>} by label */

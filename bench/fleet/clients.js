@@ -1,6 +1,6 @@
 // The process that runs all clients of a fleet in real time, on the commands of real.js.
 import { setTimeout as delay } from 'node:timers/promises';
-import { loadConclave } from '../comparison/cache.js';
+import { loadConclave } from '../comparison/builds.js';
 import { serve } from '../comparison/serve.js';
 import { optionsFor } from '../peers/conclave-adapter.js';
 import { connectBullmq } from './bullmq.js';
@@ -28,12 +28,11 @@ process.exit(); // The fleet is still running.
 
 /** @returns {import('./fleet.js').Environment} */
 function environmentOf({ peer, addresses, login }) {
-  const versions = peer.split('+');
   return {
     connect: (index) =>
       peer === 'bullmq'
         ? connectBullmq(addresses[index])
-        : loadConclave(versions[index % versions.length]).connect(optionsFor(addresses[index], login)),
+        : loadConclave(peer).connect(optionsFor(addresses[index], login)),
     now: () => performance.now(),
     sleep: (_, ms) => (ms < 0.5 ? Promise.resolve() : delay(ms)), // A timer takes at least 1 ms.
     advance: delay,

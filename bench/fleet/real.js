@@ -1,6 +1,6 @@
 // Measures a fleet on a new server. All clients run in one new process, and reach the server through delaying
 // proxies in this process.
-import { fileURLToPath } from 'node:url';
+import { join } from 'node:path';
 import { install } from '../comparison/cache.js';
 import { servers } from '../comparison/servers.js';
 import { Driver } from '../comparison/driver.js';
@@ -13,7 +13,7 @@ import { roundTripMsOf } from './shape.js';
 const command = [
   process.execPath,
   ...process.execArgv,
-  fileURLToPath(new URL('clients.js', import.meta.url)),
+  join(import.meta.dirname, 'clients.js'),
 ];
 
 /**

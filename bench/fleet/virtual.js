@@ -1,7 +1,7 @@
 // Measures a fleet in a `World`. The same shape always has the same figures. Unless the shape has `etcdMs`,
 // etcd needs no time, so every limit comes from the protocol.
 import { World } from 'conclave/testing';
-import { loadConclave } from '../comparison/cache.js';
+import { loadConclave } from '../comparison/builds.js';
 import { costsPerJob, figuresOf } from './figures.js';
 import { Fleet } from './fleet.js';
 
@@ -14,12 +14,12 @@ const eventCost = 0.063;
 
 /**
  * @param {import('./shape.js').Shape} shape
- * @param {string} peer `conclave`, the commit of a release, or several of them joined by `+`
+ * @param {string} peer `conclave` or `checkout`
  */
 export async function measureVirtual(shape, peer) {
   const world = await openWorld(shape);
   const readCosts = countCosts(world.engine);
-  const fleet = new Fleet(environmentOf(world, shape, peer.split('+').map(loadConclave)), shape);
+  const fleet = new Fleet(environmentOf(world, shape, loadConclave(peer)), shape);
   await fleet.warmUp();
   const before = readCosts();
   const figures = figuresOf(shape, await fleet.measure());
@@ -29,7 +29,7 @@ export async function measureVirtual(shape, peer) {
 /** Returns the revisions per job of a whole run, as history.js measures them on etcd. */
 export async function countRevisions(shape) {
   const world = await openWorld(shape);
-  const count = await new Fleet(environmentOf(world, shape, [loadConclave('conclave')]), shape).runToEnd();
+  const count = await new Fleet(environmentOf(world, shape, loadConclave('conclave')), shape).runToEnd();
   return Number(world.revision) / count;
 }
 
@@ -42,7 +42,7 @@ async function openWorld({ seed, maxTxnOps }) {
 }
 
 /** @returns {import('./fleet.js').Environment} */
-function environmentOf(world, { etcdMs }, libraries) {
+function environmentOf(world, { etcdMs }, { Conclave }) {
   const processes = new Map();
   let etcdFreeAt = 0;
 
@@ -62,11 +62,11 @@ function environmentOf(world, { etcdMs }, libraries) {
   }
 
   return {
-    async connect(index, roundTripMs) {
+    async connect(_, roundTripMs) {
       const simulated = world.peer();
       const { name, runtime } = simulated;
       const options = { runtime, holder: name, process: { host: name, pid: processes.size + 1 } };
-      const client = libraries[index % libraries.length].Conclave.over(transportOf(simulated), options);
+      const client = Conclave.over(transportOf(simulated), options);
       const oneWayMs = [0.4 * roundTripMs, 0.6 * roundTripMs];
       world.latency(simulated, { requestMs: oneWayMs, replyMs: oneWayMs });
       processes.set(client, simulated);

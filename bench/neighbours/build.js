@@ -2,11 +2,9 @@ import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
-import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
-import { loadConclave, unpack } from '../comparison/cache.js';
+import { builds, loadConclave } from '../comparison/builds.js';
 
-const root = fileURLToPath(new URL('../..', import.meta.url));
 export const queueName = 'large';
 
 /** The library and the CLI of one version of Conclave, pointed at one etcd. It owns the clients that it opens. */
@@ -16,10 +14,10 @@ export class Build {
   #clients = [];
   #library;
 
-  /** @param {string} version `conclave` for the current version, or the commit of a release */
+  /** @param {string} version a key of `builds` */
   constructor(version, address) {
     this.#address = address;
-    this.#cli = join(version === 'conclave' ? root : unpack(version), 'dist/cli/main.js');
+    this.#cli = join(builds[version].folder, 'dist/cli/main.js');
     this.#library = loadConclave(version);
   }
 

@@ -1,7 +1,7 @@
 // `npm run bench -- neighbours`: how long each operation on a large queue delays the lock of another process.
 import { parseArgs } from 'node:util';
+import { builds } from '../comparison/builds.js';
 import { formatGoal } from '../comparison/goals.js';
-import { previous } from '../comparison/previous-release.js';
 import { machine, table } from '../comparison/report.js';
 import { writeResults } from '../comparison/results-file.js';
 import { formatMedian } from '../comparison/statistics.js';
@@ -14,7 +14,6 @@ const sizes = {
   short: { jobs: 50_000, rounds: 3, idleMs: 6_000, runMs: 500 },
   full: { jobs: 200_000, rounds: 3, idleMs: 6_000, runMs: 500 },
 };
-const titles = { conclave: 'Conclave', [previous.commit]: previous.title };
 
 export async function main(args) {
   const { size, names, versions, write } = choose(args);
@@ -44,7 +43,7 @@ function choose(args) {
   return {
     size: tiny ? sizes.tiny : full ? sizes.full : sizes.short,
     names: subset('--only', only, Object.keys(backlogs)),
-    versions: subset('--peers', peers, Object.keys(titles)),
+    versions: subset('--peers', peers, Object.keys(builds)),
     write,
   };
 }
@@ -64,7 +63,7 @@ function delayTable(results, versions) {
     result.title,
     ...[result, ...others.map((each) => each[i])].map(cellOf),
   ]);
-  return table([['Jobs', 'Operation', ...versions.map((version) => titles[version])], ...rows]);
+  return table([['Jobs', 'Operation', ...versions.map((version) => builds[version].title)], ...rows]);
 }
 
 function stallTable(rigs, { jobs }) {

@@ -1,10 +1,10 @@
-import { fileURLToPath } from 'node:url';
+import { join } from 'node:path';
 import { Driver } from '../comparison/driver.js';
 import { servers } from '../comparison/servers.js';
 import { formatMedian, formatNumber, median } from '../comparison/statistics.js';
 import { Build } from './build.js';
 
-const bystander = fileURLToPath(new URL('bystander.js', import.meta.url));
+const bystander = join(import.meta.dirname, 'bystander.js');
 /** A single request is short, so it can be repeated more often than an operation. */
 const roundsPerRequest = 7;
 

@@ -5,13 +5,12 @@ import { randomUUID } from 'node:crypto';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
 import { isBuilt, pathOf } from '../../scripts/etcd-versions.js';
 import { find, MissingDependencyError } from '../comparison/cache.js';
 import { reservePorts } from '../../examples/demo/ports.js';
 import { Server } from '../comparison/server.js';
 
-const issueCertificates = fileURLToPath(new URL('../../deploy/certificates.sh', import.meta.url));
+const issueCertificates = join(import.meta.dirname, '../../deploy/certificates.sh');
 /** This series checks the permissions of all keys on a lease, which Debian's etcd does not. */
 const series = '3.6';
 const names = ['a', 'b', 'c'];

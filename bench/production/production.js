@@ -1,7 +1,7 @@
 // `npm run bench -- production`: locks on a cluster with three members on disk, TLS and a limited role.
+import { checkoutPeer } from '../comparison/builds.js';
 import { LockDriver } from '../comparison/lock-driver.js';
 import { peers } from '../comparison/peers.js';
-import { previous } from '../comparison/previous-release.js';
 import { Cluster } from './cluster.js';
 import { stressTests } from './held-locks.js';
 
@@ -14,7 +14,7 @@ const sizes = {
 /** @param {typeof sizes.full} size @returns {import('../comparison/scenarios.js').Scenario[]} */
 function scenarios({ durationMs, processes }) {
   const common = {
-    peers: { conclave: {}, [previous.commit]: {}, go: {} },
+    peers: { conclave: {}, checkout: {}, go: {} },
     tables: ['rates', 'latencies', 'costs'],
   };
   const task = { use: 'lock', sessions: 1, tasks: 1, durationMs, isTimed: true };
@@ -40,7 +40,7 @@ function scenarios({ durationMs, processes }) {
 /** @type {import('../comparison/main.js').Suite} */
 export const production = {
   markerPrefix: 'production ',
-  peers: { conclave: peers.conclave, [previous.commit]: peers[previous.commit], go: peers.go },
+  peers: { conclave: peers.conclave, ...checkoutPeer(peers.checkout), go: peers.go },
   servers: { etcd: () => Cluster.start() },
   Driver: LockDriver,
   sizes,

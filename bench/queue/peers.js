@@ -1,16 +1,15 @@
 // The job queues to compare, and the server that each one uses.
-import { fileURLToPath } from 'node:url';
-import { install, unpack, versionOf } from '../comparison/cache.js';
-import { previous } from '../comparison/previous-release.js';
+import { join } from 'node:path';
+import { checkoutPeer } from '../comparison/builds.js';
+import { install, versionOf } from '../comparison/cache.js';
 
-const worker = fileURLToPath(new URL('worker.js', import.meta.url));
+const worker = join(import.meta.dirname, 'worker.js');
 
 /** Workers inherit Node's options, such as `--cpu-prof`. */
 const commandOf = (adapter) => [process.execPath, ...process.execArgv, '--expose-gc', worker, adapter];
 
-/** @param {(adapter: string) => unknown} provide installs the library */
-const library = (adapter, provide) => () => {
-  provide(adapter);
+const library = (adapter) => () => {
+  install(adapter);
   return commandOf(adapter);
 };
 
@@ -19,29 +18,25 @@ export const peers = {
   conclave: { title: 'Conclave', server: 'etcd', isCurrent: true, command: () => commandOf('conclave') },
   'conclave-prefetch': { title: 'Conclave, prefetch', variantOf: 'conclave' },
   'conclave-batches': { title: 'Conclave, batch handler', variantOf: 'conclave' },
-  [previous.commit]: {
-    title: previous.title,
-    server: 'etcd',
-    command: library('previous-release', () => unpack(previous.commit)),
-  },
+  ...checkoutPeer({ server: 'etcd', command: () => commandOf('checkout') }),
   bullmq: {
     title: 'BullMQ',
     version: versionOf('bullmq'),
     server: 'Redis',
-    command: library('bullmq', install),
+    command: library('bullmq'),
   },
   'pg-boss': {
     title: 'pg-boss',
     version: versionOf('pg-boss'),
     server: 'PostgreSQL',
-    command: library('pg-boss', install),
+    command: library('pg-boss'),
   },
   'pg-boss-batched': { title: 'pg-boss, batched', variantOf: 'pg-boss' },
   'graphile-worker': {
     title: 'graphile-worker',
     version: versionOf('graphile-worker'),
     server: 'PostgreSQL',
-    command: library('graphile-worker', install),
+    command: library('graphile-worker'),
   },
   'graphile-worker-batched': { title: 'graphile-worker, batched', variantOf: 'graphile-worker' },
 };

@@ -1,5 +1,5 @@
 // The queue scenarios and Conclave's goals for them. Each `task` is run by bench/queue/worker.js.
-import { noRegression, previous } from '../comparison/previous-release.js';
+import { noRegression } from '../comparison/builds.js';
 
 /** Workload sizes: `tiny` for testing the benchmark, `short` for a quick run, and `full` for results.md. */
 export const sizes = {
@@ -27,7 +27,7 @@ export const sizes = {
 /** The concurrency or batch size in the scenarios that handle many jobs at a time. */
 const many = 50;
 
-const versions = { conclave: {}, [previous.commit]: {} };
+const versions = { conclave: {}, checkout: {} };
 const withResults = { ...versions, bullmq: {}, 'pg-boss': {} };
 const unbatched = { ...withResults, 'graphile-worker': {} };
 const batched = {

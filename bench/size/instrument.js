@@ -2,12 +2,11 @@
 // spreads or copies into a Map or Set. Unlike time, the count is the same on every machine.
 import { createRequire } from 'node:module';
 import { join, relative } from 'node:path';
-import { fileURLToPath } from 'node:url';
 import { compileFunction } from 'node:vm';
 import { build } from 'rolldown';
 import { parseAst } from 'rolldown/parseAst';
 
-const modules = fileURLToPath(new URL('../../.modules', import.meta.url));
+const modules = join(import.meta.dirname, '../../.modules');
 /**
  * The simulated etcd and network, and loops over the bytes of one key, which would count a comparison of two
  * keys as dozens of calls.

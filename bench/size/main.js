@@ -1,13 +1,13 @@
 // `npm run bench -- size`: how time, memory and event loop blocks grow with the amount of data.
 import { execFile } from 'node:child_process';
-import { fileURLToPath } from 'node:url';
+import { join } from 'node:path';
 import { parseArgs, promisify } from 'node:util';
 import { machine, table } from '../comparison/report.js';
 import { servers } from '../comparison/servers.js';
 import { formatMedian, formatNumber, median } from '../comparison/statistics.js';
 import { scenarioNames } from './scenario.js';
 
-const program = fileURLToPath(new URL('real.js', import.meta.url));
+const program = join(import.meta.dirname, 'real.js');
 const options = {
   only: { type: 'string', default: scenarioNames.join() },
   sizes: { type: 'string', default: '1000,10000' },

@@ -1,6 +1,6 @@
 // Runs one scenario on etcd, and prints the figures of each phase as JSON.
 import { setTimeout as sleep } from 'node:timers/promises';
-import { loadConclave } from '../comparison/cache.js';
+import { loadConclave } from '../comparison/builds.js';
 import { loadScenario } from './scenario.js';
 
 const [name, size, peer, endpoints] = process.argv.slice(2);

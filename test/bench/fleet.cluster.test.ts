@@ -7,7 +7,7 @@ const steady = 'workers=4 producers=4 load=0.7 minMs=2000 warmUpMs=200 --rounds 
 /** Runs the benchmark, and returns the rows of its table, with their cells by heading. */
 async function rowsOf(args: string): Promise<Record<string, number>[]> {
   const command = ['bench/main.js', 'fleet', ...args.split(' ')];
-  const output = await run(process.execPath, command, { cwd: root, timeoutMs: 110_000 });
+  const output = await run(process.execPath, command, { cwd: root, env: { BENCH_CHECKOUT: root }, timeoutMs: 110_000 });
   const [heading = '', ...lines] = output
     .split('\n')
     .filter((line) => line && !line.startsWith('bullmq skipped'));
@@ -31,12 +31,10 @@ it('the fleet benchmark runs every kind of fleet in virtual time', async () => {
   for (const row of rows) expectMeasured(row, ['requests', 'cost', 'kB', 'walked']);
 });
 
-it('the fleet benchmark runs on etcd, also with all releases on one queue, and on Redis if it is installed', async () => {
-  const peers = 'conclave,conclave+12a7474+6248ebd+26dedad+5411ad2+eed2243+493d73e,bullmq';
-  // Each of the seven versions needs a worker and a producer.
-  const [current, mixed, bullmq] = await rowsOf(`${steady} workers=7 producers=7 --real --peers ${peers}`);
+it('the fleet benchmark runs on etcd, also with a checkout, and on Redis if it is installed', async () => {
+  const [current, checkout, bullmq] = await rowsOf(`${steady} --real --peers conclave,checkout,bullmq`);
 
-  for (const row of [current, mixed]) expectMeasured(row, ['requests', 'kB', 'srv ms', 'cli ms']);
+  for (const row of [current, checkout]) expectMeasured(row, ['requests', 'kB', 'srv ms', 'cli ms']);
   if (bullmq) expectMeasured(bullmq, ['cli ms']);
 });
 

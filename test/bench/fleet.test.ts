@@ -64,7 +64,7 @@ it.each([
   ['concurrency=5 batch=2', 'multiple'],
   ['maxTxnOps=32 --real', 'virtual time'],
   ['--rounds 0', '--rounds'],
-  ['--peers conclave+0000000', '5411ad2'],
+  ['--peers checkout', 'BENCH_CHECKOUT'],
   ['--peers bullmq', '--real'],
   ['crash --real', 'crashed'],
   ['stall --real', 'stalled'],

@@ -5,6 +5,7 @@ import { tables } from './table.js';
 it('the benchmark runs every queue scenario with all available peers', { timeout: 300_000 }, async () => {
   const output = await run(process.execPath, ['bench/main.js', 'queue', '--tiny'], {
     cwd: root,
+    env: { BENCH_CHECKOUT: root },
     timeoutMs: 290_000,
   });
 
@@ -21,8 +22,7 @@ it('the benchmark runs every queue scenario with all available peers', { timeout
 
   const [heading = ''] = /^\| Operations per second .*$/m.exec(output) ?? [];
   const variants = ['Conclave, prefetch', 'Conclave, batch handler'];
-  for (const peer of [...variants, 'BullMQ', 'pg-boss', 'graphile-worker'])
+  for (const peer of [...variants, 'Checkout', 'BullMQ', 'pg-boss', 'graphile-worker'])
     expect(heading).toContain(`| ${peer} |`);
-  expect(heading, 'the previous release').toMatch(/\| Conclave \d[\d.]* \|/);
-  expect(output, 'a fault of the previous release').not.toMatch(/^\| Conclave \d[\d.]* \|/m);
+  expect(output, 'a fault of the checkout').not.toMatch(/^\| Checkout \|/m);
 });

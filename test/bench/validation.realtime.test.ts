@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, it, onTestFinished } from 'vitest';
-import { root } from '../project/program.js';
+import { root, run } from '../project/program.js';
 import { mentioning } from '../support/mentioning.js';
 
 /** Loads a benchmark module, which is plain JavaScript without type declarations. */
@@ -195,9 +195,9 @@ it('the report names the versions of the peers, and gives the range of a figure 
   expect(latencies).toContain('| Round | 1 / 10 ms | 1 / 9 to 16 ms |');
 });
 
-it('the benchmark skips a release that the clone does not contain', async () => {
-  const { unpack } = await load<{ unpack: (commit: string) => string }>('comparison/cache.js');
-  expect(() => unpack('0000000')).toThrow('needs conclave-0000000.tar.gz');
+it('the benchmark rejects a checkout that is not built', async () => {
+  const running = run(process.execPath, ['bench/main.js', 'startup'], { cwd: root, env: { BENCH_CHECKOUT: folder } });
+  await expect(running).rejects.toThrow(`${folder} is not a built checkout`);
 });
 
 it('the benchmark writes figures between their markers, and leaves the rest of the page unchanged', async () => {

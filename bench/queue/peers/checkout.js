@@ -1,0 +1,5 @@
+// The adapter for the checkout.
+import { loadConclave } from '../../comparison/builds.js';
+import { openWith } from './conclave-adapter.js';
+
+export const open = (address, name) => openWith(loadConclave('checkout').connect, address, name);
