@@ -111,4 +111,11 @@ export const barrierMutants: readonly Mutant[] = [
     replace: 'if: [...proposal.if]',
     simulation: { workload: 'double-barrier', size: 'micro', rule: 'I6' },
   },
+  {
+    name: 'barrier: a party that retries is counted twice',
+    file: 'src/barrier/round/abandoned-tickets.ts',
+    find: 'if (!calls) return undefined;',
+    replace: 'return undefined;',
+    simulation: { workload: 'app-barrier', size: 'micro', rule: 'callers' },
+  },
 ];

@@ -32,7 +32,9 @@ export function applyEdit(source: string, { file, find, replace }: Edit): string
   const lines = [...source.matchAll(pattern)].map(({ index }) => source.slice(0, index).split('\n').length);
   if (lines.length === 0) throw new Error(`the pattern does not occur in ${file}; update it: ${find}`);
   if (lines.length > 1)
-    throw new Error(`the pattern occurs in ${file} on lines ${lines.join(', ')}; extend it until it is unique: ${find}`);
+    throw new Error(
+      `the pattern occurs in ${file} on lines ${lines.join(', ')}; extend it until it is unique: ${find}`,
+    );
   return source.replace(pattern, () => replace);
 }
 

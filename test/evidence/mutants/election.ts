@@ -41,7 +41,7 @@ export const electionMutants: readonly Mutant[] = [
     file: 'src/election/yield-ticket.ts',
     find: "[compare.modRevision(key, '=', seen.mine.modRevision)]",
     replace: 'ticket.guards()',
-    simulation: { workload: 'succession', size: 'micro', rule: 'transfer' },
+    simulation: { workload: 'succession', size: 'micro', rule: 'transfer', what: 'is the next leader' },
   },
   {
     name: 'a yield whose response was lost does not find its new ticket',
@@ -56,5 +56,26 @@ export const electionMutants: readonly Mutant[] = [
     find: 'session.runInBackground(session.revived.ignoreDuring([ticket.key, nextKey], removeBoth(ticket, nextKey)));',
     replace: '',
     simulation: { workload: 'succession', size: 'micro', rule: 'liveness' },
+  },
+  {
+    name: 'proclaim reports a session in doubt as a loss',
+    file: 'src/election/leadership.ts',
+    find: 'while (!this.session.isValid()) await this.resolveDoubt();',
+    replace: 'this.assertHeld();',
+    simulation: { workload: 'app-election', size: 'micro', rule: 'loss', what: 'proclaim' },
+  },
+  {
+    name: 'a callback that was signaled to stop cannot transfer',
+    file: 'src/election/leadership.ts',
+    find: 'wait.abortOn(this.checkEnded());',
+    replace: 'wait.abortOn(this.stopped);',
+    simulation: { workload: 'succession', size: 'micro', rule: 'transfer', what: 'while the caller led' },
+  },
+  {
+    name: 'a transfer does not find a candidate that has yielded',
+    file: 'src/election/transfer.ts',
+    find: 'rankOf(each).id === id',
+    replace: 'toText(each.key) === id',
+    simulation: { workload: 'succession', size: 'micro', rule: 'transfer', what: 'the target was waiting' },
   },
 ];

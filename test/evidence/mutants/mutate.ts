@@ -9,6 +9,8 @@ const mutated = JSON.parse(process.env['CONCLAVE_MUTANT'] ?? '{}') as MutatedMod
 registerHooks({
   load(url, context, nextLoad) {
     const source = mutated[url];
-    return source === undefined ? nextLoad(url, context) : { format: 'module-typescript', source, shortCircuit: true };
+    return source === undefined
+      ? nextLoad(url, context)
+      : { format: 'module-typescript', source, shortCircuit: true };
   },
 });

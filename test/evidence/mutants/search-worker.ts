@@ -12,18 +12,29 @@ process.once(
 );
 process.once('disconnect', () => process.exit(1));
 
-async function find({ workload: name, size, rule, what = '', firstSeed, lastSeed }: Search): Promise<SearchResult> {
+async function find({
+  workload: name,
+  size,
+  rule,
+  what = '',
+  firstSeed,
+  lastSeed,
+}: Search): Promise<SearchResult> {
   Error.stackTraceLimit = 3;
   const workload = simulatedWorkloadNamed(name);
   const otherRules = new Set<string>();
   for (let seed = firstSeed; seed <= lastSeed; seed++) {
     const { violations } = await run(drawFor(workload, size, seed), workload, { trace: false });
-    const violation = violations.find((each) => each.rule === rule && each.what.includes(what) && !isStale(each));
+    const violation = violations.find(
+      (each) => each.rule === rule && each.what.includes(what) && !isStale(each),
+    );
     if (violation) return { seed, what: violation.what };
     for (const each of violations) otherRules.add(each.rule);
   }
   const others = otherRules.size > 0 ? `; they violate ${[...otherRules].join(', ')}` : '';
-  return { what: `seeds ${firstSeed} to ${lastSeed} do not violate ${rule}${what && ` with "${what}"`}${others}` };
+  return {
+    what: `seeds ${firstSeed} to ${lastSeed} do not violate ${rule}${what && ` with "${what}"`}${others}`,
+  };
 }
 
 /** Detects a mutant that no longer fits the surrounding code, and so causes a different bug than the intended one. */

@@ -16,11 +16,7 @@ export interface SearchResult {
 }
 
 const worker = new URL('search-worker.ts', import.meta.url);
-const execArgv = [
-  '--disable-warning=ConclaveWarning',
-  '--import',
-  import.meta.resolve('./mutate.ts'),
-];
+const execArgv = ['--disable-warning=ConclaveWarning', '--import', import.meta.resolve('./mutate.ts')];
 /** Only guards against a mutant that loops without advancing virtual time. */
 const timeoutMs = 1_800_000;
 
@@ -45,5 +41,9 @@ export function search(edits: readonly Edit[], task: Search): Promise<SearchResu
 function mutatedModules(edits: readonly Edit[]): MutatedModules {
   const urlOf = (file: string): string =>
     import.meta.resolve(file.replace(/^src(.*)\.ts$/, '../../../.modules$1.js'));
-  return Object.fromEntries(applyEdits(edits).entries().map(([file, source]) => [urlOf(file), source]));
+  return Object.fromEntries(
+    applyEdits(edits)
+      .entries()
+      .map(([file, source]) => [urlOf(file), source]),
+  );
 }
