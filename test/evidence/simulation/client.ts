@@ -1,4 +1,4 @@
-import { type Conclave, get, isConclaveError, type Hold } from '../../../src/index.js';
+import { Conclave, get, isConclaveError, type Hold } from '../../../src/index.js';
 import type { Peer, World } from '../../../src/testing/index.js';
 import type { Random } from '../../../src/testing/random.js';
 import type { Change, Entry } from '../history/record.js';
@@ -7,14 +7,12 @@ import type { LeaseExcuses } from './lease-excuses.js';
 import type { Plan } from './plan.js';
 import { ProcessRuntime } from './process-runtime.js';
 import { checkStallLimit } from './check-stalls.js';
-import { currentLibrary, type Library } from '../workload/library.js';
 import { HistoryWriter } from '../workload/history-writer.js';
 import type { WorkloadContext, Workload } from '../workload/workload.js';
 
 export interface ClientParts {
   readonly world: World;
   readonly workload: Workload;
-  readonly library: Library;
   readonly name: string;
   readonly random: Random;
   readonly seed: number;
@@ -89,7 +87,7 @@ export class SimulatedClient {
     this.peer = world.peer({ name, clockRate, hasThread: maxStallMs !== undefined });
     const { runtime, transport, thread } = this.peer;
     this.#runtime = new ProcessRuntime(runtime, parts.random.split(0));
-    this.#conclave = parts.library.open(transport, {
+    this.#conclave = Conclave.over(transport, {
       runtime: parts.scheduling === 'immediate' ? runtime : this.#runtime,
       sessionTtlMs: ttlMs,
       dialTimeoutMs: 2_000,
@@ -166,9 +164,8 @@ export class SimulatedClient {
     return 'attempt' in hold && this.#termBefore !== this.#parts.world.engine.raftTerm;
   }
 
-  /** The latest Raft term that the client has seen. The internals of a release are unknown. */
-  get #knownTerm(): bigint | undefined {
-    if (this.#parts.library !== currentLibrary) return undefined;
+  /** The latest Raft term that the client has seen. */
+  get #knownTerm(): bigint {
     return this.#conclave.store.context.highWater.latest.raftTerm;
   }
 

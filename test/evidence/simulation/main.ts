@@ -6,8 +6,6 @@
  * - `--only PART` runs some parts; `--long --scenario 18` and `--connection idle` select within a part.
  * - `--workload`, `--size` and `--seed` replay one seed. `--workload`, `--seconds` and `--first-seed` run more seeds, and
  *   check that they reach the workload's rare states. To look for bugs, use `npm run search`.
- * - `--version eed2243` runs `--workload` (by default `mixed-queue`) on a release, from `--first-seed` to `--last-seed`,
- *   and lists each kind of violation. With `--version current` as well, old and new clients run together.
  *
  * Prints one line per part, and failures in full. `--verbose` and `--long` print every check.
  */
@@ -20,8 +18,7 @@ import { Batch } from './batch.js';
 import { type Check, check, output, summaryOf, writeReport } from './check.js';
 import { forbidNondeterminism } from './guard.js';
 import { partsOf, type Part, shortPartsOf } from './parts.js';
-import { survey } from './survey.js';
-import { simulatedWorkloadNamed, simulatedWorkloads, workloadNamed } from './workloads.js';
+import { simulatedWorkloadNamed, simulatedWorkloads } from './workloads.js';
 
 const { values } = argumentsOf({
   options: {
@@ -36,8 +33,6 @@ const { values } = argumentsOf({
     short: { type: 'boolean', default: false },
     long: { type: 'boolean', default: false },
     verbose: { type: 'boolean', default: false },
-    version: { type: 'string', multiple: true },
-    'last-seed': { type: 'string' },
   },
 });
 output.isVerbose = values.verbose || values.long;
@@ -47,10 +42,9 @@ const size = orUsage(() => {
     throw new RangeError('--size applies to a single seed; add --seed');
   return oneOf('size', values.size ?? 'micro', ['micro', 'full'] as const);
 });
-const [seed, firstSeed, lastSeed, seconds] = orUsage(() => [
+const [seed, firstSeed, seconds] = orUsage(() => [
   wanted('seed', { isInteger: true }),
   wanted('first-seed', { isInteger: true }),
-  wanted('last-seed', { isInteger: true }),
   wanted('seconds'),
 ]);
 const scenarios = orUsage(() =>
@@ -65,8 +59,7 @@ orUsage(() => {
 });
 const selectsSeeds = [values.workload, seconds, firstSeed].some((option) => option !== undefined);
 
-if (values.version) await surveyVersions(values.version);
-else if (seed !== undefined) await runOne(seed);
+if (seed !== undefined) await runOne(seed);
 else await runAll(values.only ?? requestedParts());
 
 /** Returns the parts that the options select, or undefined for all parts. */
@@ -80,7 +73,7 @@ function requestedParts(): readonly string[] | undefined {
 }
 
 function wanted(
-  option: 'seed' | 'first-seed' | 'last-seed' | 'seconds',
+  option: 'seed' | 'first-seed' | 'seconds',
   kind?: { isInteger: boolean },
 ): number | undefined {
   const text = values[option];
@@ -95,18 +88,6 @@ async function runOne(seed: number): Promise<void> {
     console.log(batch.failure?.text ?? `${workload.name}, ${size}, seed ${seed}: no violation`);
     if (batch.failure) process.exitCode = 1;
   }
-}
-
-async function surveyVersions(versions: readonly string[]): Promise<void> {
-  const { onVersions } = await import('./released.js'); // importing it unpacks the releases
-  const workload = orUsage(() => onVersions(workloadNamed(values.workload?.[0] ?? 'mixed-queue'), versions));
-  const first = seed ?? firstSeed ?? 1;
-  const last = seed ?? lastSeed ?? first + 499;
-  const findings = await survey(workload, first, last);
-  for (const finding of findings)
-    console.log(`seed ${finding.seed} (${finding.seeds} in all): ${finding.rule}: ${finding.what}`);
-  console.log(`seeds ${first} to ${last}: ${findings.length} kinds of violations`);
-  if (findings.length > 0) process.exitCode = 1;
 }
 
 async function runAll(only: readonly string[] | undefined): Promise<void> {

@@ -1,5 +1,4 @@
 import { Random } from '../../../src/testing/random.js';
-import { currentLibrary } from '../workload/library.js';
 import { type Configuration, withConfiguration, withFleetConfiguration } from './configuration.js';
 import { drawFault, drawKinds, drawRejection, type Fault, type Kind } from './faults.js';
 import { probesOf } from './probes.js';
@@ -135,12 +134,10 @@ function drawQuiet(random: Random): number {
 export function drawFor(workload: SimulatedWorkload, size: Size['name'], seed: number): Plan {
   const plan = drawUnconfigured(workload, size, seed);
   const random = new Random(seed ^ hashOf(`${workload.name} ${size} configuration`));
-  if ('draw' in workload) return withFleetConfiguration(plan, random);
-  const hasRelease = workload.libraries?.some((library) => library !== currentLibrary);
-  return hasRelease ? plan : withConfiguration(plan, random);
+  return 'draw' in workload ? withFleetConfiguration(plan, random) : withConfiguration(plan, random);
 }
 
-/** Generates the same plan without a configuration, for releases that do not support all of them. */
+/** Generates the same plan without a configuration. */
 export function drawUnconfigured(workload: SimulatedWorkload, size: Size['name'], seed: number): Plan {
   if ('draw' in workload) return workload.draw(size, seed);
   const { name, clients = 2, maxStallMs, latencyMs, deniable, outlastsElections, hasOutages } = workload;

@@ -1,10 +1,9 @@
 import { describe, expect, it, vi } from 'vitest';
 import type { Runtime } from '../../../src/base/runtime.js';
-import { toText } from '../../../src/index.js';
+import { Conclave, toText } from '../../../src/index.js';
 import type { TxnOp } from '../../../src/store/model/operations.js';
 import type { Transport } from '../../../src/store/transport.js';
 import { Random, World } from '../../../src/testing/index.js';
-import { currentLibrary, type Library } from '../workload/library.js';
 import { drawFor, type Plan } from './plan.js';
 import { ProcessRuntime } from './process-runtime.js';
 import { run } from './run.js';
@@ -69,11 +68,12 @@ describe.each([
     ['a call that waits for the next event loop turn', 'mutex', busyLoop],
   ])('%s', async (_, name, detect) => {
     const reached = vi.fn();
-    const open: Library['open'] = (transport, options) => {
+    const over = Conclave.over.bind(Conclave);
+    using _over = vi.spyOn(Conclave, 'over').mockImplementation((transport, options) => {
       detect(transport, options.runtime, reached);
-      return currentLibrary.open(transport, options);
-    };
-    const workload = { ...workloadNamed(name), libraries: [{ ...currentLibrary, open }] };
+      return over(transport, options);
+    });
+    const workload = workloadNamed(name);
 
     for (let seed = 1; seed <= (isExpected ? 200 : 10) && reached.mock.calls.length === 0; seed++)
       await run({ ...drawFor(workload, 'micro', seed), ...settings }, workload, { trace: false });

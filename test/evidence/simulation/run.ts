@@ -8,7 +8,6 @@ import { Random } from '../../../src/testing/random.js';
 import { lateEvent, lostRequestMs, nemesis, stepMs } from '../history/injected-faults.js';
 import type { Change, Entry, Facts, Violation } from '../history/record.js';
 import { checkReplay } from '../history/replay.js';
-import { currentLibrary } from '../workload/library.js';
 import { forbiddenPath, type Workload } from '../workload/workload.js';
 import { SimulatedClient } from './client.js';
 import { Dump } from './dump.js';
@@ -343,11 +342,9 @@ class Run {
   #startClient(slot: number): void {
     const { ttlMs, clockRates, keepRecent } = this.#plan;
     const generation = this.#all.filter(({ peer }) => peer.name.startsWith(`c${slot}.`)).length;
-    const { libraries = [] } = this.#workload;
     const client = new SimulatedClient({
       world: this.#world,
       workload: this.#workload,
-      library: libraries[(slot + generation) % libraries.length] ?? currentLibrary,
       name: `c${slot}.${generation}`,
       random: this.#random.split(100 * slot + generation),
       seed: this.#plan.seed,

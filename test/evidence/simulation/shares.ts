@@ -1,12 +1,11 @@
 /** The workload in which workers of all sizes, near and far, share a backlog. Half of them join while it is busy. */
 import { inspect } from 'node:util';
 import { sleep } from '../../../src/base/runtime.js';
-import type { Delivery, Queue } from '../../../src/index.js';
+import { Conclave, type Delivery, type Queue } from '../../../src/index.js';
 import type { World } from '../../../src/testing/index.js';
 import { Random } from '../../../src/testing/random.js';
 import { checkShares, type Start, withFirstClaims } from '../history/progress/check-shares.js';
 import type { Violation } from '../history/record.js';
-import type { Library } from '../workload/library.js';
 import { Dump } from './dump.js';
 import { hashOf, type Plan } from './plan.js';
 import { ProcessRuntime } from './process-runtime.js';
@@ -27,23 +26,21 @@ const fleets = { micro: { workers: 6, periodMs: 3_000 }, full: { workers: 12, pe
  */
 const lowTxnLimit = { slots: 24, roundTripMs: (1_000 * 4) / perSecond };
 
-export function sharesOn(library: Library): FleetWorkload {
-  return {
-    name,
-    weight: 40,
-    draw: (size, seed) => ({
-      workload: name,
-      seed,
-      ttlMs: 10_000,
-      clockRates: Array.from({ length: fleets[size].workers }, () => 1),
-      lengthMs: joinMs + adaptMs + fleets[size].periodMs,
-      faults: [],
-    }),
-    run: (world, plan) => runFleet(world, plan, library),
-  };
-}
+export const shares: FleetWorkload = {
+  name,
+  weight: 40,
+  draw: (size, seed) => ({
+    workload: name,
+    seed,
+    ttlMs: 10_000,
+    clockRates: Array.from({ length: fleets[size].workers }, () => 1),
+    lengthMs: joinMs + adaptMs + fleets[size].periodMs,
+    faults: [],
+  }),
+  run: runFleet,
+};
 
-async function runFleet(world: World, plan: Plan, library: Library): Promise<Outcome> {
+async function runFleet(world: World, plan: Plan): Promise<Outcome> {
   const random = new Random(plan.seed ^ hashOf(name));
   const pick = <T>(choices: readonly T[]): T => choices[Math.floor(random.between(0, choices.length))]!;
   const sizes = pick([[50], [4, 4, 40], [8, 40, 100]]);
@@ -68,7 +65,7 @@ async function runFleet(world: World, plan: Plan, library: Library): Promise<Out
     world.latency(peer, { requestMs: oneWayMs, replyMs: oneWayMs });
     const runtime = new ProcessRuntime(peer.runtime, random.split(hashOf(holder)));
     const options = { runtime, holder, sessionTtlMs: plan.ttlMs, process: { host: holder, pid: 1 } };
-    return { queue: library.open(peer.transport, options).queue<number>('q'), runtime };
+    return { queue: Conclave.over(peer.transport, options).queue<number>('q'), runtime };
   }
 
   function work({ name: worker, slots: concurrency }: (typeof workers)[number]): Promise<void> {

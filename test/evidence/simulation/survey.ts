@@ -5,7 +5,7 @@ import type { SimulatedWorkload } from './simulated-workload.js';
 
 /**
  * Runs micro seeds and collects the kinds of violations, each with the first seed that shows it. Unlike a `Batch`,
- * it continues after a failure, so it suits a version with known bugs.
+ * it continues after a failure.
  */
 export async function survey(
   workload: SimulatedWorkload,

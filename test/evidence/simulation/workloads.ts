@@ -22,7 +22,6 @@ import { group } from '../workload/group.js';
 import { handOver } from '../workload/hand-over.js';
 import { ids } from '../workload/ids.js';
 import { latch } from '../workload/latch.js';
-import { currentLibrary } from '../workload/library.js';
 import { limitedQueue } from '../workload/limited-queue.js';
 import { managedQueue } from '../workload/managed-queue.js';
 import { mixedQueue } from '../workload/mixed-queue.js';
@@ -51,7 +50,7 @@ import { validatedGroup } from '../workload/validated-group.js';
 import { typedQueue } from '../workload/typed-queue.js';
 import type { Workload } from '../workload/workload.js';
 import { progressWorkloads } from './progress.js';
-import { sharesOn } from './shares.js';
+import { shares } from './shares.js';
 import type { SimulatedWorkload } from './simulated-workload.js';
 
 /** The workloads whose clients repeat rounds. */
@@ -116,11 +115,7 @@ export const workloads: readonly Workload[] = [
   transactions,
 ];
 
-export const simulatedWorkloads: readonly SimulatedWorkload[] = [
-  ...workloads,
-  ...progressWorkloads,
-  sharesOn(currentLibrary),
-];
+export const simulatedWorkloads: readonly SimulatedWorkload[] = [...workloads, ...progressWorkloads, shares];
 
 /** @throws RangeError if no workload with rounds has this name */
 export function workloadNamed(name: string): Workload {

@@ -9,7 +9,6 @@ import { checkDueTimes, checkTimeouts } from '../history/jobs/check-times.js';
 import type { Payload } from '../history/jobs/payload.js';
 import type { Violation } from '../history/record.js';
 import { contextOf } from './client-context.js';
-import { currentLibrary } from './library.js';
 import { checkJobs, historyOf } from './mixed-queue.js';
 import { Actor, queueName, retryOptions, sharedIds } from './mixed/actor.js';
 import { completeAll, perform, settle, start } from './mixed/consume.js';
@@ -80,7 +79,7 @@ function actorOf(context: WorkloadContext): Actor {
     ...optionsOf(context.seed),
     timeoutMs,
   });
-  return new Actor(context, { library: currentLibrary, misusesApi: false, queue });
+  return new Actor(context, { misusesApi: false, queue });
 }
 
 /** Enqueues up to three jobs atomically. The first may have an id that other jobs have used. */

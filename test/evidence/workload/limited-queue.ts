@@ -9,7 +9,6 @@ import { Clocks, ordinaryLatencyMs } from '../history/limits/clocks.js';
 import { StoredLimits } from '../history/limits/stored-limits.js';
 import type { Violation } from '../history/record.js';
 import { contextOf } from './client-context.js';
-import { currentLibrary } from './library.js';
 import { checkJobs, historyOf } from './mixed-queue.js';
 import { Actor, queueName, recentOption, retryOptions } from './mixed/actor.js';
 import { completeAll, rate, receiveOne } from './mixed/consume.js';
@@ -65,7 +64,7 @@ function actorsOf(context: WorkloadContext): Record<'worker' | 'producer', Actor
   };
   if (!opened.has(conclave)) context.note('limited', queueName, { defaults: JSON.stringify(limits) });
   opened.set(conclave, queues);
-  const options = { library: currentLibrary, misusesApi: false, limits };
+  const options = { misusesApi: false, limits };
   return {
     worker: new Actor(context, { ...options, queue: queues.worker }),
     producer: new Actor(context, { ...options, queue: queues.producer }),

@@ -20,8 +20,7 @@ import { Actor, queueName } from './mixed/actor.js';
 import { rate } from './mixed/consume.js';
 import { rowPrefix } from './mixed/outbox.js';
 import { drain, runRound } from './mixed/rounds.js';
-import { currentLibrary, type Library } from './library.js';
-import type { WorkloadContext, Evidence, Workload } from './workload.js';
+import type { Evidence, Workload } from './workload.js';
 
 /**
  * The rows of the transition table that the workload must reach. No client damages keys, as `discard` needs, and
@@ -50,34 +49,16 @@ export const recentEvents: readonly string[] = [
 // guarantees.md: recent-records
 // guarantees.md: recent-bounds
 // guarantees.md: clear-finished
-export const mixedQueue: Workload = mixedQueueOn([currentLibrary]);
-
-/**
- * Returns the workload for clients that run these versions of the library, in turn. With several versions, it
- * checks only what a rolling deploy guarantees: no job is lost, none runs twice at the same time, and the
- * current version keeps its rules for records and `clearFinished`.
- */
-export function mixedQueueOn(libraries: readonly Library[]): Workload {
-  const isRollingDeploy = libraries.length > 1;
-  const actorOf = (context: WorkloadContext): Actor => {
-    const library = libraries.find(({ Conclave }) => context.conclave instanceof Conclave)!;
-    return new Actor(context, { library, misusesApi: !isRollingDeploy });
-  };
-  return {
-    name: 'mixed-queue',
-    libraries,
-    weight: 10,
-    usesKeepRecent: true,
-    sometimes: [...expectedRows, ...recentEvents],
-    runRound: (context) => runRound(actorOf(context)),
-    finish: (context) => drain(actorOf(context)),
-    check: (evidence) =>
-      check(historyOf(evidence)).filter(
-        ({ rule }) => !isRollingDeploy || /^(lost|exclusive|cleared|record.*)$/.test(rule),
-      ),
-    reached: (evidence) => reached(historyOf(evidence)),
-  };
-}
+export const mixedQueue: Workload = {
+  name: 'mixed-queue',
+  weight: 10,
+  usesKeepRecent: true,
+  sometimes: [...expectedRows, ...recentEvents],
+  runRound: (context) => runRound(new Actor(context, { misusesApi: true })),
+  finish: (context) => drain(new Actor(context, { misusesApi: true })),
+  check: (evidence) => check(historyOf(evidence)),
+  reached: (evidence) => reached(historyOf(evidence)),
+};
 
 function reached(history: JobHistory): string[] {
   const clearings = history.calls('clearFinished');

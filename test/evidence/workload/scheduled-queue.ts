@@ -13,7 +13,6 @@ import {
   checkOmissions,
   firingsOf,
 } from '../history/schedules/check-schedules.js';
-import { currentLibrary } from './library.js';
 import { historyOf } from './mixed-queue.js';
 import { Actor, queueName, retryOptions } from './mixed/actor.js';
 import { start } from './mixed/consume.js';
@@ -84,7 +83,7 @@ export const scheduledQueue: Workload = {
 /** Retains no outcomes, because a reserved id would hide an occurrence that fires twice. */
 function actorOf(context: WorkloadContext): Actor {
   const queue = context.conclave.queue(queueName, { ...retryOptions, keepMs: 0 });
-  return new Actor(context, { library: currentLibrary, misusesApi: false, queue });
+  return new Actor(context, { misusesApi: false, queue });
 }
 
 /** Returns one of a few definitions, which its tag identifies. Most have the run's timing, since a new one restarts the schedule. */

@@ -1,7 +1,6 @@
 import { checkClaims } from '../history/limits/check-claims.js';
 import { Clocks, ordinaryLatencyMs } from '../history/limits/clocks.js';
 import { type Defaults, StoredLimits } from '../history/limits/stored-limits.js';
-import { currentLibrary } from './library.js';
 import { historyOf } from './mixed-queue.js';
 import { Actor, queueName } from './mixed/actor.js';
 import { completeAll } from './mixed/consume.js';
@@ -48,5 +47,5 @@ export const stalledQueue: Workload = {
 
 function actorOf(context: WorkloadContext): Actor {
   const queue = context.conclave.queue(queueName, limits);
-  return new Actor(context, { library: currentLibrary, misusesApi: false, limits, queue });
+  return new Actor(context, { misusesApi: false, limits, queue });
 }

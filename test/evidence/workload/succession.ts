@@ -1,15 +1,14 @@
 import { whenAborted } from '../../../src/base/cancellation.js';
-import { Conclave, type Election, isConclaveError, type Leadership } from '../../../src/index.js';
+import { type Election, isConclaveError, type Leadership } from '../../../src/index.js';
 import { successionOf } from '../history/candidacies.js';
 import { checkHolding } from '../history/invariants/holding.js';
 import { checkUnexpectedErrors, checkReasons } from '../history/invariants/reasons.js';
 import { checkLeftovers } from '../history/invariants/leftovers.js';
-import { checkResolvedTransfers, checkSuccession } from '../history/invariants/succession.js';
+import { checkSuccession } from '../history/invariants/succession.js';
 import { ticketPrefixOf } from '../history/check-lock.js';
 import { election } from '../history/lock-kinds.js';
 import { type Note, notesOf, type Violation } from '../history/record.js';
 import { indexEvidence } from './check-wait-queues.js';
-import type { Library } from './library.js';
 import { holdFacts, randomInt } from './locking.js';
 import type { WorkloadContext, Evidence, Workload } from './workload.js';
 
@@ -27,7 +26,6 @@ export const succession: Workload = {
   latencyMs: 30,
 
   async runRound(context) {
-    if (!(context.conclave instanceof Conclave)) context.note('runs a release', name);
     // The round ends only when a candidate with the lowest priority has led, so no priority starves it.
     const patient = runCandidate(context, { priority: 0, isPatient: true });
     const others = Array.from({ length: randomInt(context, 0, 2) }, async () => {
@@ -64,26 +62,6 @@ export const succession: Workload = {
     })),
   ],
 };
-
-/**
- * Returns the workload for clients that run these versions of the library, in turn. With several versions, it
- * checks only what a rolling deploy guarantees: one leader at a time, progress, and that a transfer that
- * resolved in the current version went to its target. The exception is a target that runs a release and
- * yields, because it does so even after it has been confirmed.
- */
-export function successionAmong(libraries: readonly Library[]): Workload {
-  if (libraries.length === 1) return { ...succession, libraries };
-  const check = (evidence: Evidence): Violation[] => {
-    const all = successionOf(evidence, name);
-    const released = new Set(notesAbout('runs a release', evidence).map(({ client }) => client));
-    const transfers = all.transfers.filter(({ client, to, invokedAt }) => {
-      const hasYielded = to.tickets.some(({ createdAt }) => createdAt > invokedAt);
-      return !released.has(client) && !(released.has(to.client) && hasYielded);
-    });
-    return [...checkExclusion(evidence), ...checkResolvedTransfers({ ...all, transfers })];
-  };
-  return { ...succession, libraries, check };
-}
 
 /** Checks that there is one leader at a time, that errors are documented, and that no key remains. */
 function checkExclusion(evidence: Evidence): Violation[] {

@@ -4,7 +4,6 @@ import { rowsReached } from '../history/jobs/check-table.js';
 import { checkTypes } from '../history/jobs/check-types.js';
 import type { Payload } from '../history/jobs/payload.js';
 import type { Json } from '../history/record.js';
-import { currentLibrary } from './library.js';
 import { checkJobs, historyOf } from './mixed-queue.js';
 import { Actor, queueName, retryOptions, sharedFlow, sharedIds } from './mixed/actor.js';
 import { perform, settle, start, work } from './mixed/consume.js';
@@ -72,7 +71,7 @@ function typesOf(client: string): typeof oldTypes {
 class TypedActor extends Actor {
   constructor(context: WorkloadContext) {
     const queue = context.conclave.queue(queueName, { ...retryOptions, types: typesOf(context.name) });
-    super(context, { library: currentLibrary, misusesApi: false, queue });
+    super(context, { misusesApi: false, queue });
   }
 
   override payload(via: Payload['via']): Payload {

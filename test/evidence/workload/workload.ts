@@ -2,7 +2,6 @@ import type { Conclave, Hold } from '../../../src/index.js';
 import type { Random } from '../../../src/testing/random.js';
 import type { ClockSettings } from '../history/limits/clocks.js';
 import type { Change, Entry, Facts, Violation } from '../history/record.js';
-import type { Library } from './library.js';
 
 /**
  * The environment of one client in a run. The same workload runs in virtual time and in a process on a real
@@ -164,12 +163,6 @@ export interface Workload {
    * @default 1
    */
   readonly weight?: number;
-  /**
-   * The versions of the library that simulated clients run, in turn.
-   *
-   * @default the current version
-   */
-  readonly libraries?: readonly Library[];
   /**
    * Runs one round of one client. It may throw errors of the library; the runner then continues with the next
    * round.

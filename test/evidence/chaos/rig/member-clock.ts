@@ -21,9 +21,13 @@ export class MemberClocks implements Disposable {
   constructor(members: number) {
     this.#directory = mkdtempSync(join(tmpdir(), 'conclave-clock-'));
     const program = join(this.#directory, 'clock-shim');
-    const { status, stderr } = spawnSync('gcc', ['-O2', '-o', program, join(import.meta.dirname, 'clock-shim.c')], {
-      encoding: 'utf8',
-    });
+    const { status, stderr } = spawnSync(
+      'gcc',
+      ['-O2', '-o', program, join(import.meta.dirname, 'clock-shim.c')],
+      {
+        encoding: 'utf8',
+      },
+    );
     if (status !== 0) {
       this[Symbol.dispose]();
       throw new Error(`the clock shim cannot be compiled: ${stderr}`);

@@ -45,7 +45,9 @@ export class Probe {
   static async start(rig: Rig, slot: number): Promise<Probe> {
     const port = rig.tier === 'netns' ? '9000' : '0';
     const stdio = ['ignore', 'inherit', 'inherit', 'ipc'] as const;
-    const subprocess = await rig.launch(slot, join(import.meta.dirname, 'probe-process.js'), [port], { stdio: [...stdio] });
+    const subprocess = await rig.launch(slot, join(import.meta.dirname, 'probe-process.js'), [port], {
+      stdio: [...stdio],
+    });
     const probe = new Probe(rig, slot, subprocess);
     while (!(await probe.isBeating())) if (!subprocess.isRunning) throw new Error('the probe exited');
     return probe;

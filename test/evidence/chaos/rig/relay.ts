@@ -3,7 +3,6 @@ import { once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';
 import { join } from 'node:path';
 
-
 /** Exposes addresses in another network namespace on loopback ports of this process. */
 export class Relay implements AsyncDisposable {
   /** The local port of each target, in order. */

@@ -15,7 +15,7 @@ export function checkSuccession(succession: Succession): Violation[] {
  * Checks that the target of a resolved transfer was still a candidate, and that it is the next leader unless
  * it left the election first.
  */
-export function checkResolvedTransfers({ terms, transfers }: Succession): Violation[] {
+function checkResolvedTransfers({ terms, transfers }: Succession): Violation[] {
   return transfers.flatMap((transfer) => {
     const { outcome, from, to, invokedAt } = transfer;
     if (outcome !== 'ok') return [];

@@ -3,7 +3,6 @@ import type { Payload, PayloadOptions } from '../../history/jobs/payload.js';
 import type { Defaults } from '../../history/limits/stored-limits.js';
 import type { Facts } from '../../history/record.js';
 import { contextOf } from '../client-context.js';
-import { currentLibrary, type Library } from '../library.js';
 import type { WorkloadContext } from '../workload.js';
 
 export const queueName = 'mixed';
@@ -14,7 +13,6 @@ export const sharedFlow: readonly string[] = ['f0', 'f1', 'f2'];
 export const retryOptions = { maxCrashes: 2, backoff: { minMs: 40, maxMs: 200 } } as const;
 
 export interface ActorOptions {
-  readonly library: Library;
   /** Whether to mutate values, fill jobs to their size limit, and ignore the promises of `progress`. */
   readonly misusesApi: boolean;
   /** @default the queue of the mixed workload */
@@ -30,7 +28,6 @@ const queues = new WeakMap<Conclave, Queue>();
 /** One client of the mixed workload: its queue, its randomness and its history. */
 export class Actor {
   readonly context: WorkloadContext;
-  readonly library: Library;
   readonly misusesApi: boolean;
   readonly queue: Queue;
   readonly limits: Defaults | undefined;
@@ -38,13 +35,12 @@ export class Actor {
   readonly keepRecent: number | undefined;
   readonly #name: string;
 
-  constructor(context: WorkloadContext, { library, misusesApi, queue, name, limits }: ActorOptions) {
+  constructor(context: WorkloadContext, { misusesApi, queue, name, limits }: ActorOptions) {
     this.context = context;
-    this.library = library;
     this.misusesApi = misusesApi;
     this.#name = name ?? queueName;
     this.limits = limits;
-    this.keepRecent = library === currentLibrary ? context.keepRecent : undefined; // a release rejects the option
+    this.keepRecent = context.keepRecent;
     this.queue = queue ?? queues.get(context.conclave) ?? this.#openQueue();
   }
 
@@ -109,7 +105,7 @@ export class Actor {
     const queue = this.context.conclave.queue(queueName, {
       ...retryOptions,
       ...recentOption(this.context, this.keepRecent),
-      ...(this.library.hasAllOptions && { strictGroupOrder: this.withProbability(0.5) }),
+      strictGroupOrder: this.withProbability(0.5),
     });
     queues.set(this.context.conclave, queue);
     return queue;

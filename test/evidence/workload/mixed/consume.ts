@@ -11,7 +11,7 @@ const drainTimeoutMs = 300;
 /** Runs a worker with an erratic handler until `signal` aborts. */
 export async function work(actor: Actor, signal: AbortSignal): Promise<void> {
   const hasRate = actor.withProbability(0.25);
-  const isBatched = actor.library.hasAllOptions && actor.withProbability(0.25);
+  const isBatched = actor.withProbability(0.25);
   const prefetch = hasRate || isBatched ? undefined : prefetchOf(actor);
   const options = {
     signal,
@@ -73,12 +73,10 @@ export function completeAll(actor: Actor, signal: AbortSignal): Promise<void> {
   return actor.call('work', {}, () => actor.queue.work(handler, { signal, concurrency: 8, ...prefetch }));
 }
 
-/** Returns the option for some of the workers. Released versions do not have it. */
+/** Returns the option for some of the workers. */
 function prefetchOf(actor: Actor): { readonly prefetch: number } | undefined {
   if (actor.limits?.groupRate || actor.limits?.maxRunning) return undefined;
-  return actor.library.hasAllOptions && actor.withProbability(0.3)
-    ? { prefetch: actor.integer(1, 6) }
-    : undefined;
+  return actor.withProbability(0.3) ? { prefetch: actor.integer(1, 6) } : undefined;
 }
 
 /** Records the start of a handler. @returns the tag of its value */

@@ -18,7 +18,7 @@ export async function change(actor: Actor): Promise<void> {
   const changes = {
     ...(value && { value }),
     ...((!value || actor.withProbability(0.3)) && { delayMs: actor.pick([0, 200]) }),
-    ...(actor.library.hasAllOptions && actor.withProbability(0.4) && { priority: actor.pick([0, 5, 9]) }),
+    ...(actor.withProbability(0.4) && { priority: actor.pick([0, 5, 9]) }),
   };
   await actor.call(
     'change',
@@ -71,10 +71,7 @@ export async function read(actor: Actor): Promise<void> {
   const job = await actor.call('get', { id }, () => actor.queue.get(id));
   if (job && 'value' in job) noteListed(actor, job);
   const added = ['waiting', 'dead', 'completed', 'cancelled'] as const;
-  await list(
-    actor,
-    actor.pick(actor.library.hasAllOptions && actor.withProbability(0.5) ? added : unfinished),
-  );
+  await list(actor, actor.pick(actor.withProbability(0.5) ? added : unfinished));
 }
 
 /** Returns the id of a job in one of these states, or a shared id. */

@@ -1,6 +1,6 @@
 /** An outbox whose table is stored in etcd, so that it outlives crashes and appears in the history. */
 import { compare, get, prefix, put, remove } from '../../../../src/index.js';
-import type { OutboxRow } from '../../../../src/integrations/outbox/index.js';
+import { type OutboxRow, relayOutbox } from '../../../../src/integrations/outbox/index.js';
 import type { Payload } from '../../history/jobs/payload.js';
 import type { Actor } from './actor.js';
 
@@ -22,7 +22,7 @@ export async function insertRow(actor: Actor): Promise<void> {
 export function relay(actor: Actor, signal: AbortSignal): Promise<void> {
   const { store } = actor.context.conclave;
   return actor.call('relay', {}, () =>
-    actor.library.relayOutbox({
+    relayOutbox({
       queue: actor.queue,
       name: 'table',
       read: (limit) => readRows(actor, limit),

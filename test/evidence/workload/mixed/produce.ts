@@ -48,7 +48,7 @@ export async function replace(
   const results = await Promise.all(
     values.map((value) => {
       const delay = delayOf(actor);
-      const hasMaxWait = actor.library.hasAllOptions && 'delayMs' in delay && actor.withProbability(0.5);
+      const hasMaxWait = 'delayMs' in delay && actor.withProbability(0.5);
       return enqueueOne(actor, value, { id, replace: true, ...delay, ...(hasMaxWait && { maxWaitMs: 500 }) });
     }),
   );

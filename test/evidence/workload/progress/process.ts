@@ -1,6 +1,5 @@
 import type { Random } from '../../../../src/testing/random.js';
 import type { CheckedQueue, WorkerEvent } from '../../history/progress/check-progress.js';
-import { currentLibrary } from '../library.js';
 import { Actor } from '../mixed/actor.js';
 import { drawDefaults } from '../mixed/limit.js';
 import type { WorkloadContext } from '../workload.js';
@@ -77,5 +76,5 @@ export function openQueueAsProducer(process: FleetProcess, spec: QueueSpec): Act
 
 function actorOf(process: FleetProcess, spec: QueueSpec, queue: Actor['queue']): Actor {
   const limits = spec.hasLimits ? spec : undefined;
-  return new Actor(process, { library: currentLibrary, misusesApi: false, queue, name: spec.name, limits });
+  return new Actor(process, { misusesApi: false, queue, name: spec.name, limits });
 }
