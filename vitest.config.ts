@@ -16,11 +16,12 @@ const serial = clusterTests(
   '**/{rig,demo,nest-11,tls,ordinary-day}',
 );
 
-/** The unit tests that `npm test` leaves to `.ci/run`: tools, compatibility, fault matrices and large fleets. */
+/** The unit tests that `npm test` leaves to `.ci/run`: tools, stored data, fault matrices and large fleets. */
 const slow = [
   'test/{contract,dashboard,evidence/simulation,operations,project/released,size}/**/*.test.ts',
   'test/**/{fleet,scale,contention,idle,many-idle-workers,maintenance-load,standby}.test.ts',
   'test/{queue,store}/**/{interleavings,txn-limit,expiry,poison-job,group-limits,resume-flow}.test.ts',
+  'test/**/{concurrent-writes,given-up-memory}.test.ts',
 ];
 
 /** The tests that only `npm run verify` runs, by part. `.ci/run` runs all others. */
@@ -33,6 +34,7 @@ const verify = {
   runtimes: clusterTests('project/runtimes/*', 'project/{bundlers,tsx,hot-reload,git-install,publishing}'),
   windows: clusterTests('windows/wine'),
   interop: clusterTests('**/go', 'dev-server/{clients,languages}'),
+  released: clusterTests('project/released/exclusion', 'project/previous-manual'),
   migration: clusterTests('migration/*'),
   proxies: clusterTests('operations/proxies'),
   dashboard: clusterTests('dashboard/ui/page/**/*'),
@@ -71,8 +73,7 @@ const scaled = [
   'test/contract/{bounded-calls,bursts,stalls,stalls-operators,stalls-workers,timeout-messages}.test.ts',
   'test/size/*.test.ts',
   'test/shared-state/membership/scale.test.ts',
-  'test/project/released/{election,flow-control,pinned-floors}.test.ts',
-  ...clusterTests('transport/memory/differential', 'project/released/{entry-points,rolling-deploy}'),
+  ...clusterTests('transport/memory/differential'),
 ];
 
 const smoke = 'test/**/*.smoke.cluster.test.ts';
@@ -188,6 +189,7 @@ const config: ViteUserConfig = {
       clusterProject('runtimes', 5, { include: verify.runtimes }),
       clusterProject('windows', 5, { include: verify.windows }),
       clusterProject('interop', 5, { include: verify.interop }),
+      clusterProject('released', 5, { include: verify.released }),
       // The libraries' default time zones differ only outside UTC.
       clusterProject('migration', 5, { include: verify.migration, env: { TZ: 'Asia/Tokyo' } }),
       clusterProject('proxies', 5, { include: verify.proxies }),

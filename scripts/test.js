@@ -4,8 +4,7 @@
 // Outside CI, if etcd is missing, the smoke tests run on the dev server. `--without-etcd` forces that.
 import { spawn } from 'node:child_process';
 import { mkdirSync, rmSync } from 'node:fs';
-import { delimiter, resolve } from 'node:path';
-import { fileURLToPath } from 'node:url';
+import { delimiter, join, resolve } from 'node:path';
 import { parseArgs } from 'node:util';
 import { ensureEtcd } from './installed-etcd.js';
 import { add, failedRun, isCi, lastLine, failureReason, printSkips, readReport, tally } from './report.js';
@@ -66,7 +65,7 @@ const {
 });
 const hasPath = paths.length > 0;
 
-process.chdir(fileURLToPath(new URL('..', import.meta.url)));
+process.chdir(join(import.meta.dirname, '..'));
 const reportPath = `test-results/${hidesEtcd ? 'without-etcd' : (named?.join('-') ?? 'test')}.json`;
 mkdirSync('test-results', { recursive: true });
 rmSync(reportPath, { force: true });

@@ -2,7 +2,7 @@
 // `N passed, N failed`.
 import { spawnSync } from 'node:child_process';
 import { rmSync } from 'node:fs';
-import { fileURLToPath } from 'node:url';
+import { join } from 'node:path';
 import { add, lastLine, failureReason, printSkips, readReport, tally } from './report.js';
 
 const etcd = 'node scripts/ensure-etcd.js';
@@ -27,6 +27,7 @@ const parts = new Map([
   ['dashboard', { setup: [etcd, chromium] }],
   ['etcd-versions', { setup: [etcd, newerEtcd] }],
   ['interop', { setup: [etcd, newerEtcd] }],
+  ['released', { setup: [etcd] }],
   ['migration', { setup: [etcd, 'node scripts/ensure-postgres.js', 'node scripts/ensure-redis.js'] }],
   ['proxies', { setup: [etcd, newerEtcd, 'node scripts/ensure-proxies.js'] }],
   ['runtimes', { setup: [etcd] }],
@@ -93,7 +94,7 @@ if (filters.length > 0 && (args.length !== 1 || filters.some((arg) => parts.has(
   process.exit(64);
 }
 
-process.chdir(fileURLToPath(new URL('..', import.meta.url)));
+process.chdir(join(import.meta.dirname, '..'));
 process.env['SITE_URL'] = 'http://localhost/conclave'; // GitHub Pages serves the site below a path, too
 const results = [...parts]
   .filter(([name]) => args.length === 0 || args.includes(name))

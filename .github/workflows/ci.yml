@@ -32,6 +32,7 @@ jobs:
           - dashboard
           - etcd-versions
           - interop
+          - released
           - migration
           - proxies
           - runtimes
@@ -45,6 +46,8 @@ jobs:
           - mutants
     steps:
       - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0 # the part `released` builds an earlier commit
       - uses: actions/setup-node@v5
         with:
           node-version: 26

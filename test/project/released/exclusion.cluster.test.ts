@@ -1,0 +1,68 @@
+// Builds 0.5 from the history of this clone, with its own dependencies, so this is part of `verify`.
+import { mkdtempDisposableSync } from 'node:fs';
+import { createRequire } from 'node:module';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import * as current from '../../../src/index.js';
+import { Cluster } from '../../support/rig/cluster.js';
+import { root, run } from '../program.js';
+
+const commit = '6043595';
+const timeoutMs = 300_000;
+const resources = new AsyncDisposableStack();
+let clients: Record<'0.5' | 'the current source', current.Conclave>;
+
+beforeAll(async () => {
+  const { path: cwd } = resources.use(mkdtempDisposableSync(join(tmpdir(), 'conclave-release-')));
+  await run('git', ['clone', '--quiet', '--no-checkout', root, '.'], { cwd });
+  await run('git', ['checkout', '--quiet', '--detach', commit], { cwd });
+  await run('npm', ['ci', '--include=dev', '--prefer-offline', '--no-audit', '--no-fund'], {
+    cwd,
+    timeoutMs,
+  }); // builds, too
+  const released = createRequire(join(cwd, 'package.json'))('conclave') as typeof current;
+  const { endpoints } = resources.use(await Cluster.start());
+  const options = { endpoints, sessionTtlMs: 60_000 };
+  clients = {
+    '0.5': resources.use(await released.connect(options)),
+    'the current source': resources.use(await current.connect(options)),
+  };
+}, timeoutMs);
+
+afterAll(() => resources.disposeAsync());
+
+describe.each([
+  ['0.5', 'the current source'],
+  ['the current source', '0.5'],
+] as const)('%s excludes %s', (first, second) => {
+  it('on a mutex, until it releases', async () => {
+    const [mutex, other] = [clients[first].mutex(first), clients[second].mutex(first)];
+    const hold = await mutex.acquire();
+
+    expect(await other.tryAcquire()).toBeUndefined();
+    const waiting = other.acquire();
+    await expect.poll(async () => (await mutex.inspect()).waiters).toHaveLength(1);
+    await expect(other.acquire({ timeoutMs: 500 })).rejects.toMatchObject({ code: 'WAIT_TIMEOUT' });
+    expect(await Promise.race([waiting, Promise.resolve('waiting')])).toBe('waiting');
+
+    await hold.release();
+    expect((await waiting).fencingToken).toBeGreaterThan(hold.fencingToken);
+    expect(await mutex.tryAcquire()).toBeUndefined();
+  });
+
+  it('in an election, until it resigns', async () => {
+    const [election, other] = [clients[first].election(first), clients[second].election(first)];
+    const leadership = await election.campaign('first');
+
+    const waiting = other.campaign('second');
+    await expect.poll(() => election.candidates()).toHaveLength(2);
+    await expect(other.campaign('late', { timeoutMs: 500 })).rejects.toMatchObject({ code: 'WAIT_TIMEOUT' });
+    expect(await Promise.race([waiting, Promise.resolve('waiting')])).toBe('waiting');
+    expect(await other.leader()).toMatchObject({ value: 'first' });
+
+    await leadership.resign();
+    expect((await waiting).fencingToken).toBeGreaterThan(leadership.fencingToken);
+    expect(await election.leader()).toMatchObject({ value: 'second' });
+  });
+});
