@@ -8,7 +8,8 @@ const modules = import.meta.resolve('../.modules/');
 
 registerHooks({
   resolve(specifier, context, nextResolve) {
-    if (!specifier.startsWith('.') || !context.parentURL?.endsWith('.ts')) return nextResolve(specifier, context);
+    if (!specifier.startsWith('.') || !context.parentURL?.endsWith('.ts'))
+      return nextResolve(specifier, context);
     const url = new URL(specifier, context.parentURL).href.replace(sources, modules);
     return nextResolve(existsSync(new URL(url)) ? url : url.replace(/\.js$/, '.ts'), context);
   },

@@ -1,13 +1,13 @@
-import { execFileSync, spawn } from 'node:child_process';
+import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { copyFileSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { copyFileSync, mkdtempDisposableSync, readFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
-import { expect, it, onTestFinished } from 'vitest';
-import { type Conclave, prefix, toText } from '../../../src/index.js';
-import { current, fixtures, releases } from './released.js';
-import { recordedSince } from './stored.js';
+import { expect, it } from 'vitest';
+import { type Conclave, connect, prefix, toText } from '../../../src/index.js';
+import { root } from '../program.js';
+import { fixtures, recordedSince } from './stored.js';
 
 /** What the released server contained, as printed by dev-data.js in the fixtures. */
 interface Contents {
@@ -18,12 +18,13 @@ interface Contents {
   readonly keys: readonly object[];
 }
 
+// The first release has no dev server.
 it.each(recordedSince('eed2243'))('conclave dev resumes from the --data file of %s', async (commit) => {
-  const folder = mkdtempSync(join(tmpdir(), 'conclave-released-'));
-  onTestFinished(() => rmSync(folder, { recursive: true }));
-  const file = join(folder, 'dev.etcd');
+  using folder = mkdtempDisposableSync(join(tmpdir(), 'conclave-released-'));
+  const file = join(folder.path, 'dev.etcd');
+  copyFileSync(join(fixtures, `dev-${commit}.etcd`), file);
 
-  const before = JSON.parse(createDataFile(commit, file)) as Contents;
+  const before = JSON.parse(readFileSync(join(fixtures, `dev-${commit}.json`), 'utf8')) as Contents;
   const kinds = new Set(readFileSync(file, 'utf8').match(/(?<=[[,]\{")\w+/g));
   expect([...kinds].sort()).toEqual([
     'base',
@@ -68,28 +69,15 @@ it.each(recordedSince('eed2243'))('conclave dev resumes from the --data file of 
   });
 });
 
-/** Has a release's package write the file, or copies the one that was recorded. @returns its `Contents` as JSON */
-function createDataFile(commit: string, file: string): string {
-  const packed = releases.find((each) => each.commit === commit);
-  if (packed)
-    return execFileSync(process.execPath, [join(fixtures, 'dev-data.js'), packed.folder, file], {
-      encoding: 'utf8',
-    });
-  copyFileSync(join(fixtures, `dev-${commit}.etcd`), file);
-  return readFileSync(join(fixtures, `dev-${commit}.json`), 'utf8');
-}
-
 /** Runs `conclave dev` and a client, then kills the server. */
 async function withDevServer<T>(file: string, use: (client: Conclave) => Promise<T>): Promise<T> {
-  const args = [join(current.folder, 'dist/cli/main.js'), 'dev', '--port', '0', '--data', file, '--json'];
+  const args = [join(root, 'dist/cli/main.js'), 'dev', '--port', '0', '--data', file, '--json'];
   const server = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'inherit'] });
   const exited = once(server, 'exit');
   try {
     for await (const line of createInterface(server.stdout)) {
       const { address } = JSON.parse(line) as { address: string };
-      await using client = await current
-        .load('conclave')
-        .connect({ endpoints: [address], sessionTtlMs: 60_000 });
+      await using client = await connect({ endpoints: [address], sessionTtlMs: 60_000 });
       return await use(client);
     }
     throw new Error('conclave dev exited without printing its address');

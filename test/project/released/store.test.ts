@@ -1,41 +1,28 @@
 import { propagation } from '@opentelemetry/api';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { type Delivery, prefix, type Queue, toText } from '../../../src/index.js';
-import type { OutboxRow } from '../../../src/integrations/outbox/index.js';
+import { type Delivery, jobType, prefix, type Queue, toText } from '../../../src/index.js';
+import { runCoordinator } from '../../../src/integrations/node-cron/index.js';
+import { instrument } from '../../../src/integrations/otel/index.js';
+import { type OutboxRow, relayOutbox } from '../../../src/integrations/outbox/index.js';
 import { outcome } from '../../lock/observe.js';
 import { document } from '../documents.js';
-import { current, releases } from './released.js';
 import { OldStore, type RecordedRelease, recordedSince, storedBy } from './stored.js';
 
-const { jobType } = current.load('conclave');
-const { runCoordinator } = current.load('conclave/node-cron');
-const { instrument } = current.load('conclave/otel');
-const { relayOutbox } = current.load('conclave/outbox');
-
-it.each(recordedSince())(
-  'the fixture of %s has every kind of key that its keys.md lists',
-  (commit, release) => {
-    // A release without a package has the current page. List a kind that is newer than its fixture below.
-    const packed = releases.find((each) => each.commit === commit);
-    const [page = ''] = (packed?.page('keys.md') ?? document('docs/reference/keys.md').text).split(
-      '## Parts of keys',
-    );
-    const rows = [...page.matchAll(/^\| (`.+?`) \|/gm)].map(([, cell = '']) => cell);
-    const patterns = rows.flatMap((cell) => {
-      const [first = '', ...others] = [...cell.matchAll(/`(.+?)`/g)].map(([, pattern = '']) => pattern);
-      const start = /^.*?<name>/.exec(first)?.[0] ?? '';
-      return [first, ...others.map((each) => each.replace('...', start))];
-    });
-    expect(patterns.length).toBeGreaterThan(50);
-    // The probe is removed immediately, and `<path>/...` is a placeholder for the other kinds.
-    // Only 5411ad2 writes the alert.
-    expect(patterns.filter((each) => !isStored(each, release)).sort()).toEqual([
-      '<ns>/doctor/probe-<pid>',
-      ...(release.isAtLeast('26dedad') ? ['<ns>/queue/<name>/workers/alert'] : []),
-      '<path>/...',
-    ]);
-  },
-);
+it('the fixture of the latest release has every kind of key that keys.md lists', () => {
+  const [, release] = recordedSince().at(-1)!;
+  const [page = ''] = document('docs/reference/keys.md').text.split('## Parts of keys');
+  const rows = [...page.matchAll(/^\| (`.+?`) \|/gm)].map(([, cell = '']) => cell);
+  const patterns = rows.flatMap((cell) => {
+    const [first = '', ...others] = [...cell.matchAll(/`(.+?)`/g)].map(([, pattern = '']) => pattern);
+    const start = /^.*?<name>/.exec(first)?.[0] ?? '';
+    return [first, ...others.map((each) => each.replace('...', start))];
+  });
+  expect(patterns.length).toBeGreaterThan(50);
+  // The probe is removed immediately, only 5411ad2 writes the alert, and `<path>/...` is a placeholder for the other
+  // kinds. Also list here a kind that is newer than the fixture.
+  const unrecorded = ['<ns>/doctor/probe-<pid>', '<ns>/queue/<name>/workers/alert', '<path>/...'];
+  expect(patterns.filter((each) => !isStored(each, release) && !unrecorded.includes(each))).toEqual([]);
+});
 
 function isStored(pattern: string, release: RecordedRelease): boolean {
   const start = pattern.replace('<ns>', 'conclave').replace('<path>', '/go/<name>');
@@ -257,6 +244,22 @@ describe.each(recordedSince())('when the processes of %s are gone, the current v
       [['dark mode', true]],
     ]);
     await limits.set({ rate: 20 });
+  });
+
+  it('reads every unfinished and dead-letter job of every queue', async () => {
+    await using old = await OldStore.open(release);
+    const states = new Set<string>();
+    for (const { key } of storedBy(release).keys) {
+      const [, name, id] = /^conclave\/queue\/([^/]+)\/(?:job|dead)\/([^/]+)$/.exec(key) ?? [];
+      if (name === undefined || id === undefined) continue;
+      const job = await old.client
+        .queue(decodeURIComponent(name))
+        .get(decodeURIComponent(id), { details: true });
+      expect(job, key).toHaveProperty('enqueuedAt', expect.any(Date));
+      states.add(job!.state);
+    }
+    const held = release.isAtLeast('eed2243') ? ['held'] : [];
+    expect([...states].sort()).toEqual(['dead', 'delayed', 'grouped', ...held, 'ready', 'running']);
   });
 });
 
@@ -741,21 +744,6 @@ describe.each(recordedSince('6043595'))('with the features of %s, the current ve
     const queue = old.client.queue('idle group');
     await queue.enqueue('x', { id: 'fourth', group: 'ann' });
     expect(await drain(old, queue, ({ id }) => id)).toEqual(['third', 'fourth']);
-  });
-
-  it('reads every unfinished and dead-letter job of every queue', async () => {
-    await using old = await OldStore.open(release);
-    const states = new Set<string>();
-    for (const { key } of storedBy(release).keys) {
-      const [, name, id] = /^conclave\/queue\/([^/]+)\/(?:job|dead)\/([^/]+)$/.exec(key) ?? [];
-      if (name === undefined || id === undefined) continue;
-      const job = await old.client
-        .queue(decodeURIComponent(name))
-        .get(decodeURIComponent(id), { details: true });
-      expect(job, key).toHaveProperty('enqueuedAt', expect.any(Date));
-      states.add(job!.state);
-    }
-    expect([...states].sort()).toEqual(['dead', 'delayed', 'grouped', 'held', 'ready', 'running']);
   });
 });
 

@@ -1,11 +1,13 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import type { Conclave } from '../../../src/index.js';
-import type { World } from '../../../src/testing/index.js';
-import { commits, current, fixtures, type Package } from './released.js';
+import { type Conclave, put, txn } from '../../../src/index.js';
+import { World } from '../../../src/testing/index.js';
+import { root } from '../program.js';
+
+export const fixtures: string = join(root, 'test/support/fixtures/released');
 
 /** The releases whose stored data is a fixture, oldest first. The README of the fixtures explains how to add one. */
-const recorded: readonly string[] = [...commits, '6043595'];
+const recorded = ['493d73e', 'eed2243', '5411ad2', '26dedad', '6248ebd', '12a7474', '6043595'];
 
 export interface RecordedRelease {
   readonly commit: string;
@@ -14,7 +16,7 @@ export interface RecordedRelease {
 }
 
 /** Rows for `it.each` and `describe.each`: the given release and all later ones. */
-export function recordedSince(first: string = commits[0]): [commit: string, RecordedRelease][] {
+export function recordedSince(first: string = recorded[0]!): [commit: string, RecordedRelease][] {
   return recorded
     .slice(positionOf(first))
     .map((commit) => [commit, { commit, isAtLeast: (other) => positionOf(commit) >= positionOf(other) }]);
@@ -44,9 +46,10 @@ const parsed = new Map<string, Stored>();
 
 /** Returns everything that a release can store, as written by store.js in the fixtures. */
 export function storedBy({ commit }: RecordedRelease): Stored {
-  const path = join(fixtures, `store-${commit}.json`);
-  if (!parsed.has(path)) parsed.set(path, JSON.parse(readFileSync(path, 'utf8')) as Stored);
-  return parsed.get(path)!;
+  return parsed.getOrInsertComputed(
+    commit,
+    () => JSON.parse(readFileSync(join(fixtures, `store-${commit}.json`), 'utf8')) as Stored,
+  );
 }
 
 function leasesOf(keys: readonly StoredKey[]): Set<bigint> {
@@ -68,10 +71,7 @@ export class OldStore implements AsyncDisposable {
     this.#sessions = sessions;
   }
 
-  /** @param library the package version that provides the World and the client */
-  static async open(release: RecordedRelease, library: Package = current): Promise<OldStore> {
-    const { put, txn } = library.load('conclave');
-    const { World } = library.load('conclave/testing');
+  static async open(release: RecordedRelease): Promise<OldStore> {
     const stored = storedBy(release);
     const world = await World.open({ seed: 2, trace: false }); // store.js uses seed 1, so session ids do not collide
     world.allowKeys('');
