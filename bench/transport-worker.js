@@ -12,7 +12,10 @@ const [folder, endpoint] = process.argv.slice(2);
 const load = (...files) => import(files.map((file) => join(folder, file)).find(existsSync));
 const { EtcdTransport } = await load('.modules/transport/etcd/transport.js', 'dist/etcd/transport.js');
 const { systemRuntime } = await load('.modules/base/runtime.js', 'dist/base/runtime.js');
-const { compare, get, put, remove, txn } = await load('.modules/store/model/operations.js', 'dist/store/operations.js');
+const { compare, get, put, remove, txn } = await load(
+  '.modules/store/model/operations.js',
+  'dist/store/operations.js',
+);
 
 const transport = new EtcdTransport({ endpoints: [endpoint], runtime: systemRuntime, dialTimeoutMs: 20_000 });
 const { signal } = new AbortController();

@@ -4,11 +4,7 @@ import { checkoutPeer } from './builds.js';
 import { buildGoPeer, install, versionOf } from './cache.js';
 
 /** Workers inherit Node's options, such as `--cpu-prof`. */
-const worker = [
-  process.execPath,
-  ...process.execArgv,
-  join(import.meta.dirname, '../peers/worker.js'),
-];
+const worker = [process.execPath, ...process.execArgv, join(import.meta.dirname, '../peers/worker.js')];
 
 /** @type {Record<string, import('./testbed.js').Peer>} */
 export const peers = {

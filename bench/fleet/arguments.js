@@ -74,7 +74,9 @@ export function parseArguments(args) {
 
 function checkPeer(peer) {
   if (peer === 'bullmq' || Object.hasOwn(builds, peer)) return;
-  throw new RangeError(`unknown peer "${peer}"; expected conclave, bullmq, or checkout with BENCH_CHECKOUT set`);
+  throw new RangeError(
+    `unknown peer "${peer}"; expected conclave, bullmq, or checkout with BENCH_CHECKOUT set`,
+  );
 }
 
 /** @returns {Map<string, import('./shape.js').Shape>} by label */

@@ -10,11 +10,7 @@ import { costsPerJob } from './figures.js';
 import { roundTripMsOf } from './shape.js';
 
 /** The clients inherit Node's options, such as `--cpu-prof`. */
-const command = [
-  process.execPath,
-  ...process.execArgv,
-  join(import.meta.dirname, 'clients.js'),
-];
+const command = [process.execPath, ...process.execArgv, join(import.meta.dirname, 'clients.js')];
 
 /**
  * @param {import('./shape.js').Shape} shape

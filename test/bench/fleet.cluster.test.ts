@@ -7,7 +7,11 @@ const steady = 'workers=4 producers=4 load=0.7 minMs=2000 warmUpMs=200 --rounds 
 /** Runs the benchmark, and returns the rows of its table, with their cells by heading. */
 async function rowsOf(args: string): Promise<Record<string, number>[]> {
   const command = ['bench/main.js', 'fleet', ...args.split(' ')];
-  const output = await run(process.execPath, command, { cwd: root, env: { BENCH_CHECKOUT: root }, timeoutMs: 110_000 });
+  const output = await run(process.execPath, command, {
+    cwd: root,
+    env: { BENCH_CHECKOUT: root },
+    timeoutMs: 110_000,
+  });
   const [heading = '', ...lines] = output
     .split('\n')
     .filter((line) => line && !line.startsWith('bullmq skipped'));

@@ -4,7 +4,11 @@ import { tables } from './table.js';
 
 it('the neighbours benchmark measures each operation in both builds', { timeout: 120_000 }, async () => {
   const command = ['bench/main.js', 'neighbours', '--tiny'];
-  const output = await run(process.execPath, command, { cwd: root, env: { BENCH_CHECKOUT: root }, timeoutMs: 110_000 });
+  const output = await run(process.execPath, command, {
+    cwd: root,
+    env: { BENCH_CHECKOUT: root },
+    timeoutMs: 110_000,
+  });
 
   const [rows = []] = tables(output);
   const delay = expect.stringMatching(/^[\d.,]+ \([\d.,]+ ms\)$/) as unknown;

@@ -196,7 +196,10 @@ it('the report names the versions of the peers, and gives the range of a figure 
 });
 
 it('the benchmark rejects a checkout that is not built', async () => {
-  const running = run(process.execPath, ['bench/main.js', 'startup'], { cwd: root, env: { BENCH_CHECKOUT: folder } });
+  const running = run(process.execPath, ['bench/main.js', 'startup'], {
+    cwd: root,
+    env: { BENCH_CHECKOUT: folder },
+  });
   await expect(running).rejects.toThrow(`${folder} is not a built checkout`);
 });
 
