@@ -38,7 +38,7 @@ const parts = new Map([
   ['chaos-rig', { setup: [etcd, newerEtcd, chaosTools] }],
   ['full-size', { setup: [etcd] }],
   ['simulation', { setup: [chaosTools], command: 'npm run simulate --', report: 'simulate' }],
-  ['mutants', { setup: [], command: 'node --disable-warning=ConclaveWarning scripts/evidence.js mutants' }],
+  ['mutants', { setup: [], command: 'node --no-warnings scripts/evidence.js mutants' }],
 ]);
 
 const usage = `Usage:
