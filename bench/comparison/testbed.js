@@ -25,9 +25,9 @@ export class Testbed {
   /** @param {import('./main.js').Suite} suite @param {string[]} wanted names of peers */
   static async open({ peers, Driver, servers = singleServers }, wanted) {
     const testbed = new Testbed();
-    const libraryOf = (name) => peers[name].variantOf ?? name;
-    for (const library of new Set(wanted.map(libraryOf))) {
-      const names = wanted.filter((name) => libraryOf(name) === library);
+    const baseOf = (name) => peers[name].variantOf ?? name;
+    for (const library of new Set(wanted.map(baseOf))) {
+      const names = wanted.filter((name) => baseOf(name) === library);
       try {
         const driver = await testbed.#driverOf(peers[library], Driver, servers);
         for (const name of names) testbed.drivers[name] = driver;
