@@ -1,8 +1,7 @@
 import { expect, it } from 'vitest';
-import type { Conclave, Hold } from '../../src/index.js';
+import { Conclave, type Hold } from '../../src/index.js';
 import type { KeepAliveMessage, StreamListener } from '../../src/store/transport.js';
 import { World } from '../../src/testing/index.js';
-import { currentLibrary } from '../evidence/workload/library.js';
 import { outcome } from '../lock/observe.js';
 import { documentedTable } from './document.js';
 
@@ -207,7 +206,7 @@ async function survivesRestart(sessionTtlMs: number, downtimeMs: number, seed: n
     stream = listener;
     return openStream(endpoint, listener);
   };
-  await using client = currentLibrary.open(transport, { runtime, sessionTtlMs });
+  await using client = Conclave.over(transport, { runtime, sessionTtlMs });
   const hold = await client.mutex(lock).acquire();
   await world.advance((2 * sessionTtlMs) / 3 - 5); // the next renewal is almost due
 

@@ -1,7 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import type { Conclave, WaitOptions } from '../../../src/index.js';
+import { Conclave, type WaitOptions } from '../../../src/index.js';
 import { World } from '../../../src/testing/index.js';
-import { currentLibrary } from '../../evidence/workload/library.js';
 import { networkFaults, opened, watched } from '../../lock/wait-queues.js';
 import { outcome } from '../../lock/observe.js';
 import { arrivals, isEntry, isEviction, isFence, isWithdrawal, keysBelow } from '../parties.js';
@@ -223,7 +222,7 @@ describe('a double barrier', () => {
     let computedMs = 0;
     const now = runtime.now.bind(runtime);
     runtime.now = () => now() + computedMs;
-    await using client = currentLibrary.open(transport, { runtime });
+    await using client = Conclave.over(transport, { runtime });
 
     const runs = [1, 2].map(() => outcome(barrier(client).run(() => (computedMs += ttlMs))));
 
