@@ -41,13 +41,14 @@ const verify = {
   deploy: [...clusterTests('deploy/*'), 'test/deploy/certificates.realtime.test.ts'],
   drill: clusterTests('drill/*', 'cli/long-running'),
   bench: [...clusterTests('bench/*'), 'test/bench/{history,validation.realtime}.test.ts'],
-  'full-size': clusterTests('contract/primitives'),
+  'full-size': [...clusterTests('contract/primitives'), 'test/contract/stalls*.test.ts'],
   'chaos-rig': clusterTests('evidence/chaos/**/*'),
 };
 const verifyOnly = Object.values(verify).flat();
 
 /** These call `selectVersions`: `.ci/run` runs them on the installed etcd, and `npm run verify` on the newer ones. */
 const multiVersion = clusterTests(
+  'dev-server/gateway',
   'security/hand-over',
   'security/rejected-certificates',
   'transport/memory/alarm-and-expiry',
@@ -70,7 +71,7 @@ const multiVersion = clusterTests(
 
 /** These read `isFullSize`: `.ci/run` runs a smaller size, and `npm run verify` the full size. */
 const scaled = [
-  'test/contract/{bounded-calls,bursts,stalls,stalls-operators,stalls-workers,timeout-messages}.test.ts',
+  'test/contract/{bounded-calls,bursts,timeout-messages}.test.ts',
   'test/size/*.test.ts',
   'test/shared-state/membership/scale.test.ts',
   ...clusterTests('transport/memory/differential'),

@@ -2,11 +2,10 @@
 import { createHash } from 'node:crypto';
 import type { Queue } from '../../src/index.js';
 import { World } from '../../src/testing/index.js';
-import { isFullSize } from '../support/full-size.js';
 
 export const queueName = 'large';
 /** The two sizes that are compared. */
-export const sizes: readonly [number, number] = isFullSize ? [1_000, 10_000] : [300, 3_000];
+export const sizes: readonly [number, number] = [1_000, 10_000];
 /**
  * The most keys of a lane that a search covers in one step, or that lie between the floor and the first job. They
  * can exceed the smaller queue, but do not depend on the size, as the full size shows.

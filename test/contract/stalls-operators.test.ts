@@ -8,7 +8,6 @@ import type { ViewRequest } from '../../src/dashboard/overview/views.js';
 import { Routes } from '../../src/dashboard/ui/ui.js';
 import type { Conclave } from '../../src/index.js';
 import type { World } from '../../src/testing/index.js';
-import { isFullSize } from '../support/full-size.js';
 import { type Visit, type VisitingRequest, visitsDuring } from '../support/visits.js';
 import { type Backlog, backlogStates, fill, maxKeysAtHead, openWorld, queueName, sizes } from './backlogs.js';
 
@@ -223,14 +222,7 @@ const cases = backlogStates.flatMap((state) =>
   (['generated', 'named'] as const).map((ids) => ({ state, ids })),
 );
 
-const sample: typeof cases = [
-  ...['ready', 'delayed', 'dead', 'completed with results', 'cancelled'].map(
-    (state) => ({ state, ids: 'generated' }) as const,
-  ),
-  ...['ready', 'in one group', 'held'].map((state) => ({ state, ids: 'named' }) as const),
-];
-
-it.each(isFullSize ? cases : sample)(
+it.each(cases)(
   'ten times as many jobs at most double each stall: $state, $ids ids',
   async ({ state, ids }) => {
     const small = await measure({ state, ids, size: sizes[0] });

@@ -3,7 +3,6 @@
 import { expect, it } from 'vitest';
 import type { Conclave, Queue, QueueOptions, WorkOptions } from '../../src/index.js';
 import type { World } from '../../src/testing/index.js';
-import { isFullSize } from '../support/full-size.js';
 import { largestVisit, type Visit, visitsDuring } from '../support/visits.js';
 import { type Backlog, backlogStates, fill, maxKeysAtHead, openWorld, queueName, sizes } from './backlogs.js';
 
@@ -238,10 +237,9 @@ async function measure(backlog: Backlog): Promise<ReadonlyMap<string, number>> {
   return stalls;
 }
 
-// Named ids add only ranges that are exempt, and filling one group takes longest.
-const cases = backlogStates
-  .flatMap((state) => (['generated', 'named'] as const).map((ids) => ({ state, ids })))
-  .filter(({ state, ids }) => isFullSize || (ids === 'generated' && state !== 'completed in one group'));
+const cases = backlogStates.flatMap((state) =>
+  (['generated', 'named'] as const).map((ids) => ({ state, ids })),
+);
 
 it.each(cases)('workers and maintenance do not visit a backlog: $state, with $ids ids', async (backlog) => {
   const small = await measure({ ...backlog, size: sizes[0] });

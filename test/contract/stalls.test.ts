@@ -3,7 +3,6 @@
 import { expect, it } from 'vitest';
 import type { Conclave, Delivery, Queue } from '../../src/index.js';
 import type { World } from '../../src/testing/index.js';
-import { isFullSize } from '../support/full-size.js';
 import { type VisitingRequest, visitsDuring } from '../support/visits.js';
 import { asyncMethods } from './async-methods.js';
 import { type Backlog, backlogStates, fill, maxKeysAtHead, openWorld, queueName, sizes } from './backlogs.js';
@@ -191,9 +190,9 @@ async function measure(backlog: Backlog): Promise<ReadonlyMap<string, Stalls>> {
   return all;
 }
 
-const cases = backlogStates
-  .flatMap((state) => (['generated', 'named'] as const).map((ids) => ({ state, ids })))
-  .filter((_, i) => isFullSize || i % 4 === 0 || i % 8 === 3);
+const cases = backlogStates.flatMap((state) =>
+  (['generated', 'named'] as const).map((ids) => ({ state, ids })),
+);
 
 it.each(cases)('no call visits a backlog: $state, with $ids ids', async (backlog) => {
   const small = await measure({ ...backlog, size: sizes[0] });
