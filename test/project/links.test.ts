@@ -1,23 +1,14 @@
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { allDocuments, type Document, document, manual } from './documents.js';
+import { allDocuments, document, manual } from './documents.js';
 import { deadLinks, relativeLinks } from './links.js';
 import { root } from './program.js';
-
-/** Whether a page remains only for the links of released manuals. The site omits such pages. */
-const isMoved = ({ text }: Document): boolean => /^# .+\n\nMoved to /.test(text);
 
 it('every relative link points to an existing file and heading', () => {
   const documents = allDocuments();
   expect(documents.flatMap(relativeLinks).length).toBeGreaterThan(30);
   expect(deadLinks(documents, (path) => existsSync(join(root, path)))).toEqual([]);
-});
-
-it('no page links to a page that has moved', () => {
-  const documents = allDocuments();
-  const moved = documents.filter(isMoved).map(({ file }) => file);
-  expect(deadLinks(documents, (path) => !moved.includes(path))).toEqual([]);
 });
 
 // The test of the tarball checks this too, but only after a build and an installation.
@@ -29,7 +20,7 @@ it('the manual links only to files that package.json publishes', () => {
 });
 
 it('docs/README.md, from which the site is built, lists every page of docs/', () => {
-  const pages = manual().filter((page) => page.file.startsWith('docs/') && !isMoved(page));
+  const pages = manual().filter(({ file }) => file.startsWith('docs/'));
   const listed = relativeLinks(pages.find(({ file }) => file === 'docs/README.md')!);
   const unlisted = pages
     .map(({ file }) => file.replace('docs/', ''))
@@ -42,8 +33,6 @@ it('every page of docs/ that a source file mentions exists', () => {
   const sources = folders.flatMap((folder) =>
     readdirSync(join(root, folder), { recursive: true, withFileTypes: true })
       .filter((entry) => entry.isFile() && /\.(ts|js|json)$/.test(entry.name))
-      // These files refer to the pages of released versions.
-      .filter(({ parentPath }) => !parentPath.endsWith('released'))
       .map((entry) => join(entry.parentPath, entry.name)),
   );
   const named = sources.flatMap((file) =>
@@ -68,7 +57,7 @@ it('every file that a page mentions exists', () => {
 it('finds dead links, and ignores code', () => {
   const a = [
     '# One `thing`, and [another](b.md)',
-    '[this](#one-thing-and-another) [that](b.md#two-1) [moved](b.md#old) [file](../c.ts) [web](https://example.org/x)',
+    '[this](#one-thing-and-another) [that](b.md#two-1) [file](../c.ts) [web](https://example.org/x)',
     '[no anchor](b.md#three) [no page](d.md) [nor here](#two)',
     '`x[0](y)`',
     '```js',
@@ -78,7 +67,7 @@ it('finds dead links, and ignores code', () => {
   ];
   const documents = [
     { file: 'manual/a.md', text: a.join('\n') },
-    { file: 'manual/b.md', text: '## Two\n\n## Two\n\n<a id="old"></a>Text.\n' },
+    { file: 'manual/b.md', text: '## Two\n\n## Two\n' },
   ];
   const exists = (path: string): boolean => ['manual/a.md', 'manual/b.md', 'c.ts'].includes(path);
   expect(deadLinks(documents, exists)).toEqual([

@@ -17,26 +17,21 @@ export function relativeLinks({ text }: Document): string[] {
     .filter((target) => !/^[a-z]+:/.test(target));
 }
 
-/** The anchors that GitHub gives to headings, and the `<a id>` tags that replace former headings. */
+/** The anchors that GitHub gives to headings. */
 function anchorsOf(text: string): string[] {
   const seen = new Map<string, number>();
-  const headings = [...prose(text).matchAll(/^#{1,6} +(.+?) *#*$/gm)].map(([, heading = '']) => {
+  return [...prose(text).matchAll(/^#{1,6} +(.+?) *#*$/gm)].map(([, heading = '']) => {
     const plain = heading.replace(/\[([^\]]*)\]\([^)]*\)/g, '$1').toLowerCase();
     const anchor = plain.replace(/[^\p{L}\p{N}\p{M}_ -]/gu, '').replaceAll(' ', '-');
     const count = seen.get(anchor) ?? 0;
     seen.set(anchor, count + 1);
     return count === 0 ? anchor : `${anchor}-${count}`;
   });
-  return [...headings, ...(prose(text).match(/(?<=<a id=")[^"]+/g) ?? [])];
 }
 
-/** Returns the dead links, formatted as `FILE: LINK`. Anchors must be in `targets`. */
-export function deadLinks(
-  documents: readonly Document[],
-  exists: (path: string) => boolean,
-  targets: readonly Document[] = documents,
-): string[] {
-  const anchors = new Map(targets.map(({ file, text }) => [file, anchorsOf(text)]));
+/** Returns the dead links, formatted as `FILE: LINK`. Anchors must be in `documents`. */
+export function deadLinks(documents: readonly Document[], exists: (path: string) => boolean): string[] {
+  const anchors = new Map(documents.map(({ file, text }) => [file, anchorsOf(text)]));
   const resolves = (from: string, link: string): boolean => {
     const [path = '', anchor] = link.split('#');
     const target = path === '' ? from : posix.normalize(posix.join(posix.dirname(from), decodeURI(path)));

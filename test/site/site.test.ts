@@ -93,7 +93,7 @@ it.each([
   ['database space exceeded', 'operations/runbooks'],
   ['Helm', 'deploy/index'],
   ['environment variables', 'reference/command-line'],
-  ['breaking changes', 'operations/compatibility'],
+  ['breaking changes', 'operations/upgrades'],
 ])('a search for "%s" finds %s first', async (query, expected) => {
   expect(await firstResult(await browser.open(home.href), query)).toBe(`${expected}.html`);
 });
