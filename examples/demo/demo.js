@@ -24,28 +24,16 @@ async function main() {
   if (!executable) {
     console.log('Conclave demo: 5 workers in this process, on the in-memory engine (no etcd on the PATH).');
     console.log('Crashes and pauses are simulated. Install etcd to run the demo with real processes.');
-    await withConclave(await connect('memory:demo'), (conclave) =>
-      runScenario(new ClientPool('memory:demo', conclave.store, sessionTtlMs), conclave),
-    );
+    await using conclave = await connect('memory:demo');
+    await runScenario(new ClientPool('memory:demo', conclave.store, sessionTtlMs), conclave);
     return;
   }
-  const etcd = new Etcd();
+  await using etcd = new Etcd();
   process.on('exit', () => etcd.stopNow());
   await etcd.start(executable);
   console.log(`Conclave demo: 5 worker processes and a temporary etcd (${executable}).`);
-  await withConclave(await connect({ endpoints: [etcd.endpoint], dialTimeoutMs: 20_000 }), (conclave) =>
-    runScenario(new ProcessPool(etcd.endpoint, sessionTtlMs), conclave),
-  );
-  await etcd.stop();
-}
-
-/** Replaces `await using`, which the Node 22 of the Windows check does not support. */
-async function withConclave(conclave, work) {
-  try {
-    return await work(conclave);
-  } finally {
-    await conclave.close();
-  }
+  await using conclave = await connect({ endpoints: [etcd.endpoint], dialTimeoutMs: 20_000 });
+  await runScenario(new ProcessPool(etcd.endpoint, sessionTtlMs), conclave);
 }
 
 async function runScenario(pool, conclave) {

@@ -48,7 +48,7 @@ export class Etcd {
     this.endpoint = client;
   }
 
-  async stop() {
+  async [Symbol.asyncDispose]() {
     if (this.#server?.kill('SIGKILL')) await once(this.#server, 'exit');
     this.stopNow();
   }

@@ -1,4 +1,5 @@
 // Runs the last commit on Node for Windows, from a clone like those that Git for Windows makes.
+// `WINE_TESTS='test/lock test/cli/io'` limits the run of `npm test` to those paths.
 import { spawn } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -6,8 +7,10 @@ import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 import { root, run } from '../project/program.js';
 import { Cluster } from '../support/rig/cluster.js';
 import { installTimeoutMs } from '../support/rig/packages.js';
+import { lowerSyntax } from './older-node.js';
 import { Wine } from './wine.js';
 
+const paths = process.env['WINE_TESTS'];
 const wine = new Wine();
 const clone = join(wine.drive, 'my projects/conclave');
 
@@ -19,6 +22,7 @@ beforeAll(async () => {
     cwd: clone,
     timeoutMs: installTimeoutMs,
   });
+  await lowerSyntax(clone);
   await wine.run('cmd /c npm run prepare', clone);
 }, 2 * installTimeoutMs);
 
@@ -29,11 +33,12 @@ it('passes `npm run demo`', async () => {
 });
 
 it('passes `npm test`, and skips only tests of what Windows lacks', { timeout: 40 * 60_000 }, async () => {
-  const output = await wine.run('cmd /c npm test', clone);
+  const output = await wine.run(paths ? `cmd /c npm test -- ${paths}` : 'cmd /c npm test', clone);
   const lastLine = output.trim().split('\n').at(-1);
   process.stdout.write(`npm test under Wine: ${lastLine}\n`);
   expect(lastLine).toMatch(/^\d+ passed, 0 failed/);
-  expect(output.match(/(?<=^skipped, ).*(?=:$)/gm)?.sort()).toEqual(['Windows lacks bash', 'needs Node 26']);
+  const reasons = new Set(output.match(/(?<=^skipped, ).*(?=:$)/gm));
+  expect([...reasons.difference(new Set(['Windows lacks bash', 'needs Node 26']))]).toEqual([]);
 });
 
 it('prompts for a password on a console, and then lets Ctrl-C stop the command', async () => {

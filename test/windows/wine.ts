@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { root, run } from '../project/program.js';
 import { fromCondaForge } from '../support/rig/packages.js';
+import { nodeVersion, writePolyfills } from './older-node.js';
 
 /** A temporary Wine installation with Node for Windows. */
 export class Wine {
@@ -24,9 +25,9 @@ export class Wine {
     WINEDLLOVERRIDES: 'mscoree,mshtml,winemenubuilder.exe=;taskkill.exe=n',
   };
 
-  /** Installs Node 22, what it lacks of Node 26, and the parts of Windows 10 that Wine 8 lacks. */
+  /** Installs Node with its polyfills, and the parts of Windows 10 that Wine 8 lacks. */
   async install(): Promise<void> {
-    const node = await fromCondaForge('nodejs=22', 'win-64');
+    const node = await fromCondaForge(`nodejs=${nodeVersion}`, 'win-64');
     const libarchive = join(await fromCondaForge('libarchive', 'win-64'), 'Library/bin');
     this.env['WINEPATH'] = `Z:${node};Z:${libarchive}`.replaceAll('/', '\\');
     await this.run('wineboot -i', this.#prefix);
@@ -37,10 +38,7 @@ export class Wine {
     // Node takes the first argument of taskkill, `/pid`, for the script `C:\pid.js`.
     copyFileSync(join(node, 'node.exe'), join(system, 'taskkill.exe'));
     copyFileSync(join(root, 'test/windows/taskkill.js'), join(this.drive, 'pid.js'));
-    writeFileSync(
-      join(this.drive, 'polyfill.cjs'),
-      "Error.isError ??= require('node:util').types.isNativeError;",
-    );
+    await writePolyfills(join(this.drive, 'polyfill.cjs'));
     this.env['NODE_OPTIONS'] = '--require C:/polyfill.cjs';
     // The build tools are Go and Rust programs, which import ProcessPrng.
     writeFileSync(join(system, 'prng.def'), 'EXPORTS\nProcessPrng = advapi32.SystemFunction036\n');
