@@ -2,7 +2,7 @@
 // one line per version. The first run takes minutes; later runs reuse the cache. Without Go, the script
 // reports that and succeeds, and the tests for those versions are skipped.
 import { spawnSync } from 'node:child_process';
-import { mkdirSync, mkdtempSync, renameSync, rmSync } from 'node:fs';
+import { mkdirSync, mkdtempDisposableSync, renameSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { cache, isBuilt, programs, releases } from './etcd-versions.js';
@@ -36,19 +36,14 @@ function go(folder, ...args) {
  */
 function build(version) {
   mkdirSync(cache, { recursive: true });
-  const scratch = mkdtempSync(join(tmpdir(), 'conclave-build-etcd-'));
-  const result = mkdtempSync(join(cache, '.building-'));
-  try {
-    go(scratch, 'mod', 'init', 'scratch');
-    go(scratch, 'get', ...programs.map((program) => `${moduleOf(program)}@v${version}`));
-    const flags = ['-p', '2', '-trimpath', '-ldflags=-s -w'];
-    for (const program of programs)
-      go(scratch, 'build', ...flags, '-o', join(result, program), moduleOf(program));
-    keep(result, join(cache, version));
-  } finally {
-    rmSync(result, { recursive: true, force: true });
-    rmSync(scratch, { recursive: true, force: true });
-  }
+  using scratch = mkdtempDisposableSync(join(tmpdir(), 'conclave-build-etcd-'));
+  using result = mkdtempDisposableSync(join(cache, '.building-'));
+  go(scratch.path, 'mod', 'init', 'scratch');
+  go(scratch.path, 'get', ...programs.map((program) => `${moduleOf(program)}@v${version}`));
+  const flags = ['-p', '2', '-trimpath', '-ldflags=-s -w'];
+  for (const program of programs)
+    go(scratch.path, 'build', ...flags, '-o', join(result.path, program), moduleOf(program));
+  keep(result.path, join(cache, version));
 }
 
 /** @param {import('./etcd-versions.js').Program} program */

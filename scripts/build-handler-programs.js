@@ -2,9 +2,6 @@
 // dist/chunks/handler-programs.js.
 import { build } from 'esbuild';
 import { writeFileSync } from 'node:fs';
-import { fileURLToPath } from 'node:url';
-
-process.chdir(fileURLToPath(new URL('..', import.meta.url)));
 
 /** @param {string} name */
 async function bundle(name) {

@@ -1,11 +1,10 @@
 // Bundles the browser assets of the `conclave ui` dashboard into dist/chunks/page-files.js.
 import { build } from 'esbuild';
 import { readFileSync, writeFileSync } from 'node:fs';
-import { basename } from 'node:path';
-import { fileURLToPath } from 'node:url';
+import { basename, join } from 'node:path';
 
 /** @param {string} path relative to the project root */
-const at = (path) => fileURLToPath(new URL(`../${path}`, import.meta.url));
+const at = (path) => join(import.meta.dirname, '..', path);
 
 /** @param {string} name a bundled package */
 const licenseComment = (name) =>

@@ -1,9 +1,8 @@
 // The structure of the site. It comes from docs/README.md, so the repository and the site list the same pages.
 import { readFileSync } from 'node:fs';
 import { join, posix } from 'node:path';
-import { fileURLToPath } from 'node:url';
 
-export const root = fileURLToPath(new URL('..', import.meta.url));
+export const root = join(import.meta.dirname, '..');
 export const contentsFile = 'docs/README.md';
 
 /** The public address of the site, with a final slash. Without `SITE_URL`, it is served from the root of its host. */

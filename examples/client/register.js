@@ -1,7 +1,6 @@
 // Service registration: instances join a group under a lease that is renewed automatically, and clients watch the group.
 // One instance leaves normally. The other runs in a child process and is killed, so it is removed when its lease expires.
 import { fork } from 'node:child_process';
-import { fileURLToPath } from 'node:url';
 import { connect } from 'conclave';
 import { target } from './target.js';
 
@@ -36,7 +35,7 @@ async function main() {
 
 function startOther() {
   const env = { ...process.env, INSTANCE: '10.0.0.2:8080' };
-  return fork(fileURLToPath(import.meta.url), process.argv.slice(2), { env });
+  return fork(import.meta.filename, process.argv.slice(2), { env });
 }
 
 function textOf({ id, value }) {

@@ -1,4 +1,4 @@
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempDisposableSync, readFileSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { root, run } from './program.js';
@@ -11,8 +11,9 @@ export interface Tarball {
 }
 
 /** An empty project into which the package is installed, as a user would do it. */
-export class Consumer {
-  readonly folder: string = mkdtempSync(join(tmpdir(), 'conclave-consumer-'));
+export class Consumer implements Disposable {
+  readonly #temporary = mkdtempDisposableSync(join(tmpdir(), 'conclave-consumer-'));
+  readonly folder: string = this.#temporary.path;
 
   /** Runs `npm install`, preferring npm's cache to the network. */
   async install(...args: readonly string[]): Promise<void> {
@@ -64,6 +65,10 @@ export class Consumer {
   }
 
   remove(): void {
-    rmSync(this.folder, { recursive: true, force: true });
+    this.#temporary.remove();
+  }
+
+  [Symbol.dispose](): void {
+    this.remove();
   }
 }

@@ -1,7 +1,7 @@
 // Installs packages that some tests need but the project does not depend on. Each set is installed once, in
 // its own folder.
 import { spawnSync } from 'node:child_process';
-import { existsSync, mkdirSync, mkdtempSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, mkdtempDisposableSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { join } from 'node:path';
 import { run } from '../../project/program.js';
@@ -77,14 +77,12 @@ async function installOnce(
   const folder = join(cache, names.join('+').replaceAll(/[/ ]/g, '-'));
   if (existsSync(folder)) return folder;
   mkdirSync(cache, { recursive: true });
-  const scratch = mkdtempSync(join(cache, '.installing-'));
+  using scratch = mkdtempDisposableSync(join(cache, '.installing-'));
   try {
-    await install(scratch);
-    renameSync(scratch, folder); // atomic, so that no test sees a partial installation
+    await install(scratch.path);
+    renameSync(scratch.path, folder); // atomic, so that no test sees a partial installation
   } catch (error) {
     if (!existsSync(folder)) throw error; // otherwise another test file installed the same set concurrently
-  } finally {
-    rmSync(scratch, { recursive: true, force: true });
   }
   return folder;
 }
