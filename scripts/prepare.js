@@ -1,13 +1,16 @@
 // npm runs this script when installing in a clone, when another project installs the clone by its path, and
 // before packing a git dependency. A fresh clone has no `dist`, which is not checked in. An existing `dist` is
 // left alone, because the scripts that use it rebuild it first.
+//
+// `prepack` removes this script from package.json, and `postpack` restores it. A tarball needs no build, but npm would
+// ask whoever installs it to approve the script.
 import { execSync } from 'node:child_process';
 import { existsSync, realpathSync } from 'node:fs';
-import { fileURLToPath } from 'node:url';
+import { join } from 'node:path';
 
-const buildTools = ['typescript', 'typescript-native', 'rolldown', 'esbuild'];
+const buildTools = ['typescript', 'rolldown', 'esbuild'];
 
-process.chdir(fileURLToPath(new URL('..', import.meta.url)));
+process.chdir(join(import.meta.dirname, '..'));
 if (!existsSync('dist/index.js')) await build();
 
 async function build() {

@@ -1,15 +1,14 @@
 import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join, relative } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import ts from 'typescript';
 import { expect, it, onTestFinished } from 'vitest';
 import { connect, prefix, toText } from '../../src/index.js';
 import { ConclaveProgram, until } from '../cli/conclave-program.js';
 import type { Call } from '../recipes/outside-service.js';
 import { delayEndedByStdin, edited, untilRefused } from '../recipes/recipe-programs.js';
 import { Cluster } from '../support/rig/cluster.js';
+import { errorsOf, programOf } from '../project/compiler.js';
 import { programFolder, root } from '../project/program.js';
-import { compilerOptions } from '../project/released/declarations.js';
 import { idOf, startCarrier } from './service/carrier.js';
 import { LoadBalancer } from './service/load-balancer.js';
 
@@ -143,13 +142,10 @@ it('runs unchanged with the stand-in carrier, and shows the dashboard only to th
 });
 
 it('compiles under the settings of tsc --init', () => {
-  const file = join(root, 'examples/service/server.js');
-  const program = ts.createProgram([file], {
-    ...compilerOptions,
-    ...{ allowJs: true, noUncheckedIndexedAccess: true, verbatimModuleSyntax: true },
-  });
-  const errors = program.getSemanticDiagnostics(program.getSourceFile(file));
-  expect(errors.map(({ messageText }) => ts.flattenDiagnosticMessageText(messageText, '\n'))).toEqual([]);
+  const path = 'examples/service/server.js';
+  const flags = ['--allowJs', '--noUncheckedIndexedAccess', '--verbatimModuleSyntax'];
+  using program = programOf(new Map([[path, readFileSync(join(root, path), 'utf8')]]), ...flags);
+  expect(errorsOf(program, path)).toEqual([]);
 });
 
 /** Sends orders until it is stopped. Each is sent twice concurrently, so two replicas compete for its lock. */

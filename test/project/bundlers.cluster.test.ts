@@ -61,15 +61,14 @@ const elsewhere = new Consumer();
 let cluster: Cluster;
 
 beforeAll(async () => {
-  const others = ['jest@30', 'ts-jest@29', '@types/jest@30', '@vercel/ncc@0.45'];
+  // ts-jest needs the API of TypeScript 6.
+  const others = ['jest@30', 'ts-jest@29', 'typescript@6', '@types/jest@30', '@vercel/ncc@0.45'];
   const starting = Cluster.start();
   await consumer.installPacked('--legacy-peer-deps', ...others);
   cluster = await starting;
-  for (const ours of ['typescript', '@types/node']) {
-    const location = join(consumer.folder, 'node_modules', ours);
-    rmSync(location, { recursive: true, force: true });
-    symlinkSync(join(root, 'node_modules', ours), location);
-  }
+  const nodeTypes = join(consumer.folder, 'node_modules/@types/node');
+  rmSync(nodeTypes, { recursive: true, force: true });
+  symlinkSync(join(root, 'node_modules/@types/node'), nodeTypes);
   mkdirSync(join(consumer.folder, 'src'));
   consumer.write('src/orders.service.ts', service);
   consumer.write('src/orders.service.spec.ts', serviceTest);

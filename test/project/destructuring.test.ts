@@ -1,11 +1,12 @@
 /* oxlint-disable typescript/unbound-method, conclave/no-prototype-spies -- the subject of these tests */
 import { mock } from 'node:test';
-import ts from 'typescript';
+import * as ts from 'typescript/ast';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { boundMethod } from '../../src/base/bound-method.js';
 import type { Conclave } from '../../src/index.js';
 import { World } from '../../src/testing/index.js';
-import { basesOf, membersOf, nodesIn, publicTypes } from './public-types.js';
+import { nodesIn } from './compiler.js';
+import { basesOf, membersOf, publicNodes, publicTypes } from './public-types.js';
 
 /** Obtains an object of each type that has methods and is passed to a callback. */
 const cases: Record<string, (conclave: Conclave, world: World) => Promise<object>> = {
@@ -29,15 +30,13 @@ function methodsOf(name: string): string[] {
   const type = publicTypes.get(name);
   const members = type ? [type, ...basesOf(type)].flatMap(membersOf) : [];
   const names = members
-    .filter((each) => ts.isMethodDeclaration(each) || ts.isMethodSignature(each))
+    .filter((each) => ts.isMethodDeclaration(each) || ts.isMethodSignatureDeclaration(each))
     .map((each) => each.name.getText());
   return [...new Set(names)].filter((each) => !['[Symbol.asyncDispose]', 'toJSON'].includes(each));
 }
 
 it('has a case for every public type with methods that a callback receives', () => {
-  const parameters = nodesIn()
-    .filter(ts.isFunctionTypeNode)
-    .flatMap((each) => [...each.parameters]);
+  const parameters = publicNodes.filter(ts.isFunctionTypeNode).flatMap((each) => [...each.parameters]);
   const passed = new Set(
     parameters
       .flatMap((each) => nodesIn(each))

@@ -1,6 +1,7 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import ts from 'typescript';
+import * as ts from 'typescript/ast';
+import { nameOf, parse } from './compiler.js';
 import { root } from './program.js';
 
 /** A signature or other declaration in `src`, with the code of its `@example` tags. */
@@ -17,7 +18,7 @@ export function documentedDeclarations(): Documented[] {
     .filter((file) => file.endsWith('.ts'))
     .map((file) => readFileSync(join(root, 'src', file), 'utf8').replaceAll('\r\n', '\n'))
     .filter((text) => /\s@example\s/.test(text))
-    .flatMap((text) => ts.createSourceFile('source.ts', text, ts.ScriptTarget.Latest, true).statements)
+    .flatMap((text) => [...parse('source.ts', text).statements])
     .flatMap((statement) => {
       const hasMembers = ts.isClassDeclaration(statement) || ts.isInterfaceDeclaration(statement);
       const members: readonly ts.Node[] = hasMembers ? statement.members : [];
@@ -26,12 +27,19 @@ export function documentedDeclarations(): Documented[] {
     });
 }
 
-function read(node: ts.Node, owner: string): Documented[] {
-  const tags = ts.getJSDocTags(node);
-  const examples = tags
+/** Returns the code of a declaration's `@example` tags. */
+export function examplesOf(node: ts.Node): string[] {
+  return ts
+    .getJSDocTags(node)
     .filter(({ tagName }) => tagName.text === 'example')
-    .map(({ comment }) => withoutFence(ts.getTextOfJSDocComment(comment) ?? ''));
-  const isPublic = !tags.some(({ tagName }) => ['hidden', 'internal', 'deprecated'].includes(tagName.text));
+    .map(({ comment }) => (ts.getTextOfJSDocComment(comment) ?? '').replace(/^```ts\n|\n```$/g, ''));
+}
+
+function read(node: ts.Node, owner: string): Documented[] {
+  const examples = examplesOf(node);
+  const isPublic = !ts
+    .getJSDocTags(node)
+    .some(({ tagName }) => ['hidden', 'internal'].includes(tagName.text));
   return examples.length > 0 || (isPublic && nameOf(node) !== '')
     ? [{ owner, name: nameOf(node), examples }]
     : [];
@@ -44,12 +52,4 @@ function isImplementation(node: ts.Node, previous: ts.Node | undefined): boolean
     previous !== undefined &&
     nameOf(previous) === nameOf(node)
   );
-}
-
-function nameOf(node: ts.Node): string {
-  return (node as ts.NamedDeclaration).name?.getText() ?? '';
-}
-
-function withoutFence(example: string): string {
-  return example.replace(/^```ts\n|\n```$/g, '');
 }

@@ -1,11 +1,11 @@
-import ts from 'typescript';
+import * as ts from 'typescript/ast';
 import { expect, it } from 'vitest';
 import { type Conclave, connect, type Delivery, type Queue } from '../../src/index.js';
 import { relayOutbox } from '../../src/integrations/outbox/index.js';
 import { World } from '../../src/testing/index.js';
 import { useVirtualClock } from '../support/virtual-clock.js';
 import { collectWarnings } from '../support/warnings.js';
-import { nodesIn } from './public-types.js';
+import { publicNodes } from './public-types.js';
 
 interface Subjects {
   readonly world: World;
@@ -82,9 +82,9 @@ it.each(Object.entries(calls))('a timestamp as %s causes a warning or an error',
 it('the calls cover every optional duration of the public API', () => {
   const needsSocket = 'progressNotifyMs';
   const covered = [...Object.keys(calls).map(optionOf), needsSocket];
-  const optional = nodesIn()
-    .filter(ts.isPropertySignature)
-    .flatMap(({ name, questionToken }) => (questionToken ? name.getText() : []));
+  const optional = publicNodes
+    .filter(ts.isPropertySignatureDeclaration)
+    .flatMap(({ name, postfixToken }) => (postfixToken ? name.getText() : []));
 
   expect(optional.filter((name) => name.endsWith('Ms') && !covered.includes(name))).toEqual([]);
 });

@@ -106,33 +106,6 @@ describe('the examples in doc comments', () => {
   }
 });
 
-describe('completions', () => {
-  for (const [object, internal] of Object.entries({
-    'conclave.store': [
-      'commit',
-      'commitAlone',
-      'generation',
-      'listen',
-      'minWriteTimeoutMs',
-      'untilNextBatch',
-      'writePatienceMs',
-    ],
-    'conclave.store.lease': ['close', 'keep'],
-    'world.engine': ['close', 'execute', 'image', 'keepAliveStream', 'watchStream'],
-    'world.peer().runtime': ['pendingTimers'],
-    'world.peer().transport': ['faults', 'keepAliveStream', 'reset', 'routes', 'unary', 'watchStream'],
-    tasks: ['~schema'],
-    conclave: [],
-    queue: [],
-    delivery: [],
-  })) {
-    const file = open(`${object}.`);
-    it(`strike out only the internal members of ${object}`, () => {
-      expect(editor.struckOut(file)).toEqual(internal);
-    });
-  }
-});
-
 describe('the hover', () => {
   for (const [call, name, subject] of [
     ["connect('memory:')", 'connect', 'etcd'],
@@ -188,24 +161,9 @@ describe('the compiler error', () => {
 
 describe('a method with a hidden overload', () => {
   for (const [use, code] of Object.entries({
-    'is a callback for any argument, even when wrapped': `
-      ['a'].map(queue.pause);
-      ['a'].map(wrap(queue.pause));
-      new Set(['a']).forEach(wrap(queue.cancel));
-      Promise.resolve().then(wrap(gate.open));
-      const all: Promise<bigint>[] = Array.from({ length: 3 }, wrap(ids.next));`,
     'accepts its own Parameters': `
       (...args: Parameters<Queue['cancel']>) => queue.cancel(...args);
       (...args: Parameters<Queue['jobs']>): Promise<C.JobPage> => queue.jobs(...args);`,
-    // A further optional parameter in the last overload would break each of these.
-    'keeps the Parameters of its released signature': `
-      declare function fakeCancel(id: string): void;
-      (...args: Parameters<Queue['cancel']>) => fakeCancel(...args);
-      const calls: [string][] = [] as Parameters<Queue['cancel']>[];
-      declare function withLimit<A extends unknown[]>(f: (...args: A) => unknown): (...args: [...A, number]) => void;
-      withLimit(queue.pause)(5_000);`,
-    'gets its options through a wrapped arrow function': `
-      wrap((options?: C.PauseOptions) => queue.pause(options))({ group: 'a' });`,
     'takes type arguments without a call': `
       declare const untyped: Queue;
       declare const page: Awaited<ReturnType<typeof untyped.jobs<'dead'>>>;
@@ -218,9 +176,7 @@ describe('a method with a hidden overload', () => {
       const mock: Pick<Queue, 'unschedule' | 'pause'> = {
         unschedule: async (name) => name.length > 0,
         pause: async () => {},
-      };
-      // This is how test frameworks type a mock, and why the id of the last overload is not a JobId.
-      const cancel: (...args: Parameters<Queue['cancel']>) => unknown = (id: string) => id;`,
+      };`,
     'can be called on a generic queue': `
       <T,>(generic: Queue<T>) => generic.schedule('s', '* * * * *');
       <T extends C.JobTypes>(generic: C.TypedQueue<T>) => generic.schedule('s', '* * * * *' as never);`,

@@ -1,8 +1,8 @@
 // Installs the package from a fresh clone, which has neither `dist` nor `node_modules`. Each installation builds
 // it after installing all devDependencies, so this is part of `verify`.
-import { cpSync, existsSync, mkdirSync } from 'node:fs';
+import { cpSync, existsSync, mkdirSync, readdirSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { Consumer } from './consumer.js';
 import { root, run } from './program.js';
 
@@ -21,6 +21,14 @@ async function commitWorkingTree(clone: string): Promise<void> {
   await git('add', '--all');
   const author = ['-c', 'user.name=Conclave', '-c', 'user.email=conclave@example.org'];
   await git(...author, '-c', 'commit.gpgSign=false', 'commit', '--quiet', '--message', 'The working tree');
+}
+
+/** Installs a package into an empty project, and returns npm's warnings. */
+async function warningsOfInstalling(spec: string): Promise<string[]> {
+  using project = new Consumer();
+  const install = 'npm install --prefix . --prefer-offline --no-audit --no-fund "$0" 2>&1';
+  const output = await project.run('sh', ['-c', install, spec], timeoutMs);
+  return output.split('\n').filter((line) => line.startsWith('npm warn'));
 }
 
 function installForProduction(cwd: string): Promise<string> {
@@ -60,10 +68,23 @@ describe.each([
 });
 
 it('a production install in a fresh clone succeeds, and explains how to build', async () => {
-  const clone = new Consumer();
-  onTestFinished(() => clone.remove());
+  using clone = new Consumer();
   await commitWorkingTree(clone.folder);
 
   expect(await installForProduction(clone.folder)).toContain('npm ci --include=dev');
   expect(existsSync(join(clone.folder, 'node_modules/typescript'))).toBe(false);
+});
+
+it('npm pack leaves the clone unchanged, and its tarball causes no warning of its own', async () => {
+  using clone = new Consumer();
+  await commitWorkingTree(clone.folder);
+  symlinkSync(join(root, 'node_modules'), join(clone.folder, 'node_modules'));
+
+  await clone.run('npm', ['pack'], timeoutMs);
+  const tarball = readdirSync(clone.folder).find((name) => name.endsWith('.tgz'))!;
+  const warnings = await warningsOfInstalling(join(clone.folder, tarball));
+
+  expect(await clone.run('git', ['diff'])).toBe('');
+  // etcd3 depends on protobufjs, which has an install script.
+  expect(warnings.flatMap((line) => /[\w-]+(?=@\d)/.exec(line) ?? [])).toEqual(['protobufjs']);
 });

@@ -1,13 +1,14 @@
 import { deepStrictEqual } from 'node:assert';
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
-import ts from 'typescript';
+import * as ts from 'typescript/ast';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { z } from 'zod';
 import { serializableResponse } from '../../src/base/serializable.js';
 import * as api from '../../src/index.js';
 import { packError, unpackError } from '../../src/queue/worker/processes/packed-error.js';
 import { World } from '../../src/testing/index.js';
-import { membersOf, nodesIn, publicFunctions, publicTypes } from './public-types.js';
+import { nameOf, nodesIn } from './compiler.js';
+import { membersOf, publicFunctions, publicTypes } from './public-types.js';
 
 type Case = (conclave: api.Conclave) => Promise<unknown>;
 
@@ -138,11 +139,13 @@ function needsToJson(type: ts.Node, seen = new Set<ts.Node>()): boolean {
   return nodesIn(type, (node) => ts.isFunctionLike(node) || ts.isTypeParameterDeclaration(node)).some(
     (node) => {
       if (node.kind === ts.SyntaxKind.BigIntKeyword) return true;
-      if (!ts.isIdentifier(node) || (node.parent === type && 'members' in type)) return false;
+      const isOwnName =
+        node.parent === type && (ts.isClassDeclaration(type) || ts.isInterfaceDeclaration(type));
+      if (!ts.isIdentifier(node) || isOwnName) return false;
       const named = publicTypes.get(node.text);
       if (!named || seen.has(named)) return /^(Readonly)?Map$/.test(node.text);
       seen.add(named);
-      return !membersOf(named).some(({ name }) => name?.getText() === 'toJSON') && needsToJson(named, seen);
+      return !membersOf(named).some((each) => nameOf(each) === 'toJSON') && needsToJson(named, seen);
     },
   );
 }
@@ -150,7 +153,7 @@ function needsToJson(type: ts.Node, seen = new Set<ts.Node>()): boolean {
 function resultsThatNeedToJson(): string[] {
   const methods = [...publicTypes].flatMap(([owner, type]) =>
     membersOf(type).flatMap((each) =>
-      ts.isFunctionLike(each) ? [[`${owner}.${each.name?.getText()}`, each.type] as const] : [],
+      ts.isFunctionLike(each) ? [[`${owner}.${nameOf(each)}`, each.type] as const] : [],
     ),
   );
   const functions = publicFunctions.map(({ name, type }) => [name!.text, type] as const);

@@ -1,8 +1,9 @@
-import ts from 'typescript';
+import * as ts from 'typescript/ast';
 import { expect, it } from 'vitest';
 import { type Conclave, put } from '../../src/index.js';
 import { World } from '../../src/testing/index.js';
-import { membersOf, nodesIn, publicFunctions, publicTypes } from './public-types.js';
+import { nodesIn } from './compiler.js';
+import { membersOf, publicFunctions, publicTypes } from './public-types.js';
 
 /** Types that applications pass back as they received them, or implement. They are not options. */
 const data = new Set([
@@ -22,9 +23,13 @@ const data = new Set([
 const exceptions = ['GroupScope.group'];
 
 /** Returns the optional properties in a type and in the types that it refers to, as `[owner, property]`. */
-function optionsIn(owner: string, type: ts.Node, seen: Set<string>): [string, ts.PropertySignature][] {
+function optionsIn(
+  owner: string,
+  type: ts.Node,
+  seen: Set<string>,
+): [string, ts.PropertySignatureDeclaration][] {
   return nodesIn(type, ts.isFunctionLike).flatMap((node) => {
-    if (ts.isPropertySignature(node)) return node.questionToken ? [[owner, node]] : [];
+    if (ts.isPropertySignatureDeclaration(node)) return node.postfixToken ? [[owner, node]] : [];
     const name = ts.isIdentifier(node) ? node.text : '';
     const named = publicTypes.get(name);
     if (!named || ts.isClassDeclaration(named) || data.has(name) || seen.has(name)) return [];

@@ -2,6 +2,7 @@ import { existsSync, mkdirSync, readFileSync, rmSync, symlinkSync } from 'node:f
 import { dirname, join } from 'node:path';
 import { build } from 'esbuild';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { fromNpm } from '../support/rig/packages.js';
 import { Consumer, type Tarball } from './consumer.js';
 import { document, manual } from './documents.js';
 import { deadLinks, relativeLinks } from './links.js';
@@ -148,11 +149,13 @@ describe('a TypeScript consumer that type-checks its libraries', () => {
     text: string,
     options: Readonly<Record<string, unknown>>,
   ): Promise<void> {
+    // TypeScript 7 has dropped the resolution of Node 10.
+    const tools = options['moduleResolution'] === 'node10' ? await fromNpm('typescript@6') : root;
     useOurNodeTypes();
     const compilerOptions = { ...strictest, ...options };
     consumer.write('tsconfig.json', JSON.stringify({ compilerOptions, files: [name] }));
     consumer.write(name, text);
-    await consumer.run(process.execPath, [join(root, 'node_modules/typescript/bin/tsc'), '-p', '.'], 60_000);
+    await consumer.run(process.execPath, [join(tools, 'node_modules/typescript/bin/tsc'), '-p', '.'], 60_000);
   }
 
   const strictest = {

@@ -1,24 +1,19 @@
 import { execFile, type ExecException } from 'node:child_process';
 import { mkdirSync, mkdtempSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
 
-/** The folder that contains `package.json`, without a trailing slash. The simulation runs from `.evidence` in it. */
-export const root: string = fileURLToPath(new URL('../..', import.meta.url)).replace(
-  /[\\/](\.evidence[\\/])?$/,
-  '',
-);
+/** The folder that contains `package.json`, without a trailing slash. */
+export const root: string = join(import.meta.dirname, '../..');
 
 /**
  * Creates a folder for test programs. It is inside the package, so importing `conclave` resolves to `dist`.
- * It contains a `conclave` executable for the PATH, which runs the CLI of `packageFolder`. The caller must
- * remove the folder.
+ * It contains a `conclave` executable for the PATH. The caller must remove the folder.
  */
-export function programFolder(packageFolder: string = root): string {
+export function programFolder(): string {
   const parent = join(root, '.cache', 'snippets');
   mkdirSync(parent, { recursive: true });
   const folder = mkdtempSync(join(parent, 'run-'));
-  const program = `#!/bin/sh\nexec node "${packageFolder}/dist/cli/main.js" "$@"\n`;
+  const program = `#!/bin/sh\nexec node "${root}/dist/cli/main.js" "$@"\n`;
   writeFileSync(join(folder, 'conclave'), program, { mode: 0o755 });
   return folder;
 }

@@ -1,5 +1,6 @@
-import ts from 'typescript';
+import { join } from 'node:path';
 import { expect, it } from 'vitest';
+import { programOf } from './compiler.js';
 import { root } from './program.js';
 import { publicApi, unnameableTypes } from './public-api.js';
 
@@ -14,12 +15,8 @@ it('an application can name every type in a public signature of any entry point'
 }, 60_000);
 
 // The compiler names a type only through a file that it has loaded.
-it.each(['testing', 'integrations/nestjs'])(
-  '%s, which creates clients, loads the main entry point',
-  (folder) => {
-    const options = { module: ts.ModuleKind.NodeNext, noLib: true, types: [] };
-    const program = ts.createProgram([`${root}/dist/${folder}/index.d.ts`], options);
+it.each(['testing', 'nestjs'])('conclave/%s, which creates clients, loads the main entry point', (entry) => {
+  using program = programOf(new Map([['main.ts', `import 'conclave/${entry}';`]]));
 
-    expect(program.getSourceFile(`${root}/dist/index.d.ts`)).toBeDefined();
-  },
-);
+  expect(program.getSourceFile(join(root, 'dist/index.d.ts'))).toBeDefined();
+});

@@ -1,8 +1,9 @@
 import { readFileSync } from 'node:fs';
 import { join, posix } from 'node:path';
-import ts from 'typescript';
+import * as ts from 'typescript/ast';
+import { updateClassDeclaration } from 'typescript/ast/factory';
+import { compiler, nameOf, nodesIn, parse } from './compiler.js';
 import { root } from './program.js';
-import { namesIn } from './released/declarations.js';
 
 const entries = {
   conclave: 'src/index.ts',
@@ -16,8 +17,6 @@ const entries = {
 
 /** A source file, with the names that it declares and the names that it imports or re-exports. */
 interface Module {
-  readonly path: string;
-  readonly file: ts.SourceFile;
   readonly declared: ReadonlyMap<string, readonly ts.Statement[]>;
   readonly borrowed: ReadonlyMap<string, Name>;
 }
@@ -38,13 +37,12 @@ export function publicApi(): string {
   const mentioned: Name[] = [];
   const print = ({ path, name, isType }: Name): string => {
     printed.add(`${path} ${name}`);
-    const { file } = moduleAt(path);
     const usable = declarationsOf({ path, name, isType });
     const names = usable.flatMap(namesIn).map(({ text }) => find({ path, name: text, isType: true }));
     mentioned.push(...names.filter((each) => each !== undefined));
     const prefix = isType && usable.some(ts.isClassDeclaration) ? 'type of ' : '';
     return usable
-      .map((each) => ts.createPrinter().printNode(ts.EmitHint.Unspecified, each, file))
+      .map((each) => compiler().printer.printNode(each))
       .map((text) => text.replace(/^(?:export |declare )+/m, prefix))
       .join('\n');
   };
@@ -112,17 +110,17 @@ function find(name: Name): Name | undefined {
 const modules = new Map<string, Module>();
 
 function moduleAt(path: string): Module {
-  const module = modules.get(path) ?? readModule(path);
-  modules.set(path, module);
-  return module;
+  return modules.getOrInsertComputed(path, readModule);
 }
 
 function readModule(path: string): Module {
-  const compilerOptions = { stripInternal: true, target: ts.ScriptTarget.ES2022 };
   const source = readFileSync(join(root, path), 'utf8');
-  const { outputText } = ts.transpileDeclaration(source, { fileName: path, compilerOptions });
+  const { outputText } = compiler().transpileDeclaration(source, {
+    fileName: path,
+    compilerOptions: { stripInternal: true },
+  });
   const text = outputText.replace(/\/\*\*[^]*?\*\/\s*/g, tagOnly);
-  const file = ts.createSourceFile(path, text, ts.ScriptTarget.ES2022, true);
+  const file = parse(path, text);
   const declared = new Map<string, ts.Statement[]>();
   const borrowed = new Map<string, Name>();
   for (const statement of file.statements) {
@@ -133,20 +131,30 @@ function readModule(path: string): Module {
         declared.set(name, [...(declared.get(name) ?? []), statement]);
     }
   }
-  return { path, file, declared, borrowed };
+  return { declared, borrowed };
 }
 
-/** Reduces a doc comment to its `@deprecated` or `@hidden` tag. The rest belongs in the API reference. */
+/** Reduces a doc comment to its `@hidden` tag. The rest belongs in the API reference. */
 function tagOnly(comment: string): string {
-  const [tag] = /@(deprecated|hidden)/.exec(comment) ?? [];
-  return tag === undefined ? '' : `/** ${tag} */\n`;
+  return comment.includes('@hidden') ? '/** @hidden */\n' : '';
+}
+
+/** Returns the type names that occur in a declaration. */
+function namesIn(declaration: ts.Node): ts.Identifier[] {
+  return nodesIn(declaration)
+    .flatMap((node): ts.Node[] => {
+      if (ts.isTypeReferenceNode(node)) return [node.typeName];
+      if (ts.isTypeQueryNode(node)) return [node.exprName];
+      return ts.isExpressionWithTypeArguments(node) ? [node.expression] : [];
+    })
+    .filter(ts.isIdentifier);
 }
 
 function declaredBy(statement: ts.Statement): string[] {
-  if (ts.isVariableStatement(statement))
-    return statement.declarationList.declarations.map(({ name }) => name.getText());
-  const { name } = statement as ts.DeclarationStatement;
-  return name === undefined ? [] : [name.getText()];
+  const declarations = ts.isVariableStatement(statement)
+    ? statement.declarationList.declarations
+    : [statement];
+  return declarations.map(nameOf).filter((name) => name !== '');
 }
 
 /** Returns the names that a statement imports or re-exports from another module of this package. */
@@ -179,13 +187,13 @@ function withoutInside(statement: ts.Statement, isType: boolean): ts.Statement {
   const isUsable = (member: ts.ClassElement): boolean => {
     const inner = ts.ModifierFlags.Private | ts.ModifierFlags.Protected;
     if ((ts.getCombinedModifierFlags(member) & inner) !== 0) return false;
-    if (member.name && ts.isPrivateIdentifier(member.name)) return false;
+    if (nameOf(member).startsWith('#')) return false;
     // TypeScript declares a method with a computed name a second time, as a property.
     if (ts.isPropertyDeclaration(member) && ts.isComputedPropertyName(member.name)) return false;
     if (ts.getJSDocTags(member).some(({ tagName }) => tagName.text === 'hidden')) return false;
     return !isType || !ts.isConstructorDeclaration(member);
   };
-  return ts.factory.updateClassDeclaration(
+  return updateClassDeclaration(
     statement,
     statement.modifiers?.filter(({ kind }) => !isType || kind !== ts.SyntaxKind.AbstractKeyword),
     statement.name,

@@ -1,28 +1,26 @@
 import { rmSync, writeFileSync } from 'node:fs';
-import { createRequire } from 'node:module';
 import { delimiter, join } from 'node:path';
-import type TypeScript from 'typescript';
+import { ModuleKind, ScriptTarget } from 'typescript/sync';
+import { compiler } from './compiler.js';
 import { manual } from './documents.js';
-import { programFolder, type ProgramOptions, root, run } from './program.js';
+import { programFolder, type ProgramOptions, run } from './program.js';
 import { isPrinted, isService, settingOf, signalLine, snippetsOf, type Snippet } from './snippets.js';
 
-/** Returns every snippet in the README and docs/ of the package in `folder`. */
-export function documentedSnippets(folder: string = root): Snippet[] {
-  return manual(folder).flatMap(({ file, text }) => snippetsOf(file, text));
+/** Returns every snippet in the README and docs/. */
+export function documentedSnippets(): Snippet[] {
+  return manual().flatMap(({ file, text }) => snippetsOf(file, text));
 }
 
 /** Transpiles a TypeScript snippet, including the decorators that NestJS uses. */
 export function asJavaScript({ language, code }: Snippet): string {
   if (language !== 'ts') return code;
-  // Loading the compiler is slow, and most importers of this file never need it.
-  const ts = createRequire(import.meta.url)('typescript') as typeof TypeScript;
   const compilerOptions = {
-    module: ts.ModuleKind.ESNext,
-    target: ts.ScriptTarget.ES2022,
+    module: ModuleKind.ESNext,
+    target: ScriptTarget.ES2022,
     experimentalDecorators: true,
     emitDecoratorMetadata: true,
   };
-  return ts.transpileModule(code, { compilerOptions }).outputText;
+  return compiler().transpileModule(code, { compilerOptions }).outputText;
 }
 
 /**

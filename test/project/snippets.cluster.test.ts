@@ -1,8 +1,9 @@
 import { join } from 'node:path';
-import ts from 'typescript';
+import * as ts from 'typescript/ast';
+import { type Diagnostic, formatDiagnostics } from 'typescript/sync';
 import { expect, it } from 'vitest';
+import { diagnosticsOf, nameOf, programOf } from './compiler.js';
 import { root } from './program.js';
-import { compilerOptions } from './released/declarations.js';
 import { documentedSnippets } from './snippet-runner.js';
 import { intentOf, type Snippet } from './snippets.js';
 
@@ -14,22 +15,23 @@ const typed = documentedSnippets().filter(
 /** Compiles the snippets as strict TypeScript, and returns the compiler's errors that `isRelevant` accepts. */
 function errorsOf(
   snippets: readonly Snippet[],
-  isRelevant: (error: ts.Diagnostic) => boolean = () => true,
+  isRelevant: (error: Diagnostic, file: ts.SourceFile) => boolean = () => true,
 ): string {
-  const files = new Map(snippets.map(({ file, line, code }) => [join(root, `${file}-${line}.ts`), code]));
-  const host = ts.createCompilerHost(compilerOptions);
-  host.readFile = (path) => files.get(path) ?? ts.sys.readFile(path);
-  const program = ts.createProgram([...files.keys()], compilerOptions, host);
+  const files = new Map(snippets.map(({ file, line, code }) => [`${file}-${line}.ts`, code]));
   expect(files.size).toBeGreaterThan(0);
-  return ts.formatDiagnostics(ts.getPreEmitDiagnostics(program).filter(isRelevant), host);
+  using program = programOf(files);
+  const errors = [...files.keys()].flatMap((path) =>
+    diagnosticsOf(program, path).filter((error) =>
+      isRelevant(error, program.getSourceFile(join(root, path))!),
+    ),
+  );
+  return formatDiagnostics(errors, program);
 }
 
-function isInErrorHandler({ file, start = 0 }: ts.Diagnostic): boolean {
+function isInErrorHandler({ pos }: Diagnostic, file: ts.SourceFile): boolean {
   const isHandler = (node: ts.Node): boolean =>
-    ts.isCatchClause(node) || (ts.isObjectLiteralElement(node) && node.name?.getText(file) === 'onError');
-  const visit = (node: ts.Node): boolean =>
-    node.pos <= start && start < node.end && (isHandler(node) || node.forEachChild(visit) === true);
-  return file === undefined || visit(file);
+    ts.isCatchClause(node) || (ts.isObjectLiteralElement(node) && nameOf(node) === 'onError');
+  return ts.findAncestor(ts.getTokenAtPosition(file, pos), isHandler) !== undefined;
 }
 
 // Running a snippet only strips its types, so it could use a member that the declarations omit.

@@ -40,7 +40,7 @@ it('pino and console type-check, and log the failure of a child process without 
   writeFileSync(join(cwd, 'main.mts'), program);
   writeFileSync(join(cwd, 'handler.mjs'), handler);
   const flags = ['--strict', '--skipLibCheck', '--module', 'nodenext', '--types', 'node', '--ignoreConfig'];
-  await run(join(root, 'node_modules/typescript-native/bin/tsc'), [...flags, 'main.mts'], { cwd });
+  await run(join(root, 'node_modules/typescript/bin/tsc'), [...flags, 'main.mts'], { cwd });
   const outputOf = (logger: string): Promise<string> =>
     run('sh', ['-c', `node main.mjs ${cluster.endpoints.join(',')} ${logger} 2>&1`], { cwd });
 

@@ -23,7 +23,7 @@ for (const name of ['waitFor', 'waitUntil']) forbid(vi, name, `vi.${name}`);
 forbid(expect, 'poll', 'expect.poll');
 forbid(Socket.prototype, 'connect', 'a socket');
 forbid(Server.prototype, 'listen', 'a socket');
-forbid(ChildProcess.prototype, 'spawn', 'a child process');
+forbid(ChildProcess.prototype, 'spawn', 'a child process', isCompiler);
 forbid(threads, 'Worker', 'a worker thread');
 syncBuiltinESMExports();
 
@@ -35,16 +35,31 @@ afterAll(() => {
   reportViolation();
 });
 
+/** TypeScript's synchronous API blocks until its process responds, so the load of the machine changes no result. */
+function isCompiler([options]: readonly unknown[]): boolean {
+  const { args } = options as { args: readonly string[] };
+  return args.includes('--api') && !args.includes('--async');
+}
+
 /** Records each call and then lets it proceed, because the code under test could swallow an exception. */
-function forbid(owner: object, name: string, description: string): void {
+function forbid(
+  owner: object,
+  name: string,
+  description: string,
+  isAllowed?: (args: readonly unknown[]) => boolean,
+): void {
   const original = Reflect.get(owner, name) as new (...args: unknown[]) => object;
-  const record = (): void => {
+  const record = (args: readonly unknown[]): void => {
+    if (isAllowed?.(args)) return;
     const advice = 'Use a World or useVirtualClock(), or move the test to a *.realtime.test.ts file';
     violations.push(new Error(`a unit test uses ${description}. ${advice}`));
   };
   const guarded = new Proxy(original, {
-    apply: (target, self, args): unknown => (record(), Reflect.apply(target, self, args)),
-    construct: (target, args, newTarget) => (record(), Reflect.construct(target, args, newTarget) as object),
+    apply: (target, self, args): unknown => (record(args), Reflect.apply(target, self, args)),
+    construct: (target, args, newTarget) => (
+      record(args),
+      Reflect.construct(target, args, newTarget) as object
+    ),
   });
   Reflect.set(owner, name, guarded);
   restorers.push(() => Reflect.set(owner, name, original));
