@@ -163,7 +163,7 @@ describe('a method with a hidden overload', () => {
   for (const [use, code] of Object.entries({
     'accepts its own Parameters': `
       (...args: Parameters<Queue['cancel']>) => queue.cancel(...args);
-      (...args: Parameters<Queue['jobs']>): Promise<C.JobPage> => queue.jobs(...args);`,
+      (...args: Parameters<Queue['jobs']>) => queue.jobs(...args);`,
     'takes type arguments without a call': `
       declare const untyped: Queue;
       declare const page: Awaited<ReturnType<typeof untyped.jobs<'dead'>>>;

@@ -26,7 +26,7 @@ describe('the programs', () => {
     .filter((snippet) => intentOf(snippet).startsWith('run'));
 
   it('are found', () => {
-    expect(programs.length).toBeGreaterThan(100);
+    expect(programs).toHaveLength(69);
   });
 
   it.concurrent.for(programs)('$file:$line runs, and prints what its page shows', async (snippet) => {

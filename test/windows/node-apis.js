@@ -6,6 +6,7 @@ import util from 'node:util';
 
 // The version in core-js can only guess.
 Object.defineProperty(Error, 'isError', {
+  // oxlint-disable-next-line typescript/no-deprecated -- this stands in for its replacement
   value: util.types.isNativeError,
   writable: true,
   configurable: true,
