@@ -89,6 +89,7 @@ describe.runIf(isSupported)('the packed package', () => {
         names: ['Mutex', 'AlreadyHeldError'],
         killed: 'dead',
         ranInChild: true,
+        cronHour: 3, // needs Temporal
         isHeld: true,
         isDeadlineSafe: true,
         isChildRunning: false, // its watchdog killed it at the last deadline that the blocked parent reported

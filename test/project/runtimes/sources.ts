@@ -43,6 +43,8 @@ async function main(): Promise<void> {
   const done = await queue.waitFor((await queue.enqueue('return')).id);
   stop.abort();
   await working;
+  const daily = await conclave.queue('daily').schedule('s', { cron: '0 12 * * *', timeZone: 'Asia/Tokyo' });
+  const cronHour = daily.next?.getUTCHours();
 
   // The threads start late, so that a clock that starts with its thread is far off.
   await sleep(Math.max(0, 5_000 - performance.now()));
@@ -65,7 +67,7 @@ async function main(): Promise<void> {
   await threaded.close();
 
   const ranInChild = done.state === 'completed' && done.result === process.pid;
-  console.log(JSON.stringify({ killed: killed.state, ranInChild, ...blocked, ...(await acrossEntryPoints()) }));
+  console.log(JSON.stringify({ killed: killed.state, ranInChild, cronHour, ...blocked, ...(await acrossEntryPoints()) }));
   await conclave.close();
 }
 
