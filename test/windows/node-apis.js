@@ -1,4 +1,5 @@
-// The functions of Node 26 that the Node under Wine lacks, and that core-js does not provide.
+// The functions of Node 26 that the Node under Wine lacks, and that core-js does not provide, and one
+// correction for Wine.
 import fs from 'node:fs';
 import { syncBuiltinESMExports } from 'node:module';
 import { constants } from 'node:os';
@@ -26,6 +27,18 @@ fs.promises.mkdtempDisposable = async (prefix) => {
   const path = await fs.promises.mkdtemp(prefix);
   const remove = () => fs.promises.rm(path, everything);
   return { path, remove, [Symbol.asyncDispose]: remove };
+};
+
+// TypeScript's API opens a named pipe, and retries until it exists. Its server reserves the name with an instance that it
+// never reads. Windows connects no client to that instance, but Wine does, so the first connection is left unused.
+const { openSync } = fs;
+const occupied = new Set();
+fs.openSync = (path, ...rest) => {
+  if (String(path).includes('\\pipe\\typescript-sync-') && !occupied.has(path)) {
+    openSync(path, ...rest);
+    occupied.add(path);
+  }
+  return openSync(path, ...rest);
 };
 
 syncBuiltinESMExports();
