@@ -22,7 +22,13 @@ export async function writePolyfills(outfile: string): Promise<void> {
     'temporal-polyfill/global',
   ];
   const contents = modules.map((name) => `import ${JSON.stringify(name)};`).join('\n');
-  await build({ stdin: { contents, resolveDir: libraries }, bundle: true, platform: 'node', outfile });
+  await build({
+    stdin: { contents, resolveDir: libraries },
+    bundle: true,
+    platform: 'node',
+    ignoreAnnotations: true, // package.json declares that its files have no side effects
+    outfile,
+  });
 }
 
 /** Makes a clone compile `using` away, and does so in its JavaScript files, which Node runs as they are. */
