@@ -71,6 +71,11 @@ describe('the tarball', () => {
     expect(renamed, nameClash).toBeNull();
   });
 
+  it('has no `using` declaration, which the file tracer of Next.js cannot parse', () => {
+    const scripts = packed.filter((path) => /^dist\/.*\.js$/.test(path));
+    expect(scripts.filter((path) => /^\s*(await )?using \w+ =/m.test(readPacked(path)))).toEqual([]);
+  });
+
   it('keeps the name of every public function', async () => {
     const program = `
       for (const entry of ['', '/testing', '/ui', '/outbox'])

@@ -31,13 +31,12 @@ export async function writePolyfills(outfile: string): Promise<void> {
   });
 }
 
-/** Makes a clone compile `using` away, and does so in its JavaScript files, which Node runs as they are. */
+/** Compiles `using` away where neither tsconfig.build.json nor vitest does: in JavaScript files and handler programs. */
 export async function lowerSyntax(clone: string): Promise<void> {
   const target = `node${nodeVersion}`;
   const edit = (file: string, change: (text: string) => string): void =>
     writeFileSync(join(clone, file), change(readFileSync(join(clone, file), 'utf8')));
 
-  edit('tsconfig.json', (text) => text.replace('"target": "ESNext"', '"target": "ES2024"'));
   edit('scripts/build-handler-programs.js', (text) => text.replace('node26', target));
   const scripts = await run('git', ['grep', '-lE', '^ *(await )?using ', '--', '*.js'], { cwd: clone });
   for (const file of scripts.trim().split('\n')) edit(file, (text) => transformSync(text, { target }).code);
