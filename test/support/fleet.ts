@@ -83,13 +83,9 @@ export const startShapes: ReadonlyMap<string, FleetParameters> = new Map(
   suites.start.map(({ label, ...shape }) => [label, shape]),
 );
 
-/**
- * Runs a shape of `npm run bench -- fleet` in virtual time. The same arguments always return the same figures.
- *
- * @param peer a release such as `5411ad2`, or a half-upgraded fleet such as `conclave+5411ad2`
- */
-export function runFleet(parameters: FleetParameters, peer = 'conclave'): Promise<FleetFigures> {
-  return measureVirtual(shapeOf(parameters), peer);
+/** Runs a shape of `npm run bench -- fleet` in virtual time. The same arguments always return the same figures. */
+export function runFleet(parameters: FleetParameters): Promise<FleetFigures> {
+  return measureVirtual(shapeOf(parameters), 'conclave');
 }
 
 /** Runs a shorter version of a shape of `npm run bench -- history` in virtual time. */

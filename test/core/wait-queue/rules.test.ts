@@ -96,9 +96,7 @@ it('every rule has a name, and none is written inline', () => {
   const src = join(root, 'src');
   const nameless = readdirSync(src, { recursive: true, encoding: 'utf8' })
     .filter((path) => path.endsWith('.ts'))
-    .filter((path) =>
-      /\brule: (?:\(|\w+ =>|\{)/.test(readFileSync(join(src, path), 'utf8')),
-    );
+    .filter((path) => /\brule: (?:\(|\w+ =>|\{)/.test(readFileSync(join(src, path), 'utf8')));
   expect(nameless).toEqual([]);
 });
 

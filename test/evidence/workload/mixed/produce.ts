@@ -65,7 +65,7 @@ export async function replace(
 function enqueueOne(actor: Actor, value: Payload, options: EnqueueOptions): Promise<Enqueued | undefined> {
   return actor.call(
     'enqueue',
-    { id: options.id, tag: value.tag, via: value.via },
+    { id: options.id?.toString(), tag: value.tag, via: value.via },
     () => actor.queue.enqueue(value, { ...value.options, ...options }),
     ({ created }) => ({ isStored: created }),
   );
