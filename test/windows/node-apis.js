@@ -1,17 +1,9 @@
 // The functions of Node 26 that the Node under Wine lacks, and that core-js does not provide, and one
 // correction for Wine.
 import fs from 'node:fs';
-import { syncBuiltinESMExports } from 'node:module';
+import { registerHooks } from 'node:module';
 import { constants } from 'node:os';
 import util from 'node:util';
-
-// The version in core-js can only guess.
-Object.defineProperty(Error, 'isError', {
-  // oxlint-disable-next-line typescript/no-deprecated -- this stands in for its replacement
-  value: util.types.isNativeError,
-  writable: true,
-  configurable: true,
-});
 
 util.convertProcessSignalToExitCode = (signal) => 128 + constants.signals[signal];
 
@@ -29,6 +21,22 @@ fs.promises.mkdtempDisposable = async (prefix) => {
   return { path, remove, [Symbol.asyncDispose]: remove };
 };
 
+// The names that a built-in module exports are fixed, so an import gets a module that adds the new one.
+const added = {
+  'node:util': 'convertProcessSignalToExitCode',
+  'node:fs': 'mkdtempDisposableSync',
+  'node:fs/promises': 'mkdtempDisposable',
+};
+registerHooks({
+  resolve(specifier, context, nextResolve) {
+    const isImport = [...context.conditions].includes('import') && !context.parentURL?.startsWith('data:');
+    if (!isImport || !Object.hasOwn(added, specifier)) return nextResolve(specifier, context);
+    const source = `import all from '${specifier}'; export * from '${specifier}'; export default all;
+      export const { ${added[specifier]} } = all;`;
+    return { url: `data:text/javascript,${encodeURIComponent(source)}`, shortCircuit: true };
+  },
+});
+
 // TypeScript's API opens a named pipe, and retries until it exists. Its server reserves the name with an instance that it
 // never reads. Windows connects no client to that instance, but Wine does, so the first connection is left unused.
 const { openSync } = fs;
@@ -40,5 +48,3 @@ fs.openSync = (path, ...rest) => {
   }
   return openSync(path, ...rest);
 };
-
-syncBuiltinESMExports();
