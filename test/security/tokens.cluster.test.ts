@@ -66,7 +66,8 @@ it.concurrent.each(kinds)(
       hold.signal.addEventListener('abort', () => reject(hold.signal.reason as Error)),
     );
     const acquired = waiting.conclave.mutex('m').acquire();
-    await Promise.race([delay(4 * tokenTtlMs + 1_000), lost]);
+    // Midway between two resyncs of the session, which would count as a request below.
+    await Promise.race([delay(5 * tokenTtlMs), lost]);
     expect(hold.isHeld()).toBe(true);
     expect(holding.transport.renewals).toBeGreaterThan(3);
     const created = waiting.transport.watchCommands.filter((kind) => kind === 'create').length;
