@@ -1,5 +1,5 @@
 import { openSync } from 'node:fs';
-import { createInterface } from 'node:readline';
+import { createInterface } from 'node:readline/promises'; // unlike `node:readline`, it also edits with TERM=dumb
 import type { Readable } from 'node:stream';
 import { ReadStream } from 'node:tty';
 import { convertProcessSignalToExitCode } from 'node:util';

@@ -1,9 +1,7 @@
 import { PassThrough } from 'node:stream';
-import { afterEach, beforeEach, expect, it, vi } from 'vitest';
+import { afterEach, expect, it, vi } from 'vitest';
 import { readHidden } from '../../../src/cli/io/password.js';
 
-// A dumb terminal has no line editing.
-beforeEach(() => void vi.stubEnv('TERM', 'xterm'));
 afterEach(() => void vi.unstubAllEnvs());
 
 class FakeTerminal extends PassThrough {
@@ -32,7 +30,8 @@ it('reads up to the return key without echoing', async () => {
   expect(terminal.shown).toBe('Password: \n');
 });
 
-it('supports backspace', async () => {
+it.each(['xterm', 'dumb'])('supports backspace with TERM=%s', async (name) => {
+  vi.stubEnv('TERM', name);
   expect(await type('ab\u007fc😀\b!\r').password).toBe('ac!');
 });
 
