@@ -12,7 +12,12 @@ export interface Method {
   /** Decodes a request, whose keys and values share the memory of `bytes`. @throws if it is malformed */
   fromBinary(bytes: Uint8Array): object;
   toBinary(response: object): Uint8Array;
-  /** Decodes a request, and ignores unknown fields as etcd does. @throws if it is malformed */
+  /**
+   * Decodes a request. Unlike etcd, it rejects unknown fields, because ignoring them would also turn a misspelled
+   * comparison into another one.
+   *
+   * @throws if it is malformed
+   */
   fromJson(json: JsonValue): object;
   toJson(response: object): JsonValue;
 }
@@ -52,7 +57,7 @@ async function load(): Promise<readonly Method[]> {
         toBinary: (response) => toBinary(output, create(output, { ...response })),
         fromJson: (json) => {
           if (isTxn) checkJsonOps(json);
-          return fromJson(input, json, { recursionLimit, ignoreUnknownFields: true });
+          return fromJson(input, json, { recursionLimit });
         },
         toJson: (response) => toJson(output, create(output, { ...response }), { useProtoFieldName: true }),
       };

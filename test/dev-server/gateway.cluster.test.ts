@@ -14,7 +14,7 @@ const requests: readonly (readonly [path: string, body: object | string])[] = [
   ['lease/grant', `{"ID": ${lease}, "TTL": 600}`],
   ['lease/grant', { ID: lease, TTL: '600' }],
   ['kv/put', { key: a, value: binary, lease }],
-  ['kv/put', { key: b, value: '', unknown: 1 }],
+  ['kv/put', { key: b, value: '' }],
   ['kv/put', { key: a, value: c, prevKv: true, ignore_lease: true }],
   ['kv/range', { ...all, limit: 1, sort_order: 'DESCEND', sort_target: 3 }],
   ['kv/range', { ...all, revision: '2', limit: null }],
@@ -88,4 +88,11 @@ describe.each(selectVersions(['installed', '3.5', '3.7']))('beside etcd (%s)', (
       for (const body of malformed)
         expect.soft(await post(address, 'kv/range', body), body).toMatchObject([400, { code: 3 }]);
   });
+});
+
+it('a misspelled comparison is rejected instead of replaced by its default', async () => {
+  await using server = await devServer();
+  const body = { compare: [{ key: a, result: 'NOT_EQUALS' }], success: [{ request_put: { key: a } }] };
+
+  expect(await post(server.address, 'kv/txn', body)).toMatchObject([400, { code: 3 }]);
 });
