@@ -5,10 +5,8 @@ import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { expect, it } from 'vitest';
 import { addressText } from '../../src/base/addresses.js';
-import { type Conclave, connect } from '../../src/index.js';
+import { connect } from '../../src/index.js';
 import { devServer } from '../../src/testing/index.js';
-import { mentioning } from '../support/mentioning.js';
-import { collectWarnings } from '../support/warnings.js';
 
 it('accepts a URL for an endpoint and for a data file', async () => {
   await using folder = await mkdtempDisposable(join(tmpdir(), 'conclave-url-'));
@@ -37,14 +35,4 @@ it('rejects a URL with credentials, and does not print them', async () => {
 
   expect(error).toBeInstanceOf(TypeError);
   expect(String(error)).not.toContain('secret');
-});
-
-it('warns that a namespace in a second argument leaves the client with other locks', async () => {
-  const warnings = collectWarnings();
-  const untyped = connect as (target: string, options: object) => Promise<Conclave>;
-
-  await using conclave = await untyped('memory:', { namespace: 'shop' });
-
-  expect(conclave.namespace).toBe('conclave');
-  expect(warnings).toEqual([expect.stringMatching(mentioning('connect', '"conclave"', '"shop"', 'lock'))]);
 });

@@ -9,14 +9,7 @@ import { Cluster } from '../support/rig/cluster.js';
 import { pollOptions } from '../support/rig/timeouts.js';
 import { revokeSessions } from '../cli/revoke-sessions.js';
 import { OutsideService } from './outside-service.js';
-import {
-  commandsOf,
-  delayEndedByStdin,
-  edited,
-  RecipePrograms,
-  untilRefused,
-  withTtl,
-} from './recipe-programs.js';
+import { commandsOf, delayEndedByStdin, RecipePrograms, untilRefused, withTtl } from './recipe-programs.js';
 
 let cluster: Cluster;
 let endpoint: string;
@@ -145,9 +138,7 @@ describe('while processes start, pause and crash', () => {
     await killed.ended;
     await revokeSessions(conclave, killed);
     isFixed = true;
-    const commands = commandsOf('jobs');
-    const output = edited(commands.output!, { '1 retried': '1 put back' }); // the wording in a pipe
-    await runSnippet({ ...commands, output }, new URL(endpoint).host);
+    await runSnippet(commandsOf('jobs'), new URL(endpoint).host);
 
     await until(() => sent.size === 4, 'all mails are sent', 30_000);
     expect([...sent].sort()).toEqual(['bob', 'busy', 'dying', 'slow']);

@@ -19,7 +19,8 @@ export interface TicketSpec {
   readonly fields: TicketFields;
   /**
    * Replaces the standard value, for a candidate, a group member or a worker. Their values have another format, or
-   * change until the ticket is written. The specs of locks are plain data, and omit it.
+   * change until the ticket is written. `mayInherit` does not compare it, so callers that queue locally must be
+   * able to use each other's values. The specs of locks are plain data, and omit it.
    */
   readonly encode?: (session: Session) => Bytes;
 }
