@@ -84,7 +84,6 @@ const bulkCommands = [
   'retry --all',
   'clear --group g',
   'clear',
-  'drain',
 ].map(onQueue);
 
 function onQueue(line: string): string {

@@ -13,7 +13,9 @@ export function documentedSnippets(): Snippet[] {
 
 /** Transpiles a TypeScript snippet, including the decorators that NestJS uses. */
 export function asJavaScript({ language, code }: Snippet): string {
-  if (language !== 'ts') return code;
+  // The Windows check runs on Node 22, which cannot parse `using`.
+  const needsLowering = process.platform === 'win32' && code.includes('await using ');
+  if (language !== 'ts' && !needsLowering) return code;
   const compilerOptions = {
     module: ModuleKind.ESNext,
     target: ScriptTarget.ES2022,
