@@ -26,7 +26,7 @@ export function withTtl(ttlMs: number): Readonly<Record<string, string>> {
 export const delayEndedByStdin = "new Promise((resolve) => process.stdin.once('data', resolve))";
 
 /** Applies text replacements to a program, and throws if one of them does not match. */
-function edited(code: string, changes: Readonly<Record<string, string>>): string {
+export function edited(code: string, changes: Readonly<Record<string, string>>): string {
   return Object.entries(changes).reduce((changed, [from, to]) => {
     if (!changed.includes(from)) throw new Error(`the program does not contain ${from}`);
     return changed.replace(from, to);
