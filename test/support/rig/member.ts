@@ -69,7 +69,10 @@ export class Member {
       this.#log += String(error);
       this.#forget(etcd);
     });
-    etcd.once('exit', () => this.#forget(etcd));
+    etcd.once('exit', (code, signal) => {
+      this.#log += `exited with ${signal ?? `code ${code}`}\n`;
+      this.#forget(etcd);
+    });
     this.#guard = spawn('sh', ['-c', guardScript, String(etcd.pid), this.directory], {
       stdio: ['pipe', 'ignore', 'ignore'],
     });
