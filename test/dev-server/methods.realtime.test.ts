@@ -14,7 +14,7 @@ it('every path of the JSON gateway has a handler', async () => {
   for (const path of paths) {
     const response = await fetch(server.address + path, {
       method: 'POST',
-      body: JSON.stringify({ name: btoa(path) }),
+      body: JSON.stringify(/(lock\/lock|campaign)$/.test(path) ? { name: btoa(path) } : {}),
     });
     expect(await response.text(), path).toMatch(
       /^\{\}$|"header"|etcdserver: |conclave dev |election: |leader/,
