@@ -5,8 +5,12 @@ import { intentOf } from './snippets.js';
 
 const runnable = documentedSnippets().filter((snippet) => intentOf(snippet) === 'run on etcd');
 
-it.concurrent.for(runnable.map((snippet) => [`${snippet.file}:${snippet.line}`, snippet] as const))(
+// Dev servers share this event loop. On Windows, `spawn` blocks it, and concurrent starts can exceed the connect timeout.
+const concurrent = process.platform !== 'win32';
+
+it.for(runnable.map((snippet) => [`${snippet.file}:${snippet.line}`, snippet] as const))(
   '%s runs on a server, and prints what its page shows',
+  { concurrent },
   async ([, snippet], { skip }) => {
     skip(snippet.language === 'bash' && process.platform === 'win32', 'Windows lacks bash');
     // Snippets use the same names, so on a shared server they would receive each other's jobs.
