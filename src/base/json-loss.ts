@@ -7,6 +7,8 @@ export interface Loss {
   readonly path: string;
   readonly found: string;
   readonly fix: string;
+  /** False for a part that JSON only re-encodes, or that holds no data: bytes, a function or undefined. */
+  readonly isErased: boolean;
 }
 
 /**
@@ -21,7 +23,10 @@ export function warnOfJsonLoss(value: unknown, call: string): void {
   if (loss) warnOfLoss(loss, call);
 }
 
-/** Returns the first part of `value` that JSON loses, for a warning that another process emits. */
+/**
+ * Returns the first part of `value` that JSON erases, or else the first part that it changes. It neither warns
+ * nor throws.
+ */
 export function jsonLossOf(value: unknown): Loss | undefined {
   try {
     return findLoss(value);
@@ -30,15 +35,20 @@ export function jsonLossOf(value: unknown): Loss | undefined {
   }
 }
 
-export function warnOfLoss({ path, found, fix }: Loss, call: string): void {
-  warnOnce(`${call}: value${path} is ${found}, which JSON does not preserve. ${fix}.`, `${call}: ${found}`);
+export function warnOfLoss(loss: Loss, call: string): void {
+  warnOnce(`${call}: ${describeLoss(loss, 'value')}. ${loss.fix}.`, `${call}: ${loss.found}`);
+}
+
+/** @param root names the whole value, such as `result` */
+export function describeLoss({ path, found }: Loss, root: string): string {
+  return `${root}${path} is ${found}, which JSON does not preserve`;
 }
 
 function findLoss(value: unknown): Loss | undefined {
   if (typeof value === 'object') return value === null ? undefined : findInObject(value);
   if (typeof value === 'number' && !Number.isFinite(value))
-    return lost(String(value), 'It is stored as null; use a finite number or a string');
-  if (typeof value === 'function') return lost('a function', 'Call it, or omit it');
+    return lost(String(value), 'Use a finite number or a string');
+  if (typeof value === 'function') return changed('a function', 'Call it, or omit it');
   if (typeof value === 'symbol') return lost('a symbol', 'Use a string');
   return undefined;
 }
@@ -48,25 +58,30 @@ function findInObject(value: object): Loss | undefined {
   const fields = value as Readonly<Record<string, unknown>>;
   if (typeof fields['toJSON'] === 'function' && !ArrayBuffer.isView(value)) {
     const isInvalidDate = Number.isNaN(toWallMs(value));
-    return isInvalidDate ? lost('an invalid Date', 'It is stored as null; check its input') : undefined;
+    return isInvalidDate ? lost('an invalid Date', 'Check its input') : undefined;
   }
   if (typeof fields['then'] === 'function') return lost('a promise', 'Await it first');
   const loss = value.constructor === Object ? undefined : lossOfBuiltIn(value);
   if (loss) return loss;
+  let first: Loss | undefined;
   for (const name in fields) {
     const inner = findLoss(fields[name]);
-    if (inner && Object.hasOwn(fields, name)) return { ...inner, path: `${accessor(name)}${inner.path}` };
+    if (!inner || !Object.hasOwn(fields, name)) continue;
+    if (inner.isErased) return below(accessor(name), inner);
+    first ??= below(accessor(name), inner);
   }
-  return undefined;
+  return first;
 }
 
 function findInArray(items: readonly unknown[]): Loss | undefined {
+  let first: Loss | undefined;
   for (let index = 0; index < items.length; index++) {
     const item = items[index];
-    const inner = item === undefined ? lost('undefined', 'It is stored as null; omit it') : findLoss(item);
-    if (inner) return { ...inner, path: `[${index}]${inner.path}` };
+    const inner = item === undefined ? changed('undefined', 'It is stored as null; omit it') : findLoss(item);
+    if (inner?.isErased) return below(`[${index}]`, inner);
+    first ??= inner && below(`[${index}]`, inner);
   }
-  return undefined;
+  return first;
 }
 
 /** Recognizes classes by their tag, because `instanceof` fails across realms, as under Jest. */
@@ -76,13 +91,22 @@ function lossOfBuiltIn(value: object): Loss | undefined {
   if (tag === 'Map') return lost('a Map', 'Convert it with Object.fromEntries(map)');
   if (tag === 'Set') return lost('a Set', 'Convert it with [...set]');
   if (tag === 'Error') return lost('an Error', 'Store its message');
-  if (ArrayBuffer.isView(value)) return lost('binary data', 'Encode it as a string, such as base64');
+  if (ArrayBuffer.isView(value) && tag !== 'DataView')
+    return changed('binary data', 'Encode it as a string, such as base64');
   if (Object.keys(value).length > 0) return undefined;
-  return lost(`an instance of ${tag}`, 'It is stored as {}; convert it to plain data');
+  return lost(`an instance of ${tag}`, 'Convert it to plain data');
 }
 
 function lost(found: string, fix: string): Loss {
-  return { path: '', found, fix };
+  return { path: '', found, fix, isErased: true };
+}
+
+function changed(found: string, fix: string): Loss {
+  return { path: '', found, fix, isErased: false };
+}
+
+function below(step: string, loss: Loss): Loss {
+  return { ...loss, path: `${step}${loss.path}` };
 }
 
 function accessor(name: string): string {
