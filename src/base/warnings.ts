@@ -1,5 +1,5 @@
-import { inspect } from 'node:util';
 import { report } from './diagnostics.js';
+import { summarizeError, summaryText } from './error-summary.js';
 
 /** Wraps the error behind a warning, because any value can be thrown, including undefined. */
 export interface WarningCause {
@@ -17,7 +17,7 @@ export function emitWarning(message: string, cause?: WarningCause): void {
   report('conclave:warning', () => ({ message, ...cause }));
   process.emitWarning(message, {
     type: 'ConclaveWarning',
-    ...(cause && { detail: inspectThrown(cause.error) }),
+    ...(cause && { detail: summaryText(summarizeError(cause.error)) }),
   });
 }
 
@@ -30,13 +30,4 @@ export function warnOnce(message: string, key: string = message): void {
   if (emitted.has(key) || emitted.size >= maxRemembered) return;
   emitted.add(key);
   emitWarning(message);
-}
-
-/** Inspecting a thrown value can run its getters, which may throw. */
-function inspectThrown(error: unknown): string {
-  try {
-    return inspect(error);
-  } catch {
-    return 'The thrown value cannot be displayed.';
-  }
 }

@@ -1,8 +1,8 @@
 import { isObject } from '../../base/collections.js';
 import type { DiagnosticEvents } from '../../base/diagnostics.js';
+import { summarizeError } from '../../base/error-summary.js';
 import { Reporter } from '../../base/reporter.js';
 import type { Clock, Timer } from '../../base/runtime.js';
-import { summarizeError } from './error-summary.js';
 import { type LogEntry, logRules } from './log-rules.js';
 import { checkLogger, type Logger, writeLine } from './logger.js';
 

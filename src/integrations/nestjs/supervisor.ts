@@ -1,6 +1,7 @@
-import { inspect } from 'node:util';
 import { Logger } from '@nestjs/common';
 import { type Signal, whenAborted } from '../../base/cancellation.js';
+import { summarizeError, summaryText } from '../../base/error-summary.js';
+import { errorMessage } from '../../base/thrown.js';
 import { raceSignal } from '../../base/wait.js';
 import { abortTimeoutMs, StopSequence, stopTimes } from '../../core/session/stop-sequence.js';
 import { enclosingCallbacks, giveUp } from '../../core/session/tasks.js';
@@ -135,7 +136,7 @@ export class HandlerSupervisor implements Owner {
       for (const loop of loops) await loop({ signal: AbortSignal.abort(), drainTimeoutMs });
       return loops;
     } catch (cause) {
-      throw new Error(`${title} cannot start: ${messageOf(cause)}`, { cause });
+      throw new Error(`${title} cannot start: ${errorMessage(cause)}`, { cause });
     }
   }
 
@@ -220,10 +221,7 @@ export class HandlerSupervisor implements Owner {
   }
 
   #log(label: string, error: unknown): void {
-    this.#logger.error(`${label}: ${messageOf(error)}`, error instanceof Error ? error.stack : undefined);
+    const summary = summarizeError(error);
+    this.#logger.error(`${label}: ${summary.message}`, summaryText(summary));
   }
-}
-
-function messageOf(error: unknown): string {
-  return error instanceof Error ? error.message : inspect(error);
 }

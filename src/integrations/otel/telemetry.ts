@@ -10,7 +10,9 @@ import {
 } from '@opentelemetry/api';
 import type { Activities, ActivityEnd } from '../../base/activity.js';
 import type { DiagnosticEvents } from '../../base/diagnostics.js';
+import { summarizeError, summaryText } from '../../base/error-summary.js';
 import { flushChannel, type Flushes } from '../../base/flush.js';
+import { firstError, isError } from '../../base/thrown.js';
 import { boundedLabel, other } from './bounded-label.js';
 import { createInstruments, type Instruments } from './instruments.js';
 
@@ -115,12 +117,12 @@ async function flush(provider: (TracerProvider | MeterProvider) & SdkProvider): 
 
 /** Marks the span as failed. @returns the type of the error */
 function markFailed(span: Span, error: unknown): string {
-  const isError = error instanceof Error || Error.isError(error);
-  const type = isError ? typeOf(error) : other;
-  const message = isError ? error.message : error;
-  if (isError) span.recordException(error);
+  const summary = summarizeError(error);
+  const first = firstError(error);
+  const type = isError(first) ? typeOf(first) : other;
+  if (isError(first)) span.recordException({ ...summary, stack: summaryText(summary) });
   span.setAttribute('error.type', type);
-  span.setStatus({ code: SpanStatusCode.ERROR, ...(typeof message === 'string' && { message }) });
+  span.setStatus({ code: SpanStatusCode.ERROR, message: summary.message });
   return type;
 }
 

@@ -1,8 +1,8 @@
-import { inspect } from 'node:util';
 import { without } from '../../base/collections.js';
+import { failureText } from '../../base/failure-text.js';
 import { truncate } from '../../base/format.js';
-import { checkJson } from '../../base/json.js';
 import { type Runtime, toDate } from '../../base/runtime.js';
+import { fieldOf, firstError } from '../../base/thrown.js';
 import { attemptOf, type JobRecord, type StoredError } from './records.js';
 
 /** An attempt that failed, or whose worker was lost. */
@@ -14,7 +14,10 @@ export interface FailedAttempt {
    * detected the loss.
    */
   readonly failedAt: Date;
-  /** The error message, or `undefined` if the worker gave no reason. */
+  /**
+   * The error message, or `undefined` if the worker gave no reason. If the disposal of a `using` resource failed
+   * too, its message follows.
+   */
   readonly error: string | undefined;
   /** The error's `code`, such as `ECONNREFUSED`, if it has one. */
   readonly code?: string;
@@ -37,18 +40,19 @@ export type StoredFailure = Omit<StoredError, 'attempt'>;
 const maxErrors = 10;
 const maxErrorBytes = 4_000;
 const maxCauses = 4;
-const maxLength = { error: 1_000, cause: 200, code: 40, stack: 1_200 };
+const maxLength = { cause: 200, code: 40, stack: 1_200 };
 
 /** Captures what a handler threw. Never throws. @param error undefined if the worker gave no reason */
 export function storedFailure(runtime: Runtime, error: unknown): StoredFailure {
   const at = runtime.wallNow();
   if (error === undefined) return { at };
-  const causes = causesOf(error);
-  const stack = framesOf(error);
+  const first = firstError(error);
+  const causes = causesOf(first);
+  const stack = framesOf(first);
   return {
     at,
     error: failureText(error),
-    ...codeOf(error),
+    ...codeOf(first),
     ...(causes.length > 0 && { causes }),
     ...(stack !== '' && { stack }),
   };
@@ -102,39 +106,4 @@ function framesOf(error: unknown): string {
   const stack = fieldOf(error, 'stack');
   const start = typeof stack === 'string' ? stack.indexOf('\n    at ') : -1;
   return start < 0 ? '' : truncate(String(stack).slice(start + 1), maxLength.stack, '...');
-}
-
-/** Reads a property of a thrown value, whose getters may throw. */
-function fieldOf(value: unknown, name: string): unknown {
-  try {
-    return typeof value === 'object' && value !== null ? Reflect.get(value, name) : undefined;
-  } catch {
-    return undefined;
-  }
-}
-
-/** The latest strings that replaced objects that a handler process could not clone. They must not be logged. */
-export const serializedObjects: Set<string> = new Set();
-
-/** Describes any thrown value in about 1,000 characters at most, since it may contain a whole response. */
-export function failureText(error: unknown): string {
-  let text: string;
-  try {
-    text = objectText(error) ?? String(error);
-  } catch {
-    text = `the thrown value cannot be converted to a string: ${typeof error}`;
-  }
-  return truncate(text, maxLength.error, '...');
-}
-
-/** Formats an object that is not an error as JSON, or with `inspect` if it is not JSON-serializable. */
-function objectText(error: unknown): string | undefined {
-  if (error instanceof Error || Error.isError(error)) return `${error.name}: ${error.message}`;
-  if (typeof error !== 'object') return undefined;
-  try {
-    checkJson(error);
-    return JSON.stringify(error);
-  } catch {
-    return inspect(error, { customInspect: false, breakLength: Infinity });
-  }
 }

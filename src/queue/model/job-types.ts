@@ -1,6 +1,6 @@
 import { weakMemo } from '../../base/collections.js';
 import { didYouMean } from '../../base/did-you-mean.js';
-import { isConclaveError } from '../../base/errors.js';
+import { expectedJobTypes } from '../../base/error-summary.js';
 import type { JsonOnly } from '../../base/json.js';
 import {
   checkSchema,
@@ -105,16 +105,8 @@ export function hasUndeclaredType(value: unknown, types: JobTypes): boolean {
   return isRecord(value) && typeof value['type'] === 'string' && !Object.hasOwn(types, value['type']);
 }
 
-const expectedTypes = 'expected one of the job types';
-
-/** Recognizes the rejection of a value whose `type` is missing or not declared. */
-export function isUnknownJobType(error: unknown): boolean {
-  if (!isConclaveError(error, 'INVALID_VALUE') || error.issues.length !== 1) return false;
-  return error.issues.some(({ message }) => message.startsWith(expectedTypes));
-}
-
 function unknownType(type: unknown, names: readonly string[]): SchemaResult<unknown> {
-  const expected = `${expectedTypes} ${names.join(', ')}`;
+  const expected = `${expectedJobTypes} ${names.join(', ')}`;
   const message =
     typeof type === 'string'
       ? `${expected}, got ${JSON.stringify(type)}${didYouMean(type, names)}`

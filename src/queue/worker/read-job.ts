@@ -1,6 +1,7 @@
 import { toText } from '../../base/bytes.js';
 import { Cancellation, whenAborted } from '../../base/cancellation.js';
 import { isConclaveError, WaitTimeoutError } from '../../base/errors.js';
+import { failureText } from '../../base/failure-text.js';
 import type { Runtime, Timer } from '../../base/runtime.js';
 import { type StandardSchema, validateMaybeSync } from '../../base/schema.js';
 import { defaultDrainTimeoutMs } from '../../core/session/stop-sequence.js';
@@ -9,7 +10,7 @@ import type { KeyValue } from '../../store/model/results.js';
 import { type ReadItem, ReadPacer } from '../../store/read/read-pacer.js';
 import { unthrottledStore } from '../../store/traffic-classes.js';
 import { backoffMs, retry } from '../../store/request/retry.js';
-import { failureText, withFailure } from '../model/attempts.js';
+import { withFailure } from '../model/attempts.js';
 import type { QueueContext } from '../model/context.js';
 import { hasUndeclaredType } from '../model/job-types.js';
 import type { CheckedQueueOptions } from '../model/options.js';

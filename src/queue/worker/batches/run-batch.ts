@@ -1,11 +1,12 @@
 import { inOwnContext } from '../../../base/callback-context.js';
 import { abortOn, Cancellation, whenAborted } from '../../../base/cancellation.js';
+import { FailJob } from '../../../base/fail-job.js';
+import { firstError } from '../../../base/thrown.js';
 import { isCausedByDrain } from '../../../core/context/drain.js';
 import { StopSequence, stopTimes } from '../../../core/session/stop-sequence.js';
 import { detachCallback } from '../../../core/session/tasks.js';
 import type { QueueContext } from '../../model/context.js';
 import type { Delivery } from '../delivery.js';
-import { FailJob } from '../fail-job.js';
 import { StopDetector } from '../stop-detector.js';
 import type { WorkerSupervisor } from '../supervisor.js';
 
@@ -72,7 +73,7 @@ export async function runBatch(deliveries: readonly Delivery[], run: BatchRun): 
   for (const unsubscribe of unsubscribes) unsubscribe();
   // As in `work`, a handler is expected to throw once it has been signaled to stop.
   const isExpected = stopped.aborted || isCausedByDrain(failure?.error, drain.stopping);
-  const mustReport = failure && (!isExpected || failure.error instanceof FailJob);
+  const mustReport = failure && (!isExpected || firstError(failure.error) instanceof FailJob);
   finish(failure);
   onHandled();
   await Promise.all(settled);

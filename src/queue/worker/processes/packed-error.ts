@@ -1,8 +1,8 @@
 import { deserialize, serialize } from 'node:v8';
 import { weakMemo } from '../../../base/collections.js';
 import * as errors from '../../../base/errors.js';
-import { failureText, serializedObjects } from '../../model/attempts.js';
-import { FailJob, isFailJob } from '../fail-job.js';
+import { FailJob, isFailJob } from '../../../base/fail-job.js';
+import { failureText, serializedObjects } from '../../../base/failure-text.js';
 
 /** A thrown value in transit to another process. A structured clone would lose an error's name and fields. */
 export type PackedError =

@@ -1,9 +1,9 @@
+import { failureText } from '../../../base/failure-text.js';
 import { invariant } from '../../../base/invariant.js';
 import type { Reporter } from '../../../base/reporter.js';
 import { sleep } from '../../../base/runtime.js';
 import { raceSignal } from '../../../base/wait.js';
 import { backoffMs, restartBackoff } from '../../../store/request/retry.js';
-import { failureText } from '../../model/attempts.js';
 import { HandlerProcess, type ProcessOptions } from './handler-process.js';
 
 /** The load time that causes a warning. Loading has no timeout, because a large model may take minutes. */

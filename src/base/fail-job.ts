@@ -1,5 +1,5 @@
-import { serializable } from '../../base/serializable.js';
-import { failureText } from '../model/attempts.js';
+import { failureText } from './failure-text.js';
+import { serializable } from './serializable.js';
 
 const brand = Symbol.for('conclave.fail-job');
 

@@ -1,10 +1,12 @@
-import { isConclaveError } from '../../base/errors.js';
-import { errorCode } from '../../base/thrown.js';
-import { failureText, serializedObjects } from '../../queue/model/attempts.js';
-import { isUnknownJobType } from '../../queue/model/job-types.js';
-import { isFailJob } from '../../queue/worker/fail-job.js';
+import { isConclaveError } from './errors.js';
+import { isFailJob } from './fail-job.js';
+import { failureText, serializedObjects } from './failure-text.js';
+import { errorCode, errorsInOrder, isError, thenDisposalFailed } from './thrown.js';
 
-/** The parts of an error that are logged. Its other fields and its causes often carry values or credentials. */
+/**
+ * The parts of an error that warnings, logs and spans contain. Its other fields and its causes often carry values
+ * or credentials, such as the headers of a request.
+ */
 export interface ErrorSummary {
   readonly name: string;
   /** The first code in the chain of causes, because `fetch` wraps an `ECONNREFUSED` in an error without one. */
@@ -18,8 +20,29 @@ const maxLength = 1_000;
 const maxCauses = 8;
 const withheld = 'not logged, because it may contain a value';
 
+/** Starts the issue of a job whose type is not declared. It quotes only the names of job types. */
+export const expectedJobTypes = 'expected one of the job types';
+
 /** Summarizes any thrown value. Never throws. */
 export function summarizeError(thrown: unknown): ErrorSummary {
+  const [first, ...later] = errorsInOrder(thrown);
+  const summary = summarizeOne(first);
+  const disposals = later.map((error) => headlineOf(summarizeOne(error)));
+  return { ...summary, message: [summary.message, ...disposals].join(thenDisposalFailed) };
+}
+
+/** Formats a summary like the `stack` of an error. */
+export function summaryText(summary: ErrorSummary): string {
+  const frames = summary.stack?.split('\n') ?? [];
+  return [headlineOf(summary), ...frames].join('\n    ');
+}
+
+/** Formats a summary without its stack frames. */
+function headlineOf({ name, code, message }: ErrorSummary): string {
+  return `${name}${code === undefined ? '' : ` [${code}]`}: ${message}`;
+}
+
+function summarizeOne(thrown: unknown): ErrorSummary {
   try {
     // The message of a `FailJob` is its reason as text, even if that is an object.
     const error = isError(thrown) && isFailJob(thrown) ? thrown.cause : thrown;
@@ -46,8 +69,9 @@ function summaryOf(error: Error): ErrorSummary {
 
 /** Recognizes the errors of schemas, parsers, assertions and Node's argument checks, which quote their input. */
 function quotesValue(error: Error): boolean {
-  // This rejection quotes only the names of job types, which an operator needs during a rolling deploy.
-  if (isUnknownJobType(error)) return false;
+  // An operator needs the names of job types during a rolling deploy.
+  const issues = isConclaveError(error, 'INVALID_VALUE') ? error.issues : [];
+  if (issues.length === 1 && issues[0]?.message.startsWith(expectedJobTypes)) return false;
   if (quotesCause(error)) return true;
   if ('issues' in error || /^(Syntax|Validation|Assertion)Error$/.test(error.name)) return true;
   return /^ERR_(INVALID_ARG|OUT_OF_RANGE|UNHANDLED_ERROR)/.test(codeOf(error) ?? '');
@@ -98,8 +122,4 @@ function framesOf({ stack = '', message }: Error): string {
 function sanitize(text: string): string {
   const redact = (url: string): string => url.replace(/^:\/\/.*@/, '://...@').replace(/\?.*/, '?...');
   return text.replace(/:\/\/\S+/g, redact).slice(0, maxLength);
-}
-
-function isError(value: unknown): value is Error {
-  return value instanceof Error || Error.isError(value);
 }

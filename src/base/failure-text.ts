@@ -1,0 +1,35 @@
+import { inspect } from 'node:util';
+import { truncate } from './format.js';
+import { errorsInOrder, isError, thenDisposalFailed } from './thrown.js';
+
+const maxLength = 1_000;
+
+/** The latest strings that replaced objects that a handler process could not clone. They must not be logged. */
+export const serializedObjects: Set<string> = new Set();
+
+/** Describes any thrown value in about 1,000 characters at most, since it may contain a whole response. */
+export function failureText(thrown: unknown): string {
+  const errors = errorsInOrder(thrown);
+  const share = Math.floor(maxLength / errors.length);
+  return errors.map((error) => truncate(textOf(error), share, '...')).join(thenDisposalFailed);
+}
+
+function textOf(error: unknown): string {
+  try {
+    if (isError(error)) return `${error.name}: ${error.message}`;
+    return typeof error === 'object' ? objectText(error) : String(error);
+  } catch {
+    return `the thrown value cannot be converted to a string: ${typeof error}`;
+  }
+}
+
+/** Formats an object as JSON, or with `inspect` if it is not JSON-serializable. */
+function objectText(error: object | null): string {
+  try {
+    const json = JSON.stringify(error) as string | undefined;
+    if (json !== undefined) return json;
+  } catch {
+    // It has a cycle or a bigint.
+  }
+  return inspect(error, { customInspect: false, breakLength: Infinity });
+}
