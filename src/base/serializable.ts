@@ -13,18 +13,6 @@ export function serializable<T extends object>(value: T): T {
   return value;
 }
 
-/** Like `serializable`, but takes some fields from `replacements`, without calling their getters. */
-export function serializableAs(value: object, replacements: () => object): void {
-  const toJSON = (): unknown => {
-    const fields = {
-      ...Object.getOwnPropertyDescriptors(value),
-      ...Object.getOwnPropertyDescriptors(replacements()),
-    };
-    return toJsonFields(Object.defineProperties({}, fields));
-  };
-  Object.defineProperty(value, 'toJSON', hidden(toJSON));
-}
-
 /** Applies `serializable` to all parts of an etcd response that have a bigint field. */
 export function serializableResponse<T extends object>(response: T): T {
   let hasBigint = false;

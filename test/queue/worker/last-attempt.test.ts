@@ -112,7 +112,7 @@ describe.each(['work', 'workBatches', 'receive'])('a last attempt under %s durin
   type Attempt = (job: Delivery, shutDown: () => Conclave) => unknown;
   const died = { seen: ['attempt 1 is last'], failures: 1 };
   const returned = { seen: ['not last', 'attempt 1 is last'], failures: 1 };
-  const retried = { seen: ['not last', 'attempt 2 is last'], failures: 2 };
+  const returnedUnnoticed = { seen: ['attempt 1 is last', 'attempt 1 is last'], failures: 1 };
   const waitThen = (signal: AbortSignal, shutDown: () => unknown) => {
     const waiting = once(new EventTarget(), 'never', { signal });
     shutDown();
@@ -152,22 +152,31 @@ describe.each(['work', 'workBatches', 'receive'])('a last attempt under %s durin
       },
       returned,
     ],
-    ['throws the reason', (job, shutDown) => (shutDown(), Promise.reject(job.stopping.reason)), returned],
-    ['passes stopping to a wait', (job, shutDown) => waitThen(job.stopping, shutDown), returned],
+    ['reads the reason, and continues', (job, shutDown) => (shutDown(), job.stopping.reason && fail()), died],
     [
-      'passes it to AbortSignal.any',
-      (job, shutDown) => waitThen(AbortSignal.any([job.stopping]), shutDown),
-      returned,
+      'passed stopping to a request that has finished',
+      (job, shutDown) => (
+        AbortSignal.any([job.stopping]).addEventListener('abort', () => {}),
+        shutDown(),
+        fail()
+      ),
+      died,
     ],
     [
-      'replaces the abort with its own error',
+      'replaces the abort of a wait with its own error',
       (job, shutDown) => waitThen(job.stopping, shutDown).catch(fail),
-      retried,
+      died,
     ],
+    [
+      'replaces the error of throwIfAborted with its own',
+      (job, shutDown) => (shutDown(), Promise.try(() => job.stopping.throwIfAborted()).catch(fail)),
+      { seen: ['not last'], failures: 1 },
+    ],
+    ['passes stopping to a wait', (job, shutDown) => waitThen(job.stopping, shutDown), returnedUnnoticed],
     [
       'watches conclave.stopping instead',
       (_, shutDown) => shutDown().stopping.throwIfAborted(),
-      { seen: ['attempt 1 is last', 'attempt 1 is last'], failures: 1 },
+      returnedUnnoticed,
     ],
   ])('whose handler %s', async (_, attempt, expected) => {
     await using world = await World.open();
@@ -212,10 +221,15 @@ it.each<[string, (first: Delivery, batch: BatchContext) => AbortSignal, boolean]
   await queue.enqueueAll(['a', 'b'].map((id) => ({ id, value: id })));
   let seen: boolean | undefined;
   void queue.workBatches(
-    ([first, second], batch) =>
-      world
-        .sleep(client, 5_000, { signal: signalOf(first!, batch) })
-        .finally(() => (seen = second!.isLastAttempt)),
+    async ([first, second], batch) => {
+      const signal = signalOf(first!, batch);
+      await once(signal, 'abort');
+      try {
+        signal.throwIfAborted();
+      } finally {
+        seen = second!.isLastAttempt;
+      }
+    },
     { onError() {} },
   );
   await world.advance(100);
@@ -227,6 +241,23 @@ it.each<[string, (first: Delivery, batch: BatchContext) => AbortSignal, boolean]
   expect(await (await world.client()).queue('q').get('b')).toMatchObject({
     state: isLast ? 'dead' : 'ready',
   });
+});
+
+it('onError sees one last attempt if a shutdown interrupts a wait on stopping', async () => {
+  await using world = await World.open();
+  const seen: unknown[] = [];
+  const onError = (_: unknown, job?: Delivery): void => void seen.push(job?.isLastAttempt);
+  const [older, newer] = [await world.client(), await world.client()];
+  await older.queue('q').enqueue(1, { id: 'a', attempts: 1 });
+  void older.queue('q').work((job) => world.sleep(older, 5_000, { signal: job.stopping }), { onError });
+  await world.advance(100);
+
+  await world.run(older.shutdown());
+  expect(seen).toEqual([]);
+  void newer.queue('q').work(() => Promise.reject(new Error('failed')), { onError });
+  await world.advance(5_000);
+
+  expect(seen).toEqual([true]);
 });
 
 it('a replaced job has all its attempts again', async () => {

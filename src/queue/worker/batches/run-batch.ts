@@ -6,8 +6,8 @@ import { isCausedByDrain } from '../../../core/context/drain.js';
 import { StopSequence, stopTimes } from '../../../core/session/stop-sequence.js';
 import { detachCallback } from '../../../core/session/tasks.js';
 import type { QueueContext } from '../../model/context.js';
-import type { Delivery } from '../delivery.js';
-import { StopDetector } from '../stop-detector.js';
+import type { Delivery, Interruption } from '../delivery.js';
+import { observeThrow } from '../observe-throw.js';
 import type { WorkerSupervisor } from '../supervisor.js';
 
 /** The second argument of a batch handler. */
@@ -48,9 +48,9 @@ export async function runBatch(deliveries: readonly Delivery[], run: BatchRun): 
   const { drain } = supervisor;
   const unwanted = whenAllUnwanted(deliveries);
   const { promise: outcome, resolve: finish } = Promise.withResolvers<Failure | undefined>();
-  const stopDetector = new StopDetector();
+  const interruption = { hasOccurred: false };
   // The attempts start before the handler does, because it may settle a job immediately.
-  const settled = deliveries.map((delivery) => handleJob(delivery, outcome, { supervisor, stopDetector }));
+  const settled = deliveries.map((delivery) => handleJob(delivery, outcome, { supervisor, interruption }));
 
   const stopped = new Cancellation();
   const stopping = new Cancellation();
@@ -61,7 +61,9 @@ export async function runBatch(deliveries: readonly Delivery[], run: BatchRun): 
   const call = async (): Promise<undefined> => {
     await handler(deliveries, {
       signal: stopped.signal,
-      stopping: stopDetector.observe(stopping.signal, stopped),
+      stopping: observeThrow(stopping.signal, () => {
+        interruption.hasOccurred = true;
+      }),
     });
     return undefined;
   };
@@ -89,7 +91,7 @@ interface Failure {
 async function handleJob(
   delivery: Delivery,
   outcome: Promise<Failure | undefined>,
-  { supervisor, stopDetector }: Pick<BatchRun, 'supervisor'> & { readonly stopDetector: StopDetector },
+  { supervisor, interruption }: Pick<BatchRun, 'supervisor'> & { readonly interruption: Interruption },
 ): Promise<void> {
   let failure: Failure | undefined;
   const awaitBatch = async (): Promise<void> => {
@@ -102,7 +104,7 @@ async function handleJob(
       stop: supervisor.drain,
       graceMs: supervisor.drainTimeoutMs,
       onHandled: () => {},
-      stopDetector,
+      interruption,
     };
     const problem = await delivery.handle(awaitBatch, handling);
     if (!problem) return;

@@ -244,7 +244,6 @@ export class HandlerProcess {
       },
       postpone: (options) => delivery().postpone(options),
       release: () => delivery().release(),
-      promiseRetry: () => this.#delivery?.promiseRetry(),
       progress: (value) => delivery().progress(unpackJson(value, `${queue}: progress`)),
       step: (name, call) =>
         delivery().step(name, async () =>

@@ -40,7 +40,6 @@ export interface ParentCalls {
   fail(error: PackedError): void;
   postpone(options: PostponeOptions): void;
   release(): void;
-  promiseRetry(): void;
   progress(value: PackedJson): void;
   /** @param call identifies the step's function in the child */
   step(name: string, call: number): unknown;

@@ -509,7 +509,13 @@ describe('during a drain, a handler in a child process', () => {
       'reads isLastAttempt after an interruption',
       `${interrupted('({ ...delivery }).stopping')} throw new Error(delivery.isLastAttempt)`,
       'false',
-      0,
+      1,
+    ],
+    [
+      'has read the reason of stopping',
+      'AbortSignal.any([delivery.stopping]); delivery.stopping.reason; throw new Error(delivery.isLastAttempt)',
+      'true',
+      1,
     ],
   ])('fails its last attempt if it %s', async (_, code, message, dead) => {
     const { queue, startJob, stop, working, errors } = await start({ drain: true, ...forever });

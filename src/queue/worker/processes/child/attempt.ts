@@ -3,10 +3,10 @@ import { inOwnContext } from '../../../../base/callback-context.js';
 import { Cancellation } from '../../../../base/cancellation.js';
 import { HoldLostError } from '../../../../base/errors.js';
 import { systemRuntime } from '../../../../base/runtime.js';
-import { inspectedAs, serializableAs, serializableResponse } from '../../../../base/serializable.js';
+import { inspectedAs, serializable, serializableResponse } from '../../../../base/serializable.js';
 import { isCausedByDrain } from '../../../../core/context/drain.js';
 import type { Compare } from '../../../../store/model/operations.js';
-import { StopDetector } from '../../stop-detector.js';
+import { observeThrow } from '../../observe-throw.js';
 import type { IpcChannel } from '../channel.js';
 import { packError } from '../packed-error.js';
 import { type PackedJson, packJson } from '../packed-json.js';
@@ -26,13 +26,12 @@ export class Attempt {
   readonly #guard: readonly Compare[];
   readonly #stopping = new Cancellation();
   readonly #stopped = new Cancellation();
-  readonly #stopDetector = new StopDetector();
   readonly #steps = new Map<number, () => unknown>();
   readonly #progress = new ProgressReporter<PackedJson>(systemRuntime, (value) =>
     this.#call('progress', value),
   );
   #isCancelled = false;
-  /** False once the handler has settled the job without failing the attempt. */
+  /** False once the handler has settled the job without failing the attempt, or `stopping.throwIfAborted()` has thrown. */
   #mayFail = true;
   #isFinished = false;
 
@@ -45,7 +44,7 @@ export class Attempt {
   async run(handler: ProcessHandler): Promise<PackedJson | 'stopped'> {
     const { id, attempt, key, fencingToken } = this.#job;
     const delivery = this.#delivery();
-    serializableAs(delivery, () => ({ isLastAttempt: this.#isLastAttempt }));
+    serializable(delivery);
     inspectedAs(delivery, { id, attempt, key, fencingToken: String(fencingToken) });
     try {
       return packJson(await inOwnContext(() => handler(delivery)));
@@ -78,32 +77,16 @@ export class Attempt {
     this.#stopping.abort(reason);
   }
 
-  get #isInterrupted(): boolean {
-    return this.#stopped.aborted || this.#stopDetector.isInterrupted;
-  }
-
-  /** Unlike the delivery's getter, this promises no retry, so it suits a log. */
-  get #isLastAttempt(): boolean {
-    return this.#job.isLastAttempt && this.#mayFail && !this.#isInterrupted;
-  }
-
   #delivery(): ProcessDelivery {
     const isCancelled = (): boolean => this.#isCancelled;
-    const isLastAttempt = (): boolean => {
-      if (this.#job.isLastAttempt && this.#isInterrupted && !this.#isFinished)
-        this.#parent.notify('promiseRetry');
-      return this.#isLastAttempt;
-    };
-    const onSettled = (): void => {
+    const isLastAttempt = (): boolean => this.#job.isLastAttempt && this.#mayFail && !this.#stopped.aborted;
+    const ruleOutFailure = (): void => {
       this.#mayFail = false;
     };
-    const stopping = (): AbortSignal => this.#stopDetector.observe(this.#stopping.signal, this.#stopped);
     return {
       ...this.#job,
       signal: this.#stopped.signal,
-      get stopping() {
-        return stopping();
-      },
+      stopping: observeThrow(this.#stopping.signal, ruleOutFailure),
       get isCancelled() {
         return isCancelled();
       },
@@ -115,12 +98,12 @@ export class Attempt {
           throw new TypeError(
             'ack does not accept options in a child process. Use enqueueFlow for follow-up jobs.',
           );
-        return this.#call('ack', packJson(result)).then(onSettled);
+        return this.#call('ack', packJson(result)).then(ruleOutFailure);
       },
       retry: (options) => this.#call('retry', { ...options, error: undefined }, packError(options?.error)),
       fail: (error) => this.#call('fail', packError(error)),
-      postpone: (options) => this.#call('postpone', options).then(onSettled),
-      release: () => this.#call('release').then(onSettled),
+      postpone: (options) => this.#call('postpone', options).then(ruleOutFailure),
+      release: () => this.#call('release').then(ruleOutFailure),
       progress: (value) => this.#progress.report(packJson(value)),
       step: (name: string, work: () => unknown) => this.#step(name, work),
       guard: () => [...this.#guard],
