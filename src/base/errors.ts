@@ -263,6 +263,22 @@ export class InvalidValueError extends ConclaveError {
   }
 }
 
+/**
+ * The function of `Conclave.once` or `Delivery.step` completed, but its result was not JSON or was too large. The
+ * completion is stored, so the function does not run again.
+ */
+export class UnstorableResultError extends InvalidValueError {
+  /** @internal */
+  constructor(
+    subject: string,
+    reason: string,
+    { remedy, storedAt }: { readonly remedy: string; readonly storedAt?: StoredAt },
+  ) {
+    const text = `${subject} completed, but its result could not be stored: ${reason}. Return a small JSON value or nothing. ${remedy}`;
+    super(text, [{ message: reason }], { storedAt });
+  }
+}
+
 /** The operation is not supported here, for example cluster administration on the in-memory engine. */
 export class UnsupportedError extends ConclaveError {
   readonly code = 'UNSUPPORTED';
@@ -320,6 +336,7 @@ keepNames({
   AlreadyHeldError,
   FencedOutError,
   InvalidValueError,
+  UnstorableResultError,
   UnsupportedError,
   ClosedError,
   NotFoundError,

@@ -1,5 +1,5 @@
 import { toText } from '../base/bytes.js';
-import { ConflictError, InvalidValueError, keepNames, type StoredAt } from '../base/errors.js';
+import { ConflictError, type StoredAt, UnstorableResultError } from '../base/errors.js';
 import { checkFormat, toJsonText } from '../base/json.js';
 import { jsonLossOf } from '../base/json-loss.js';
 import { errorMessage } from '../base/thrown.js';
@@ -32,21 +32,6 @@ interface StoredResult extends Completion {
   /** The reason why this is only a completion marker. */
   readonly unstorable?: string;
 }
-
-/**
- * The function of `Conclave.once` completed, but its result was not JSON or was too large. The completion is
- * stored, so the function does not run again until that expires or is reset.
- */
-export class UnstorableResultError extends InvalidValueError {
-  /** @internal */
-  constructor(title: string, reason: string, storedAt: StoredAt) {
-    const advice =
-      'Return a small JSON value or nothing. Then either catch this error, or call resetOnce() if it is safe to run again.';
-    const text = `${title}: the function completed, but its result could not be stored: ${reason}. ${advice}`;
-    super(text, [{ message: reason }], { storedAt });
-  }
-}
-keepNames({ UnstorableResultError });
 
 /** Encodes a result, or a completion marker if JSON cannot preserve the result or it is too large. */
 export function encodeResult(result: unknown, completion: Completion): string {
@@ -100,8 +85,11 @@ export class Result {
   /** @throws UnstorableResultError for a completion marker */
   unwrap(title: string): unknown {
     const { result, unstorable } = this.#stored;
-    if (unstorable !== undefined) throw new UnstorableResultError(title, unstorable, this.#storedAt);
-    return result;
+    if (unstorable === undefined) return result;
+    throw new UnstorableResultError(`${title}: the function`, unstorable, {
+      remedy: 'Then either catch this error, or call resetOnce() if it is safe to run again.',
+      storedAt: this.#storedAt,
+    });
   }
 }
 

@@ -1,4 +1,4 @@
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import type { Delivery, Queue } from '../../src/index.js';
 import { Footprint } from '../../src/store/request/footprint.js';
 import { World } from '../../src/testing/index.js';
@@ -92,18 +92,23 @@ it('the largest ack with next jobs that passes validation fits, if the job has t
   expect(await ack(899_000 - (needed - maximum))).toBeUndefined();
 });
 
-it('a step that would leave no room for the dead letter is rejected', async () => {
+it('steps leave room for the dead letter', async () => {
   await using world = await World.open({ trace: false });
   const queue = (await world.client()).queue('q');
   await queue.enqueue(text(700_000), { id: 'big' });
   const delivery = await queue.receive();
   await delivery.step('fits', () => text(799_000));
 
-  await expect(delivery.step('too much', () => text(2_000))).rejects.toThrow(/"too much".*1500000/);
+  using warn = vi.spyOn(process, 'emitWarning').mockReturnValue();
+  expect(await delivery.step('too much', () => text(2_000))).toHaveLength(2_000);
+  expect(warn).toHaveBeenCalledOnce();
+  await expect(delivery.step(text(2_000), () => 1)).rejects.toThrow(/ran but was not stored.*1500000/);
 
   await delivery.fail(new Error('\0'.repeat(10_000)));
   expect(await queue.deadLetters.retryAll()).toBe(1);
-  expect(await (await queue.receive()).step('fits', () => '')).toHaveLength(799_000);
+  const retried = await queue.receive();
+  expect(await retried.step('fits', () => '')).toHaveLength(799_000);
+  await expect(retried.step('too much', () => '')).rejects.toMatchObject({ name: 'UnstorableResultError' });
 });
 
 it('a stored job that is overfull with steps is dead-lettered without them', async () => {

@@ -330,7 +330,7 @@ it('gets the events and warnings of its client and its children only', async () 
   await failJob(world, one.client.inNamespace('child'), throwing(new Error('no')));
   await two.client.queue('steps').enqueue(1);
   const job = await two.client.queue('steps').receive();
-  await Promise.all([job.step('a', () => 1), job.step('a', () => 1)]);
+  await job.step('a', () => 1n);
 
   expect(one.log.lines).toMatchObject([
     { event: 'conclave:lost' },

@@ -149,18 +149,15 @@ it('progress reports that are not awaited are coalesced, and never cause an unha
 });
 
 describe('a warning is emitted once', () => {
-  it.each([
-    ['for a repeated step name', 0, () => 'same', /twice/],
-    ['for steps that write megabytes', 500_000, (n: number) => `row ${n}`, /MB/],
-  ])('%s', async (_name, size, nameOf, text) => {
+  it('for steps that write megabytes', async () => {
     using warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
     await using world = await World.open({ trace: false });
     const queue = (await world.client()).queue('q');
-    await queue.enqueue('x'.repeat(size));
+    await queue.enqueue('x'.repeat(500_000));
     const delivery = await queue.receive();
 
-    for (let n = 0; n < 15; n++) await delivery.step(nameOf(n), () => n);
+    for (let n = 0; n < 15; n++) await delivery.step(`row ${n}`, () => n);
 
-    expect(warn.mock.calls).toEqual([[expect.stringMatching(text), { type: 'ConclaveWarning' }]]);
+    expect(warn.mock.calls).toEqual([[expect.stringMatching(/MB/), { type: 'ConclaveWarning' }]]);
   });
 });

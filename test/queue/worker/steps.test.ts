@@ -1,4 +1,5 @@
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
+import { type Delivery, UnstorableResultError } from '../../../src/index.js';
 import { World } from '../../../src/testing/index.js';
 import { outcome } from '../../lock/observe.js';
 
@@ -45,26 +46,87 @@ describe('a step of a job', () => {
     };
     expect(await outcome(delivery.step('charge', fail))).toMatchObject({ message: 'no' });
     expect(await delivery.step('charge', () => 'yes')).toBe('yes');
-    expect(await delivery.step('charge', fail)).toBe('yes');
+    expect(await outcome(delivery.step('charge', fail))).toBeInstanceOf(TypeError);
     await delivery.ack();
   });
 
-  it('whose result is not serializable as JSON throws but is still recorded as done', async () => {
+  it.each(['work', 'workBatches'])(
+    'whose name is repeated in a loop fails the job under %s',
+    async (method) => {
+      await using world = await World.open();
+      const queue = (await world.client()).queue('q', { attempts: 2 });
+      await queue.enqueue('x', { id: 'job' });
+      const paid: string[] = [];
+      const pay = async (job: Delivery): Promise<void> => {
+        for (const person of ['ann', 'ben']) await job.step('pay', () => void paid.push(person));
+      };
+
+      if (method === 'work') void queue.work(pay, { onError() {} });
+      else void queue.workBatches(([job]) => pay(job!), { onError() {} });
+
+      expect(await world.run(queue.waitFor('job'))).toMatchObject({
+        state: 'dead',
+        error: expect.stringMatching(/^TypeError.*"pay"/) as unknown,
+      });
+      expect(paid).toEqual(['ann']);
+    },
+  );
+
+  it('rejects a second call while the first is running', async () => {
     await using world = await World.open();
     const queue = (await world.client()).queue('q');
     await queue.enqueue('x');
+    await using delivery = await queue.receive();
+
+    const calls = ['ann', 'ben'].map((person) => outcome(delivery.step('pay', () => person)));
+
+    expect(await Promise.all(calls)).toEqual(['ann', expect.any(TypeError)]);
+  });
+
+  it.each<[string, unknown]>([
+    ['a bigint', { id: 42n }],
+    ['too large', 'x'.repeat(900_000)],
+    ['a function', () => {}],
+    ['a Set', { to: new Set(['ann']) }],
+    ['a Map after a function', { format: () => {}, sizes: new Map([[1, 2]]) }],
+    ['a promise', [Promise.resolve(1)]],
+    ['NaN', NaN],
+  ])('whose result is %s returns it unchanged, and rejects in later attempts', async (name, result) => {
+    using warn = vi.spyOn(process, 'emitWarning').mockReturnValue();
+    await using world = await World.open({ trace: false });
+    const queue = (await world.client()).queue(`step with ${name}`);
+    await queue.enqueue('x', { id: 'job' });
+    const load = vi.fn<() => unknown>(() => result);
     const first = await queue.receive();
-    let times = 0;
-    const count = (): bigint => BigInt(++times);
-    expect(await outcome(first.step('count', count))).toMatchObject({
-      name: 'TypeError',
-      message: expect.stringContaining('"count"') as unknown,
-    });
-    await first.retry({ delayMs: 0 });
-    const second = await queue.receive();
-    expect(await second.step('count', count)).toBeUndefined();
-    expect(times).toBe(1);
-    await second.ack();
+
+    expect(await first.step('load', load)).toBe(result);
+    expect(warn).toHaveBeenCalledOnce();
+    await first.fail('no');
+    await queue.deadLetters.retry('job');
+    await using second = await queue.receive();
+
+    for (let call = 0; call < 2; call++) {
+      const error = await outcome(second.step('load', load));
+      expect(error).toBeInstanceOf(UnstorableResultError);
+      expect(String(error)).toMatch(/"load".*catch.*rename/);
+    }
+    expect(load).toHaveBeenCalledOnce();
+  });
+
+  it('stores a result that JSON only re-encodes', async () => {
+    using _ = vi.spyOn(process, 'emitWarning').mockReturnValue();
+    await using world = await World.open();
+    const queue = (await world.client()).queue('q');
+    await queue.enqueue('x');
+    const load = () => ({ bytes: Buffer.of(1), format: () => {}, list: [undefined] });
+
+    for (let attempt = 0; attempt < 2; attempt++) {
+      await using delivery = await queue.receive();
+      expect(await delivery.step('load', load)).toEqual({
+        bytes: { type: 'Buffer', data: [1] },
+        list: [null],
+      });
+    }
   });
 
   it('is not recorded by a worker that has lost the job', async () => {

@@ -117,8 +117,9 @@ function storedOf(location: JobLocation): Stored | undefined {
 
 function withSteps(job: JobView, body?: JobBody): Stored {
   const steps = Object.entries<Step | null>(body?.steps ?? {});
-  const shown = steps
-    .slice(0, maxOnPage)
-    .map(([name, step]) => ({ name, result: truncatedJson(step?.result) }));
+  const shown = steps.slice(0, maxOnPage).map(([name, step]) => ({
+    name,
+    result: step?.unstorable === undefined ? truncatedJson(step?.result) : `(not stored: ${step.unstorable})`,
+  }));
   return { ...job, steps: shown, stepCount: steps.length };
 }

@@ -245,10 +245,14 @@ export class HandlerProcess {
       postpone: (options) => delivery().postpone(options),
       release: () => delivery().release(),
       progress: (value) => delivery().progress(unpackJson(value, `${queue}: progress`)),
-      step: (name, call) =>
-        delivery().step(name, async () =>
-          unpackJson(await this.#channel.call('runStep', call), `${queue}: step`),
-        ),
+      step: async (name, call) => {
+        let placeholder: unknown;
+        const result = await delivery().step(name, async () => {
+          placeholder = unpackJson(await this.#channel.call('runStep', call), `${queue}: step`);
+          return placeholder;
+        });
+        return result !== undefined && result === placeholder ? 'unstored' : { result };
+      },
       commit: (ops) => delivery().commit(ops),
       crashing: (error) => {
         this.#crash = { cause: unpackError(error) };

@@ -1,4 +1,5 @@
 import { jsonLossOf, type Loss, warnOfLoss } from '../../../base/json-loss.js';
+import { ChildValue } from '../result-copy.js';
 import { type PackedError, packError, unpackError } from './packed-error.js';
 
 /**
@@ -18,21 +19,20 @@ export function packJson(value: unknown): PackedJson {
 }
 
 /**
- * Restores a packed value. If it was not serializable, returns a placeholder that fails to serialize with the
- * same error, so that the delivery treats it as it would for an in-process handler.
+ * Returns a placeholder that serializes like the packed value, or fails with the same error, so that the delivery
+ * treats it as it would for an in-process handler.
  *
  * @param call names the call in the warning about a part that JSON lost
  */
 export function unpackJson(packed: PackedJson, call: string): unknown {
   if ('error' in packed)
-    return {
-      toJSON(): never {
-        throw unpackError(packed.error);
-      },
-    };
+    return new ChildValue(() => {
+      throw unpackError(packed.error);
+    });
   if (packed.text !== undefined) {
     if (packed.loss) warnOfLoss(packed.loss, call);
-    return JSON.parse(packed.text);
+    const value: unknown = JSON.parse(packed.text);
+    return new ChildValue(() => value, packed.loss);
   }
   if (packed.type === 'undefined') return undefined;
   if (packed.type === 'function') return (): void => {};

@@ -41,8 +41,12 @@ export interface ParentCalls {
   postpone(options: PostponeOptions): void;
   release(): void;
   progress(value: PackedJson): void;
-  /** @param call identifies the step's function in the child */
-  step(name: string, call: number): unknown;
+  /**
+   * Returns `'unstored'` if the step ran and resolves with its own value, which only the child has.
+   *
+   * @param call identifies the step's function in the child
+   */
+  step(name: string, call: number): { readonly result: unknown } | 'unstored';
   commit(ops: readonly Op[]): unknown;
   /** Reports the uncaught error that is about to crash the process. */
   crashing(error: PackedError): void;

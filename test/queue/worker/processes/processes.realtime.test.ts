@@ -186,7 +186,7 @@ describe('a handler in a child process', () => {
       'if (globalThis.released = !globalThis.released) await delivery.release(); return delivery.attempt',
       'await delivery.progress(1n)',
       'const first = await delivery.step("s", () => delivery.attempt); if (delivery.attempt === 1) throw 1; return first',
-      'return Promise.all([delivery.step("s", () => delivery.step("inner", () => 1)), delivery.step("s", () => 2)])',
+      'return Promise.all([delivery.step("s", () => delivery.step("inner", () => 1)), delivery.step("s", () => 2).catch((error) => error.name)])',
       'const own = new Error(); return delivery.step("s", () => { throw own; }).catch((error) => error === own)',
       'await delivery.step("s", () => 1n)',
       'await delivery.step("s")',
@@ -215,6 +215,22 @@ describe('a handler in a child process', () => {
       'queue "q": step: value[0] is NaN',
       'queue "q": work: value.sizes is a Map',
       'queue "q": ack: value is a Set',
+    ]);
+  });
+
+  it('gets the unstorable result of a step once, and then UnstorableResultError', async () => {
+    using _ = vi.spyOn(process, 'emitWarning').mockReturnValue();
+    const { run } = await start();
+    const code = `const values = [new Set([1]), NaN, 1n, () => {}, new Date(0)];
+      const steps = values.map((value, i) => delivery.step('s' + i, () => value));
+      const seen = await Promise.all(steps.map((step, i) => step.then((got) => Object.is(got, values[i]) || got, (error) => error.name)));
+      const first = await delivery.step('first', () => seen);
+      if (delivery.attempt === 1) await delivery.retry();
+      return [first, seen];`;
+    const date = '1970-01-01T00:00:00.000Z';
+    expect(await run(code, 2)).toEqual([
+      [true, true, true, true, date],
+      [...Array.from({ length: 4 }, () => 'UnstorableResultError'), date],
     ]);
   });
 

@@ -125,7 +125,8 @@ export class Attempt {
       }),
     );
     try {
-      return await this.#call('step', name, call);
+      const outcome = await this.#call('step', name, call);
+      return outcome === 'unstored' ? await working : outcome.result;
     } catch (error) {
       await working; // rethrows the step's original error instead of the parent's copy
       throw error;
