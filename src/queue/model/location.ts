@@ -20,6 +20,8 @@ import {
   type NextRunRecord,
   recordIn,
   type Routing,
+  resultIn,
+  type StoredResult,
 } from './records.js';
 import { type WaitingState, waitingStates } from './state.js';
 
@@ -88,9 +90,8 @@ export interface DeadLocation extends Located {
   readonly letter: DeadRecord | undefined;
 }
 
-export interface OutcomeLocation extends Located, JobSummary {
+export interface OutcomeLocation extends Located, JobSummary, StoredResult {
   readonly state: 'completed' | 'cancelled';
-  readonly result?: unknown;
   /** Undefined if no outcome was stored. */
   readonly finishedAt?: number | undefined;
 }
@@ -169,16 +170,10 @@ export function deadAt(kv: KeyValue): DeadLocation {
 
 /** Decodes a key in `results`, or all but the state of a key in `cancelled`. */
 export function outcomeAt(kv: KeyValue): OutcomeLocation {
-  const {
-    state,
-    result,
-    at: finishedAt,
-    group,
-    attempts,
-    enqueuedAt,
-  } = (decode(kv) ?? {}) as Partial<EndRecord>;
+  const stored: Partial<EndRecord> = decode(kv) ?? {};
+  const { state, at: finishedAt, group, attempts, enqueuedAt } = stored;
   const job = { id: idIn(toText(kv.key)), finishedAt, group, attempts, enqueuedAt };
-  return state === 'cancelled' ? { ...job, state } : { ...job, state: 'completed', result };
+  return state === 'cancelled' ? { ...job, state } : { ...job, state: 'completed', ...resultIn(stored) };
 }
 
 /** Decodes a key in `held`. @returns undefined unless it is a pending next run */

@@ -15,6 +15,7 @@ import {
   type NewBody,
   type NextRunRecord,
   placeholderBody,
+  resultIn,
 } from './records.js';
 import type { State } from './state.js';
 import { type TransitionCause, type TransitionRule, transitions } from './table.js';
@@ -85,7 +86,7 @@ function recentMove(layout: QueueLayout, { from, to, recent }: Transition, recor
   const { value, group, enqueuedAt } = bodyAt(from) ?? placeholderBody;
   // A dead letter's record already counts its last attempt.
   const attempts = attemptOf(record) - Number(to.kind === 'dead' || from.state !== 'running');
-  const end = to.kind === 'dead' ? { reason: to.reason, error: record.error } : { result: to.result };
+  const end = to.kind === 'dead' ? { reason: to.reason, error: record.error } : resultIn(to);
   const job = {
     state: to.kind,
     at: to.at,

@@ -13,7 +13,14 @@ import {
   type RunningLocation,
   type WaitingLocation,
 } from '../model/location.js';
-import { attemptOf, type DeadReason, freshRecord, type JobRecord, type NewBody } from '../model/records.js';
+import {
+  attemptOf,
+  type DeadReason,
+  freshRecord,
+  type JobRecord,
+  type NewBody,
+  resultIn,
+} from '../model/records.js';
 import type { JobState } from '../model/state.js';
 import { letterAt, type ReadableDeadLetter, type UnreadableDeadLetter } from './dead-letter.js';
 
@@ -73,7 +80,15 @@ export interface RunningJob {
 /** The outcome of a finished job. */
 export type JobEnd<Result = unknown> =
   /** A worker completed the job. */
-  | { readonly state: 'completed'; readonly result: Result | undefined }
+  | {
+      readonly state: 'completed';
+      readonly result: Result | undefined;
+      /**
+       * Set if the handler's result could not be stored whole. `result` is undefined if it was not serializable or
+       * too large, and otherwise lacks the parts that JSON erases, such as the items of a Set.
+       */
+      readonly isResultIncomplete?: true;
+    }
   /**
    * The job is in the dead-letter queue, and `error` is its most recent error. `Queue.get` also returns
    * `errors`; see `DeadLetter`.
@@ -207,8 +222,8 @@ export function jobEndOf(location: FinishedLocation): JobEnd {
     const { reason = 'unreadable', record } = location.letter ?? {};
     return { state: 'dead', reason, error: record?.error };
   }
-  const { state, result } = location;
-  return state === 'completed' ? { state, result } : { state };
+  const { state } = location;
+  return state === 'completed' ? { state, ...resultIn(location) } : { state };
 }
 
 function runOf(body: NewBody | undefined, runAt: number | undefined): NonNullable<JobInfo['nextRun']> {

@@ -12,6 +12,7 @@ import type { QueueLayout } from '../model/keys.js';
 import { idIn } from '../model/lane.js';
 import { nextRunIn, outcomeAt, runningAt, waitingAt, withBody } from '../model/location.js';
 import { checkChoice, checkName } from '../model/options.js';
+import { resultIn } from '../model/records.js';
 import type { JobState } from '../model/state.js';
 import { type DeadLetterOf, letterIn } from './dead-letter.js';
 import { infoOf, type JobInfo, nextRunInfo } from './job-info.js';
@@ -26,6 +27,8 @@ export interface JobsByState<Value = unknown, Result = unknown> extends Readonly
     readonly id: string;
     readonly state: 'completed';
     readonly result: Result | undefined;
+    /** Set if the result could not be stored whole. See `JobEnd`. */
+    readonly isResultIncomplete?: true;
     readonly group?: string;
   };
   readonly cancelled: { readonly id: string; readonly state: 'cancelled'; readonly group?: string };
@@ -156,9 +159,10 @@ export function jobIn(
   const role = layout.parse(key)?.role;
   if (key.startsWith(layout.dead)) return { state: 'dead', ...letterIn(kv) };
   if (state === 'completed' || state === 'cancelled') {
-    const { state: stored, result, group } = outcomeAt(kv);
+    const outcome = outcomeAt(kv);
+    const { state: stored, group } = outcome;
     if (role === 'result' && stored !== state) return undefined;
-    const job = state === 'completed' ? { id, state, result } : { id, state };
+    const job = state === 'completed' ? { id, state, ...resultIn(outcome) } : { id, state };
     return group === undefined ? job : { ...job, group };
   }
   const pending = role === 'held' && nextRunIn(kv);

@@ -27,6 +27,8 @@ export interface RecentJob<Value = unknown, Result = unknown> {
   readonly result?: Result;
   /** Set instead of `result` if that exceeds 32,768 bytes of JSON. */
   readonly isResultOmitted?: true;
+  /** Set if the result could not be stored whole. See `JobEnd`. */
+  readonly isResultIncomplete?: true;
   /** The reason why a dead job was dead-lettered. See `DeadLetter.reason`. */
   readonly reason?: DeadReason;
   /** The most recent error of a dead job. */

@@ -6,7 +6,7 @@ import { type Command, command } from '../../command.js';
 import { warnIfUnknown } from '../../hints/unknown-resource.js';
 import { printJson, printTable, warn } from '../../io/printing.js';
 import { withProgress } from './bulk-progress.js';
-import { preview } from './jobs.js';
+import { preview, resultCell } from './jobs.js';
 
 const parseState = oneOf(['completed', 'dead', 'cancelled']);
 const parseLimit = integerFrom(1, 100);
@@ -39,7 +39,7 @@ the cursor of the next page go to stderr. --json prints one object instead, with
       String(job.attempts),
       job.finishedAt.toISOString(),
       job.isValueOmitted ? '(too large)' : preview(job.value),
-      job.isResultOmitted ? '(too large)' : preview(job.result),
+      job.isResultOmitted ? '(too large)' : resultCell(job),
       preview(job.error ?? job.reason),
     ]);
     if (isJson) printJson({ name, jobs, total, next });

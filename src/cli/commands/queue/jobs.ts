@@ -2,6 +2,7 @@ import { counted, errorDetailLines, numberText, truncate } from '../../../base/f
 import { stringifyDeep } from '../../../base/json.js';
 import type { Conclave, JobInfo, JobsByState } from '../../../index.js';
 import { QueueLayout } from '../../../queue/model/keys.js';
+import type { StoredResult } from '../../../queue/model/records.js';
 import { JobSearch, type JobSearchOptions, typeIn } from '../../../queue/read/job-search.js';
 import { remaining } from '../../../queue/read/observe.js';
 import { oneOf, parseCount } from '../../args/option-values.js';
@@ -193,7 +194,7 @@ async function printMatches(
 
 function rowOf(job: ListedJob): readonly string[] {
   if (job.state === 'dead') return deadCells(job);
-  if (job.state === 'completed') return [job.id, preview(job.result)];
+  if (job.state === 'completed') return [job.id, resultCell(job)];
   return job.state === 'cancelled' ? [job.id, ''] : cellsOf(job);
 }
 
@@ -227,6 +228,12 @@ export function preview(value: unknown, search = ''): string {
   const text = oneLine(textOf(value));
   const index = text.toLowerCase().indexOf(search.toLowerCase());
   return shortened(index > 20 && index + search.length >= 60 ? `…${text.slice(index - 20)}` : text);
+}
+
+/** Shows the start of a result, and whether it could not be stored whole. */
+export function resultCell({ result, isResultIncomplete }: StoredResult): string {
+  if (!isResultIncomplete) return preview(result);
+  return result === undefined ? '(not stored)' : `(incomplete) ${preview(result)}`;
 }
 
 function shortened(text: string): string {

@@ -78,6 +78,7 @@ export function outcomeView(outcome: OutcomeLocation, maxLength: number = maxLis
     ...(group !== undefined && { group }),
     ...timeField('enqueuedAt', toDate(enqueuedAt)),
     ...(result !== undefined && { result: truncatedJson(result, maxLength) }),
+    ...(outcome.isResultIncomplete && { isResultIncomplete: true }),
     ...timeField('finishedAt', toDate(finishedAt)),
   };
 }

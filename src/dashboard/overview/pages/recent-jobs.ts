@@ -29,6 +29,7 @@ function recentJobView(job: RecentJob): RecentJobView {
     ...(job.isValueOmitted && { isValueOmitted: true }),
     ...(result !== undefined && { result: truncatedJson(result, maxValueLength) }),
     ...(job.isResultOmitted && { isResultOmitted: true }),
+    ...(job.isResultIncomplete && { isResultIncomplete: true }),
     ...(error !== undefined && { error }),
     ...timeField('finishedAt', finishedAt),
     // The two times may come from different clocks.

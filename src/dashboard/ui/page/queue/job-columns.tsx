@@ -19,7 +19,18 @@ export function jobColumns(queue: QueueView, state: JobScope, jobs: readonly Job
   if (state === 'completed')
     return [
       name,
-      { title: 'Result', cell: ({ result }) => (result ? <InlineJson json={result} /> : '–') },
+      {
+        title: 'Result',
+        cell: (job) =>
+          job.result || job.isResultIncomplete ? (
+            <>
+              <ResultNote job={job} />
+              {job.result && <InlineJson json={job.result} />}
+            </>
+          ) : (
+            '–'
+          ),
+      },
       { title: 'Finished', cell: ({ finishedAt }) => finishedAt && <Ago time={finishedAt} /> },
     ];
   return [
@@ -133,5 +144,19 @@ function InlineJson({ json }: { readonly json: string }): JSX.Element {
     <code>
       <Name>{json}</Name>
     </code>
+  );
+}
+
+/** Marks a result that could not be stored whole. It precedes what was stored of the result. */
+export function ResultNote({
+  job,
+}: {
+  readonly job: Pick<JobView, 'result' | 'isResultIncomplete'>;
+}): JSX.Element | null {
+  if (!job.isResultIncomplete) return null;
+  return (
+    <i class="muted">
+      {job.result === undefined ? 'Not stored: too large or not JSON' : 'Incomplete in JSON: '}
+    </i>
   );
 }

@@ -8,7 +8,7 @@ import { hrefOf, resourceKey } from '../route.js';
 import { type Column, Table } from '../table.js';
 import { JobButtons } from './actions.js';
 import { Attempts } from './attempts.js';
-import { hasActions } from './job-columns.js';
+import { hasActions, ResultNote } from './job-columns.js';
 import { JobSearch } from './job-search.js';
 import { JobStatus } from './job-status.js';
 import { retentionNote } from './states.js';
@@ -36,7 +36,12 @@ function Job({ queue, job }: { readonly queue: QueueView; readonly job: JobDetai
       <div class="job-sections">
         <div>
           {value !== '' && <JsonSection title="Value" json={value} />}
-          {result !== undefined && <JsonSection title="Result" json={result} />}
+          {(result !== undefined || job.isResultIncomplete) && (
+            <Section title="Result">
+              <ResultNote job={job} />
+              {result !== undefined && <JsonBlock json={result} />}
+            </Section>
+          )}
           {progress !== undefined && <JsonSection title="Progress" json={progress} />}
           {nextValue !== undefined && <JsonSection title="Value of the next run" json={nextValue} />}
           {steps.length > 0 && (

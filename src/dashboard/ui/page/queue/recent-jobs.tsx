@@ -6,7 +6,7 @@ import { Pagination } from '../pagination.js';
 import { hrefOf, recentFilters } from '../route.js';
 import { type Column, Table } from '../table.js';
 import { ClearFinishedButton } from './actions.js';
-import { Ago } from './job-columns.js';
+import { Ago, ResultNote } from './job-columns.js';
 import type { JobListProps } from './job-list.js';
 import { stateLabels } from './states.js';
 import { TextBlock } from './text-blocks.js';
@@ -21,7 +21,15 @@ const columns: readonly Column<RecentJobView>[] = [
   { title: 'Value', cell: (job) => (job.isValueOmitted ? omitted() : expandable(job.value)) },
   {
     title: 'Result or error',
-    cell: (job) => (job.isResultOmitted ? omitted() : expandable(job.result ?? job.error, job.state)),
+    cell: (job) =>
+      job.isResultOmitted ? (
+        omitted()
+      ) : (
+        <>
+          <ResultNote job={job} />
+          {expandable(job.result ?? job.error, job.state)}
+        </>
+      ),
   },
 ];
 
