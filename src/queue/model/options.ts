@@ -135,7 +135,7 @@ export interface EnqueueOptions {
    * - If a job with this id is waiting, it gets the new value and options, and starts over without steps,
    *   failures or backoff. It keeps its dependencies, and also its due time unless you pass `delayMs` or
    *   `runAt`. Combine `replace` with `delayMs` to debounce.
-   * - If the job is running, it runs once more afterward, with the new value.
+   * - If the job is running, the new value runs after that attempt, in place of any retry or postponement.
    * - Otherwise, this behaves like `reuseId`.
    *
    * @default false

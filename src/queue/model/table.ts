@@ -45,6 +45,7 @@ export type TransitionCause =
   | 'crash'
   | 'release'
   | 'deferUnknownType'
+  | 'yieldToNextRun'
   | 'reject'
   | 'requestCancel'
   | 'stop'
@@ -91,6 +92,7 @@ export const transitions: Readonly<Record<TransitionCause, TransitionRule>> = {
   },
   release: { ...keep, from: ['running'], to: ['delayed', 'ready'], because: 'returned' },
   deferUnknownType: { ...keep, from: ['running'], to: ['delayed'], because: 'unknown type' },
+  yieldToNextRun: { ...fresh, from: ['running'], to: unblocked, nextRun: 'start' },
   reject: { ...keep, from: ['running'], to: ['dead'] },
   stop: { ...keep, from: ['running'], to: ['cancelled'] },
 

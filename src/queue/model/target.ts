@@ -44,6 +44,8 @@ export interface LaneTarget {
   readonly position: LanePosition;
   /** A free slot for the job to occupy. */
   readonly slot?: number;
+  /** A running job gives up its group slot, and waits for one again. */
+  readonly freesSlot?: boolean;
   /**
    * Comparisons that prove that no job is waiting in the group. If they hold, and the group has no occupied slot and
    * no limit keys, a new job occupies the first slot, which saves the transaction that would promote it.
@@ -193,7 +195,7 @@ class Mover {
     this.#slot = before?.group === this.#routing.group ? slotAt(from) : undefined;
   }
 
-  toLane({ position, slot: wanted, ifNoneWaiting, admission }: LaneTarget): Placement {
+  toLane({ position, slot: wanted, freesSlot, ifNoneWaiting, admission }: LaneTarget): Placement {
     const layout = this.#layout;
     const { from } = this.#job;
     const { priority, group } = this.#routing;
@@ -207,7 +209,10 @@ class Mover {
     const floors = (...lanes: Lane[]): Move['if'] =>
       isFloorChecked ? (front?.if ?? []) : lanes.map((lane) => lane.isAbove(revision));
     const readyKey = front?.key ?? keyIn(ready);
-    const hasSlot = from.state === 'running' || (from.state === 'ready' && this.#slot !== undefined);
+    const hasSlot =
+      from.state === 'running'
+        ? !freesSlot && from.routing.group === group
+        : from.state === 'ready' && this.#slot !== undefined;
     if (group === undefined || hasSlot) {
       const record = this.#record(
         this.#slot,
@@ -227,7 +232,7 @@ class Mover {
     }
     const grouped = firstLaneOf(layout, this.#routing);
     const key = keyIn(grouped);
-    const slot = this.#slot ?? (ifNoneWaiting && 0);
+    const slot = freesSlot ? undefined : (this.#slot ?? (ifNoneWaiting && 0));
     if (slot === undefined) {
       const then = [...this.#store(key, this.#record()), ...this.#freeSlotUnless(undefined)];
       return { states: ['grouped'], key, if: floors(grouped), then };

@@ -721,9 +721,10 @@ export class Consumer {
       timeoutMs: job.body.timeoutMs ?? options.timeoutMs,
       profile: this.#claimer.profileFor(permit),
       permit,
-      onEnd: ({ groupToFill }) => {
+      onEnd: ({ groupToFill, newGroup }) => {
         if (permit) this.#permits.release(permit);
         onGroup(groupToFill);
+        if (newGroup !== undefined) onGroup(newGroup);
         uncount();
       },
     });

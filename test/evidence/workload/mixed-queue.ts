@@ -25,14 +25,20 @@ import type { Evidence, Workload } from './workload.js';
 /**
  * The rows of the transition table that the workload must reach. No client damages keys, as `discard` needs, and
  * the runs are too short for a busy process to meet a suspect. Only about one seed in 40 reaches `replaceNextRun`,
- * and `readmit` needs the limits of `limited-queue`.
+ * few reach `yieldToNextRun`, and `readmit` needs the limits of `limited-queue`.
  */
 export const expectedRows: readonly string[] = Object.keys(transitions)
   .filter(
     (cause) =>
-      !['discard', 'deferSuspect', 'deferUnknownType', 'claimSuspect', 'replaceNextRun', 'readmit'].includes(
-        cause,
-      ),
+      ![
+        'discard',
+        'deferSuspect',
+        'deferUnknownType',
+        'claimSuspect',
+        'replaceNextRun',
+        'yieldToNextRun',
+        'readmit',
+      ].includes(cause),
   )
   .map((cause) => `row ${cause}`);
 

@@ -49,11 +49,11 @@ describe('queue.clear', () => {
 it('counts both a job and its pending next run if the response to the first removal is lost', async () => {
   await using world = await World.open();
   const client = await world.client();
-  const queue = client.queue('q', { backoff: { minMs: 60_000, maxMs: 60_000 } });
+  const queue = client.queue('q');
   await queue.enqueue('first', { id: 'j' });
   const delivery = await queue.receive();
   await queue.enqueue('next', { id: 'j', replace: true });
-  await delivery.retry();
+  await delivery.release();
   await world.settle();
   world.dropReply(client, { method: 'txn', where: (request) => !isRead(request) });
 

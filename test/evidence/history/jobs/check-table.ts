@@ -96,6 +96,8 @@ function isPossible(cause: TransitionCause, history: JobHistory, transition: Tra
       );
     case 'startNextRun':
       return before.nextRun !== undefined;
+    case 'yieldToNextRun':
+      return before.token !== undefined && before.nextRun !== undefined && !before.isCancelRequested;
     case 'dropNextRun':
       return before.nextRun !== undefined && (isCalled('cancel') || isCalled('clear'));
     case 'claim':
