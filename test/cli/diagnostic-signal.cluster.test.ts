@@ -30,5 +30,5 @@ it('keeps running jobs after a diagnostic report', async () => {
   await worker.printed('first job');
   await requestReport(worker);
   await cli.run('queue', 'push', cli.name, 'second job');
-  await expect.poll(() => worker.stdout).toBe('first jobsecond job');
+  await expect.poll(() => worker.stdout).toBe('first job\nsecond job\n');
 });

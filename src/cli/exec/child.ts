@@ -14,7 +14,11 @@ export interface ChildOptions {
   readonly command: readonly string[];
   /** The signals of this process, to forward to the command. @default no signals are forwarded */
   readonly signals?: Signals;
-  /** The text to write to the command's stdin. @default stdin is inherited */
+  /**
+   * The text to write to the command's stdin. It gets a final newline, without which a shell's `read` fails.
+   *
+   * @default stdin is inherited
+   */
   readonly input?: string;
   /** Environment variables to set in addition to the key and the fencing token. */
   readonly env?: Readonly<Record<string, string>>;
@@ -59,7 +63,7 @@ export async function runChild(
   });
   const { child } = processes;
   child.stdin?.on('error', () => {}); // the command does not have to read its input
-  child.stdin?.end(input);
+  if (input !== undefined) child.stdin?.end(input.endsWith('\n') ? input : `${input}\n`);
   signals?.forwardTo((name) => {
     if (!processes.isOnTerminal || !comesFromTerminal(name)) processes.kill(name);
   });

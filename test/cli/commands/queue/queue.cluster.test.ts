@@ -132,6 +132,13 @@ describe('conclave queue work', () => {
     expect(await queue.inspect()).toMatchObject({ ready: 0, running: [], dead: 0, workers: 0 });
   });
 
+  it('ends each value with one newline, so that a read loop sees every line', async () => {
+    await queue.enqueueAll(['ann', 'bob\n', 'a\nb', '', { a: 1 }].map((value) => ({ value })));
+    const script = 'while read -r line; do echo "[$line]"; done';
+    const { stdout } = await work('--until-empty', '--', 'sh', '-c', script).ended;
+    expect(stdout).toBe('[ann]\n[bob]\n[a]\n[b]\n[]\n[{"a":1}]\n');
+  });
+
   it('retries a failed command, and dead-letters the job immediately on exit status 65', async () => {
     await queue.enqueue('x', { id: 'later', attempts: 2, backoff: { minMs: 50 } });
     await queue.enqueue('x', { id: 'never' });
