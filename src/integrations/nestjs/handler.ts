@@ -13,12 +13,12 @@ export interface HandlerContext {
 }
 
 /**
- * Runs until `signal` aborts and its callbacks have finished. With an already aborted signal, it only
- * validates its options, as `work` and `lead` do.
+ * Runs until `signal` aborts or the client shuts down, and its callbacks have finished. With an already aborted
+ * signal, it only validates its options, as `work` and `lead` do.
  */
 export type HandlerLoop = (options: {
-  readonly signal: AbortSignal;
-  readonly drain?: true;
+  readonly signal?: AbortSignal;
+  readonly drain?: true | undefined;
   readonly drainTimeoutMs: number;
 }) => Promise<void>;
 

@@ -18,11 +18,10 @@ export interface ConclaveModuleOptions extends ConnectOptions {
    */
   readonly runHandlers?: boolean | undefined;
   /**
-   * Whether a shutdown lets running work finish. With true, `stopping` aborts on every hold and on the
-   * Conclave, and `signal` aborts only on loss or after `drainTimeoutMs`, so an `@OnLeader` method must watch
-   * `leadership.stopping`. With false, the `signal` of every handler aborts immediately.
+   * Whether a shutdown lets running handlers finish, for up to `drainTimeoutMs`. With true, an `@OnLeader` method
+   * must watch `leadership.stopping`. With false, the `signal` of every handler aborts immediately.
    *
-   * @default false
+   * @default jobs finish, and the `signal` of an `@OnLeader` method aborts immediately
    */
   readonly drain?: boolean | undefined;
   /** How long a shutdown waits for handlers, `@Locked` calls and holds, in milliseconds. @default 10000 */
@@ -47,7 +46,7 @@ export interface ConclaveModuleAsyncOptions {
 export interface CheckedOptions {
   readonly application: string | undefined;
   readonly runHandlers: boolean;
-  readonly drain: boolean;
+  readonly drain: boolean | undefined;
   readonly drainTimeoutMs: number;
   readonly handleSignals: boolean;
   readonly runtime: Runtime;
@@ -72,7 +71,7 @@ export function checkModuleOptions(
   const {
     application,
     runHandlers = true,
-    drain = false,
+    drain,
     drainTimeoutMs = 10_000,
     handleSignals = true,
     ...connection
@@ -80,7 +79,8 @@ export function checkModuleOptions(
   if (application !== undefined && (typeof application !== 'string' || !/^[^/]+$/.test(application)))
     throw new TypeError('ConclaveModule: application must be a non-empty string without "/"');
   for (const [name, value] of Object.entries({ runHandlers, drain, handleSignals }))
-    if (typeof value !== 'boolean') throw new TypeError(`ConclaveModule: ${name} must be true or false`);
+    if (value !== undefined && typeof value !== 'boolean')
+      throw new TypeError(`ConclaveModule: ${name} must be true or false`);
   checkTimeout(drainTimeoutMs, 'ConclaveModule: drainTimeoutMs');
   const { runtime = systemRuntime } = connection;
   return { application, runHandlers, drain, drainTimeoutMs, handleSignals, runtime, connection };

@@ -26,7 +26,7 @@ export class HandlerSupervisor implements Owner {
   readonly #running = new Map<Promise<unknown>, string>();
   /** The titles of the handlers that have stopped permanently. */
   readonly #failed = new Set<string>();
-  /** The holds of the running `@Locked` methods that have not been aborted. Recorded only with `drain: true`. */
+  /** The holds of the running `@Locked` methods that have not been aborted. Not recorded with `drain: false`. */
   readonly #holds = new Set<Hold>();
   #hasStarted = false;
   #failure: string | undefined;
@@ -66,7 +66,7 @@ export class HandlerSupervisor implements Owner {
   }
 
   whileHeld<T>(hold: Hold, body: () => Promise<T>): Promise<T> {
-    if (!this.#options.drain) return body();
+    if (this.#options.drain === false) return body();
     this.#holds.add(hold);
     const forget = (): void => void this.#holds.delete(hold);
     whenAborted(hold.stopped, forget); // the method may never return
@@ -99,7 +99,7 @@ export class HandlerSupervisor implements Owner {
   drain(): Promise<void> {
     const { drain, drainTimeoutMs, runtime } = this.#options;
     this.#drainDeadline = Math.min(this.#drainDeadline, runtime.now() + drainTimeoutMs);
-    this.#drained ??= drain ? this.#letWorkFinish() : this.#abortWork();
+    this.#drained ??= drain === false ? this.#abortWork() : this.#letWorkFinish();
     return this.#drained;
   }
 
@@ -109,7 +109,7 @@ export class HandlerSupervisor implements Owner {
    */
   async close(): Promise<void> {
     await this.drain();
-    const { drain, drainTimeoutMs, runtime } = this.#options;
+    const { drain = true, drainTimeoutMs, runtime } = this.#options;
     // Work that started while Nest ran its hooks gets what is left of the drain.
     const remainingMs = Math.max(0, Math.ceil(this.#drainDeadline - runtime.now()));
     // So do the holds from `acquire` and `receive`. Until now, a provider's hook could have released them.
@@ -142,9 +142,11 @@ export class HandlerSupervisor implements Owner {
 
   async #run(title: string, loop: HandlerLoop): Promise<void> {
     const { drain, drainTimeoutMs } = this.#options;
+    // Passing on `drain: false` would also abort running jobs if the application calls `conclave.shutdown` itself.
+    // Without a signal, the client's drain stops the loop.
+    const stop = drain === false ? { signal: this.#stop.signal } : { drain };
     try {
-      // `drain: false` would also abort running jobs if the application calls `conclave.shutdown` itself.
-      await this.track(title, loop({ signal: this.#stop.signal, drainTimeoutMs, ...(drain && { drain }) }));
+      await this.track(title, loop({ ...stop, drainTimeoutMs }));
     } catch (error) {
       // A `@CronOnce` has two loops, which usually fail for the same reason.
       if (this.#stop.signal.aborted || this.#failed.has(title)) return;

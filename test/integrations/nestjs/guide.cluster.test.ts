@@ -61,12 +61,12 @@ describe.each([11, 12] as const)('on Nest %i', (nest) => {
     { signal: 'SIGUSR2', hasHooks: false },
     { signal: 'SIGTERM', hasHooks: true },
   ] as const)(
-    'drain: true lets a job finish on a repeated $signal (shutdown hooks: $hasHooks)',
+    'lets a job finish on a repeated $signal (shutdown hooks: $hasHooks)',
     async ({ signal, hasHooks }, { expect }) => {
       const name = `mails-${nest}-${signal}`;
       const { program, url } = await programs.serve('guide/nestjs#3', {
         'Locked } from': 'Locked, Processor } from',
-        'sessionTtlMs: 60000': 'sessionTtlMs: 60000, drain: true, drainTimeoutMs: 60000',
+        'sessionTtlMs: 60000': 'sessionTtlMs: 60000, drainTimeoutMs: 60000',
         'await app.listen(': `${hasHooks ? 'app.enableShutdownHooks();' : ''} await app.listen(`,
         'const app = ': `${mailer(name, signal)}\nconst app = `,
       });

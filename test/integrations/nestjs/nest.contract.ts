@@ -55,8 +55,8 @@ export function nestContract(): void {
     };
   });
   describe('the module', moduleContract);
-  describe('a shutdown with drain: true', draining);
-  describe.each([false, true])('a hold from acquire, with drain: %s', openHolds);
+  describe('a shutdown that drains', draining);
+  describe.each([false, true, undefined])('a hold from acquire, with drain: %s', openHolds);
   describe('@Locked', locked);
   describe('handlers', handlers);
   describe('@CronOnce', cronOnce);
@@ -155,7 +155,7 @@ function moduleContract(): void {
 
   it('logs a handler that does not stop in time and continues the shutdown', async () => {
     const providers = [service([OnLeader('scheduler')], () => fleet.pause(60_000))];
-    const app = await fleet.start({ providers }, { drainTimeoutMs: 500 });
+    const app = await fleet.start({ providers }, { drain: false, drainTimeoutMs: 500 });
     await world.run(app.close(), { limitMs: 1_000 });
     expect(fleet.logged.at(-1)).toMatch(
       mentioning('@OnLeader("scheduler")', 'Orders.run', 500, 'drainTimeoutMs'),
@@ -267,8 +267,20 @@ function draining(): void {
     expect(warnings).toEqual([]);
   });
 
-  it('is not the default, which aborts handlers immediately', async () => {
+  it('lets jobs finish by default, and aborts only a leader immediately', async () => {
     const { events } = await closeDuring(() => fleet.pause(5_000), {});
+    expect(events).toEqual(all('finished').with(1, 'leader aborted'));
+    expect(fleet.logged).toEqual([]);
+  });
+
+  it('aborts jobs at the timeout by default', async () => {
+    const { events } = await closeDuring(({ signal }) => once(signal, 'abort'), {});
+    expect(events).toEqual(all('aborted'));
+    expect(world.now()).toBe(11_500);
+  });
+
+  it('aborts all handlers immediately with drain: false', async () => {
+    const { events } = await closeDuring(() => fleet.pause(5_000), { drain: false });
     expect(events).toEqual(all('aborted').with(2, 'locked finished'));
   });
 
@@ -290,7 +302,7 @@ function draining(): void {
         },
       }),
     };
-    const app = await fleet.start({ providers: [provider] }, { drain: true });
+    const app = await fleet.start({ providers: [provider] });
     await app.get(Conclave).queue('mails').enqueue(1);
     await world.settle();
     await world.run(app.close());
@@ -372,7 +384,7 @@ function draining(): void {
   });
 }
 
-function openHolds(drain: boolean): void {
+function openHolds(drain: boolean | undefined): void {
   /** Closes an application that holds a mutex. @returns the events, each with its time */
   async function closeWhileHeld(
     use: (hold: Hold, conclave: Conclave) => unknown,
@@ -654,7 +666,7 @@ function handlers(): void {
     expect(attempts).toEqual([2]);
   });
 
-  it.each([false, true])(
+  it.each([false, true, undefined])(
     'stop waiting for their lock on shutdown without using up an attempt (drain: %s)',
     async (drain) => {
       const other = (await start()).get(Conclave);
