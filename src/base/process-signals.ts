@@ -13,6 +13,36 @@ export function isDiagnosticSignal(signal: NodeJS.Signals): boolean {
   return process.listeners(signal).some(({ name }) => name === 'doWriteHeapSnapshot');
 }
 
+/** The state that all copies of `signal-exit` 3 or 4 share. Each copy that is in use has one listener per signal. */
+type SignalExitEmitter = { readonly count?: number } | undefined;
+
+/**
+ * Returns whether a listener besides the caller's will handle the signal. The listeners of `signal-exit`, which many
+ * libraries load, do not count: they act only if there is no other listener.
+ */
+export function hasOtherListener(signal: NodeJS.Signals): boolean {
+  const v3 = Reflect.get(process, '__signal_exit_emitter__') as SignalExitEmitter;
+  const v4 = Reflect.get(globalThis, Symbol.for('signal-exit emitter')) as SignalExitEmitter;
+  return process.listenerCount(signal) > 1 + (v3?.count ?? 0) + (v4?.count ?? 0);
+}
+
+/** Returns the status that a shell reports for a process that the signal terminated. */
+export function statusOf(signal: NodeJS.Signals): number {
+  return 128 + constants.signals[signal];
+}
+
+/**
+ * Calls the `exit` listeners, and terminates the process by the signal. Where that is impossible, as for PID 1 of a
+ * container or on Windows, the process exits with the signal's status.
+ */
+export function exitBySignal(signal: NodeJS.Signals): never {
+  process.exitCode = statusOf(signal);
+  process.emit('exit', process.exitCode);
+  process.removeAllListeners('exit').removeAllListeners(signal);
+  if (process.pid !== 1 && process.platform !== 'win32') process.kill(process.pid, signal);
+  process.exit();
+}
+
 /**
  * Makes PID 1 of a container exit on these signals while they have no other listener. The kernel terminates
  * any other process in that case, but drops the signal for PID 1.
@@ -24,7 +54,7 @@ export function exitAsPid1On(signals: readonly NodeJS.Signals[]): void {
 
 /** The listener that `exitAsPid1On` adds. */
 export function exitIfUnhandled(signal: NodeJS.Signals): void {
-  if (process.listenerCount(signal) === 1) process.exit(128 + constants.signals[signal]);
+  if (!hasOtherListener(signal)) process.exit(statusOf(signal));
 }
 
 /** Warns once if this is a worker thread, where Node accepts signal listeners but never calls them. */

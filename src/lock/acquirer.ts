@@ -6,6 +6,7 @@ import type { Timer } from '../base/runtime.js';
 import { Wait, type WaitOptions } from '../base/wait.js';
 import { isSpaceExceeded } from '../store/request/outcome.js';
 import type { ClientContext } from '../core/context/client-context.js';
+import { waitError } from '../core/context/cut-off.js';
 import { giveUpAfterLoss, runAwaited } from '../core/context/drain.js';
 import { keepAliveWhileWaiting } from '../core/context/keep-alive-while-waiting.js';
 import { observedReason, unconfirmedSession } from '../core/context/observed-reason.js';
@@ -109,6 +110,8 @@ export class Acquirer {
   readonly #what: string;
   readonly #lock: LockFacts | undefined;
   readonly #observer: LockObserver | undefined;
+  /** False for the library's own locks, and for roles that another process takes over. */
+  readonly #isAwaited: boolean;
 
   constructor(client: ClientContext, options: AcquirerOptions) {
     this.client = client;
@@ -117,6 +120,8 @@ export class Acquirer {
     this.#lock = options.lock && { namespace: client.namespace, ...options.lock };
     const isApplicationLock = options.isApplicationLock ?? options.lock !== undefined;
     if (isApplicationLock) this.#observer = lockObservers.get(client.runtime);
+    this.#isAwaited =
+      isApplicationLock && options.lock?.kind !== 'election' && options.lock?.kind !== 'shard';
     this.#what = `${options.title} (${options.waitQueues.map(({ prefix }) => prefix).join(', ')})`;
   }
 
@@ -155,8 +160,9 @@ export class Acquirer {
   }
 
   async #acquire<H extends Hold>(spec: TicketSpec, options: WaitOptions, make: MakeHold<H>): Promise<H> {
-    const wait = this.#startWait(options);
+    let wait: Wait | undefined;
     try {
+      wait = this.#startWait(options);
       const turning = this.client.runtime.untilLoopTurns?.();
       if (turning) await wait.race(turning);
       const enclosing = this.#enclosingHold(spec);
@@ -174,8 +180,10 @@ export class Acquirer {
       const seat = await this.#waitForSeat(session, spec, wait);
       const ticket = await this.#waitInEtcd(session, spec, wait, seat);
       return await this.#grant(ticket, seat, wait, make);
+    } catch (error) {
+      throw this.#isAwaited ? waitError(this.client, error) : error;
     } finally {
-      wait.end();
+      wait?.end();
     }
   }
 

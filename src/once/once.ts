@@ -3,6 +3,7 @@ import { onceKey, onceLockName } from '../base/keys.js';
 import { checkDuration } from '../base/numbers.js';
 import { checkOptions, type Wait, type WaitOptions } from '../base/wait.js';
 import type { ClientContext } from '../core/context/client-context.js';
+import { waitError } from '../core/context/cut-off.js';
 import { observedReason } from '../core/context/observed-reason.js';
 import { perClient } from '../core/context/per-client.js';
 import { withWait } from '../core/context/with-wait.js';
@@ -82,7 +83,9 @@ export class Once {
     const create = (): ResultKey => new ResultKey(client, this.#key);
     const result = await withWait(client, waitOptions, this.#title, (wait) =>
       resultKeys(client).use(this.#key, create, (resultKey) => this.#get({ work, keepMs, wait, resultKey })),
-    );
+    ).catch((error: unknown) => {
+      throw waitError(client, error);
+    });
     return result.unwrap(this.#title);
   }
 

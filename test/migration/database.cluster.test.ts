@@ -182,7 +182,8 @@ it('a shutdown abandons a migration that outlasts the drain, and its SQL continu
   await untilWaiting(1);
 
   stopped.child.kill('SIGTERM');
-  expect(await stopped.ended).toMatchObject({ status: 0, stdout: '' });
+  expect(await stopped.ended).toMatchObject({ stdout: '' });
+  expect(stopped.child.signalCode).toBe('SIGTERM');
   await revokeSessions(conclave, stopped);
   await untilBlocked(2);
 

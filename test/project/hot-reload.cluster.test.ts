@@ -3,6 +3,7 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { text as textOf } from 'node:stream/consumers';
 import { afterAll, beforeAll, expect, it, vi } from 'vitest';
 import { Cluster } from '../support/rig/cluster.js';
 import { fromNpm, installTimeoutMs } from '../support/rig/packages.js';
@@ -14,9 +15,11 @@ const folders: string[] = [];
 let cluster: Cluster;
 let nodemon: string;
 let tsx: string;
+let signalExits: string[];
 
 beforeAll(async () => {
   [cluster, nodemon, tsx] = await Promise.all([Cluster.start(), fromNpm('nodemon@3.1'), fromNpm('tsx@4.23')]);
+  signalExits = await Promise.all([fromNpm('signal-exit@3'), fromNpm('signal-exit@4')]);
 }, installTimeoutMs);
 afterAll(async () => {
   for (const folder of folders) rmSync(folder, { recursive: true, force: true });
@@ -35,40 +38,92 @@ function snippet(comment: string, namespace: string): string {
   return documentedSnippet(comment).code.replace("'http://127.0.0.1:2379'", options);
 }
 
-it.concurrent.each<[string, () => readonly string[]]>([
-  ['nodemon', () => [join(nodemon, 'node_modules/nodemon/bin/nodemon.js'), '--no-update-notifier']],
+/** Returns code that adds an exit handler with each major version of `signal-exit`. */
+function withSignalExit(): string {
+  const [v3, v4] = signalExits.map((folder) => JSON.stringify(join(folder, 'node_modules/signal-exit')));
+  return `const load = process.getBuiltinModule('node:module').createRequire(import.meta.url);
+    for (const onExit of [load(${v3}), load(${v4} + '/dist/cjs').onExit]) onExit(() => console.log('cleaned up'));\n`;
+}
+
+const nodemonArgs = (): string[] => [
+  join(nodemon, 'node_modules/nodemon/bin/nodemon.js'),
+  '--no-update-notifier',
+];
+
+it.concurrent.each<[string, () => readonly string[], (() => string)?]>([
+  ['nodemon', nodemonArgs],
+  ['nodemon with signal-exit', nodemonArgs, withSignalExit],
   ['tsx watch', () => [join(tsx, 'node_modules/tsx/dist/cli.mjs'), 'watch']],
   ['node --watch', () => ['--watch']],
-])('under %s, the edited program leads without waiting for a lease to expire', async (tool, argsOf) => {
-  const cwd = newFolder();
-  const code = snippet('restarted process', tool.replace(/\W+/, '-'));
-  const save = (text: string): void =>
-    writeFileSync(join(cwd, 'main.mjs'), code.replace("'leading'", `'${text}'`));
-  save('old code leads');
-  const child = spawn(process.execPath, [...argsOf(), 'main.mjs'], { cwd, detached: true });
-  const closed = once(child, 'close');
-  let printed = '';
-  for (const pipe of [child.stdout, child.stderr])
-    pipe.setEncoding('utf8').on('data', (text: string) => (printed += text));
-  try {
-    await vi.waitFor(() => expect(printed).toContain('old code leads'), pollOptions);
-    const before = printed;
+])(
+  'under %s, the edited program leads without waiting for a lease to expire',
+  async (tool, argsOf, prelude) => {
+    const cwd = newFolder();
+    const code = (prelude?.() ?? '') + snippet('restarted process', tool.replaceAll(/\W+/g, '-'));
+    const save = (text: string): void =>
+      writeFileSync(join(cwd, 'main.mjs'), code.replace("'leading'", `'${text}'`));
+    save('old code leads');
+    const child = spawn(process.execPath, [...argsOf(), 'main.mjs'], { cwd, detached: true });
+    const closed = once(child, 'close');
+    let printed = '';
+    for (const pipe of [child.stdout, child.stderr])
+      pipe.setEncoding('utf8').on('data', (text: string) => (printed += text));
+    try {
+      await vi.waitFor(() => expect(printed).toContain('old code leads'), pollOptions);
+      const before = printed;
 
-    // A tool can miss an edit that it receives before its watcher is ready.
-    await vi.waitFor(
-      () => {
-        if (printed === before) save('new code leads');
-        expect(printed).toContain('new code leads');
-      },
-      { ...pollOptions, interval: 1_500 },
+      // A tool can miss an edit that it receives before its watcher is ready.
+      await vi.waitFor(
+        () => {
+          if (printed === before) save('new code leads');
+          expect(printed).toContain('new code leads');
+        },
+        { ...pollOptions, interval: 1_500 },
+      );
+
+      expect(printed).not.toMatch(/Error|crashed|Failed/);
+    } finally {
+      process.kill(-child.pid!, 'SIGKILL');
+      await closed;
+    }
+  },
+);
+
+it.concurrent.for([
+  ['shutdownOnSignals', "const conclave = await connect('memory:'); conclave.shutdownOnSignals();"],
+  [
+    'the NestJS module',
+    `const { NestFactory } = await import('@nestjs/core');
+    const { ConclaveModule } = await import('conclave/nestjs');
+    const root = { module: class {}, imports: [ConclaveModule.forRoot('memory:')] };
+    const conclave = (await NestFactory.createApplicationContext(root, { logger: false })).get(Conclave);`,
+  ],
+])(
+  '%s drains beside signal-exit, whose handlers run before the exit by the signal',
+  async ([, start], { expect }) => {
+    const cwd = newFolder();
+    writeFileSync(
+      join(cwd, 'main.mjs'),
+      `import { once } from 'node:events';
+    import { setTimeout as pause } from 'node:timers/promises';
+    import { Conclave, connect } from 'conclave';
+    ${withSignalExit()} ${start}
+    setInterval(() => {}, 1_000);
+    await conclave.mutex('m').run(async ({ stopping }) => {
+      process.kill(process.pid, 'SIGTERM');
+      await once(stopping, 'abort');
+      await pause(50);
+      console.log('drained');
+      stopping.throwIfAborted();
+    });`,
     );
+    const child = spawn(process.execPath, ['main.mjs'], { cwd });
 
-    expect(printed).not.toMatch(/Error|crashed|Failed/);
-  } finally {
-    process.kill(-child.pid!, 'SIGKILL');
-    await closed;
-  }
-});
+    const [printed, ended] = await Promise.all([textOf(child.stdout), once(child, 'close')]);
+
+    expect([printed, ended]).toEqual(['drained\ncleaned up\ncleaned up\n', [null, 'SIGTERM']]);
+  },
+);
 
 it('modules that are evaluated again share one client, and only the new code works and leads', async () => {
   const cwd = newFolder();

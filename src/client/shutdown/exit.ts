@@ -1,6 +1,9 @@
 import { type Signal, whenAborted } from '../../base/cancellation.js';
 import { isConclaveError } from '../../base/errors.js';
 import { emitWarning } from '../../base/warnings.js';
+import { isCutOffError } from '../../core/context/cut-off.js';
+
+let isCutOffUncaught = false;
 
 /**
  * Keeps an uncaught `ClosedError` from crashing a process that is shutting down on a signal. Closing a client
@@ -12,7 +15,13 @@ export function surviveClosedErrors(): void {
   process.off('uncaughtExceptionMonitor', onUncaught).on('uncaughtExceptionMonitor', onUncaught);
 }
 
+/** Returns whether `surviveClosedErrors` has suppressed an error that kept work from starting or finishing. */
+export function hasUncaughtCutOff(): boolean {
+  return isCutOffUncaught;
+}
+
 function onUncaught(error: unknown): void {
+  if (isCutOffError(error)) isCutOffUncaught = true;
   if (!isCausedByClose(error)) {
     if (!isConclaveError(error, 'OUTCOME_UNKNOWN', 'HOLD_LOST')) return;
     // Closing causes these too, but they mean that work was left half done.

@@ -5,6 +5,7 @@ import { checkTimeout, raceSignal } from '../../base/wait.js';
 import { defaultDrainTimeoutMs, minCleanupMs, StopSequence, stopTimes } from '../session/stop-sequence.js';
 import { enclosingCallbacks, giveUp, type Task } from '../session/tasks.js';
 import type { ClientContext } from './client-context.js';
+import { markCutOff } from './cut-off.js';
 
 /** The options that decide how a long-running call stops. */
 export interface DrainOptions {
@@ -118,10 +119,13 @@ export function runAwaited<T>(
   title: string,
 ): Promise<T> {
   const outer = enclosingCallbacks().at(-1)?.givenUp;
-  return client.runCallback((task) => {
+  const running = client.runCallback((task) => {
+    task.isAwaited = true;
     if (outer?.aborted === false) task.ended.whenAborted(outer.whenAborted(() => giveUp(task)));
     return start(task);
   }, title);
+  running.catch(markCutOff); // the callback may throw the reason of `stopping`
+  return running;
 }
 
 /** Gives up a callback that is still running `cleanupMs` after `signal` has reported the loss of its hold. */

@@ -19,6 +19,8 @@ export interface Task {
   isReprieved: boolean;
   /** The signal that aborts the callback, at step 2 of a `StopSequence`. */
   signal: Signal | undefined;
+  /** Set for the callback of a call such as `run`, whose caller needs it to finish. */
+  isAwaited: boolean;
   readonly isListener?: boolean;
 }
 
@@ -28,6 +30,8 @@ export interface Task {
  */
 export interface OpenHold {
   readonly title: string;
+  /** False for a job. */
+  readonly isLock: boolean;
   /** The key prefixes of its wait queues. */
   readonly prefixes: () => readonly string[];
   /** The callbacks in which it was acquired. */
@@ -129,7 +133,16 @@ export class Tasks {
 
   #newTask(title: string | undefined, ended: Cancellation): Task {
     const givenUp = new Cancellation();
-    return { title, client: this, ended, returned: ended, givenUp, isReprieved: false, signal: undefined };
+    return {
+      title,
+      client: this,
+      ended,
+      returned: ended,
+      givenUp,
+      isReprieved: false,
+      signal: undefined,
+      isAwaited: false,
+    };
   }
 
   #start<T>(task: Task, start: () => T): T {
@@ -212,6 +225,16 @@ export class Tasks {
   /** Checks whether `untilWorkEnds` has anything to wait for. */
   hasWork(): boolean {
     return this.#callbacks().length > 0 || this.openHolds().length > 0;
+  }
+
+  /** Checks for running work that, unlike a job or a leader, no other process takes over if it is aborted. */
+  hasAwaitedWork(): boolean {
+    const isInUse = ({ isLock, isReleasing, owners }: OpenHold): boolean =>
+      isLock && !isReleasing && !isLeftToExpire(owners);
+    return (
+      this.#callbacks().some(({ isAwaited }) => isAwaited) ||
+      this.#tree().some((tasks) => tasks.#openHolds.links().some(({ value }) => isInUse(value)))
+    );
   }
 
   /** Like `untilCallbacksEnd`, but also waits for the open holds. */

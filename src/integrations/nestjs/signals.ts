@@ -1,8 +1,9 @@
-import { constants } from 'node:os';
 import { whenAborted } from '../../base/cancellation.js';
 import {
   exitAsPid1On,
+  exitBySignal,
   exitIfUnhandled,
+  hasOtherListener,
   isDiagnosticSignal,
   warnIfInThread,
 } from '../../base/process-signals.js';
@@ -26,7 +27,7 @@ export function exitOnEarlySignal(): void {
  * second later, terminates the process immediately.
  *
  * `shutdownOnSignals` does not fit here. It would close the client while the listener of
- * `enableShutdownHooks` still runs hooks that need it, and it does not exit by the signal, as Nest does.
+ * `enableShutdownHooks` still runs hooks that need it, and it does not always exit by the signal, as Nest does.
  *
  * @param closed unregisters `shutDown` when it aborts
  */
@@ -45,30 +46,24 @@ export function beforeFatalSignal(shutDown: () => Promise<void>, closed: AbortSi
 function onSignal(signal: NodeJS.Signals): void {
   if (isDiagnosticSignal(signal)) return;
   for (const closed of shutdowns.keys()) warnOfExitBefore(closed);
-  if (process.listenerCount(signal) > 1) {
+  if (hasOtherListener(signal)) {
     process.off(signal, onSignal); // other libraries also exit only if they are the last listener
     return;
   }
   // In this order, because a duplicate would terminate the process while the signal has no listener.
-  const stopIgnoring = ignoreDuplicates(signal);
+  ignoreDuplicates(signal);
   exitAsPid1On(signals);
   stopListening();
   surviveClosedErrors();
-  void Promise.allSettled([...shutdowns.values()].map((shutDown) => shutDown())).then(() => {
-    stopIgnoring();
-    // PID 1 in a container is not terminated by a signal's default action.
-    if (process.pid === 1) process.exit(128 + constants.signals[signal]);
-    process.kill(process.pid, signal);
-  });
+  void Promise.allSettled([...shutdowns.values()].map((shutDown) => shutDown())).then(() =>
+    exitBySignal(signal),
+  );
 }
 
-/** Ignores the signal for `duplicateMs`, or until the returned function is called. */
-function ignoreDuplicates(signal: NodeJS.Signals): () => void {
+function ignoreDuplicates(signal: NodeJS.Signals): void {
   const ignore = (): void => {};
-  const stop = (): void => void process.off(signal, ignore);
   process.on(signal, ignore);
-  systemRuntime.setTimer(duplicateMs, stop, { background: true });
-  return stop;
+  systemRuntime.setTimer(duplicateMs, () => process.off(signal, ignore), { background: true });
 }
 
 function stopListening(): void {

@@ -13,7 +13,9 @@ vi.mock('node:os', () => ({ constants: { signals: { SIGINT: 2, SIGUSR2: 12, SIGT
 const never = (): Promise<void> => new Promise(() => {});
 const { signal: closed } = new AbortController();
 const send = (): boolean => process.emit('SIGUSR2', 'SIGUSR2');
-const listen = (): unknown => process.on('SIGUSR2', () => {});
+const reopenLog = (): void => {};
+const listen = (): unknown => process.on('SIGUSR2', reopenLog);
+const exitListeners = process.listeners('exit');
 
 beforeEach(() => {
   vi.resetModules();
@@ -24,6 +26,8 @@ afterEach(() => {
   thread.isMainThread = true;
   for (const name of [...Object.keys(constants.signals), 'uncaughtExceptionMonitor'])
     process.removeAllListeners(name);
+  for (const listener of process.listeners('exit'))
+    if (!exitListeners.includes(listener)) process.off('exit', listener);
   vi.useRealTimers();
   vi.restoreAllMocks();
 });
@@ -32,7 +36,7 @@ afterEach(() => {
 async function register(options: SignalShutdownOptions = {}) {
   const { shutdownOnSignals } = await import('../../../src/client/shutdown/signals.js');
   const shutdown = vi.fn(never);
-  shutdownOnSignals(shutdown, { closed, reporter: new Reporter() } as never, options);
+  shutdownOnSignals(shutdown, { closed, closing: closed, reporter: new Reporter() } as never, options);
   return shutdown;
 }
 
@@ -58,25 +62,43 @@ describe('SIGUSR2', () => {
   });
 
   it.each(['earlier', 'later'])(
-    'shuts down despite a listener that was added %s, and warns once',
+    'is left to a listener that was added %s, while that exists',
     async (when) => {
-      const warnings = collectWarnings();
       if (when === 'earlier') listen();
       const shutdown = await register();
-      expect(warnings).toHaveLength(when === 'earlier' ? 1 : 0);
       if (when === 'later') listen();
+      for (let i = 0; i < 2; i++) await Promise.resolve(send());
+      expect(shutdown).not.toHaveBeenCalled();
+
+      process.off('SIGUSR2', reopenLog);
       send();
       expect(shutdown).toHaveBeenCalledOnce();
-      expect(warnings).toEqual([expect.stringMatching(mentioning('SIGUSR2', 'signals'))]);
     },
   );
 
-  it.each(['SIGUSR2', 'SIGTERM'] as const)('causes no warning with signals: [%s]', async (signal) => {
-    const warnings = collectWarnings();
-    listen();
-    await register({ signals: [signal] });
+  it('is left to a listener that acts only if it is the last one', async () => {
+    const counts: number[] = [];
+    process.on('SIGUSR2', () => counts.push(process.listenerCount('SIGUSR2')));
+    await register();
     send();
-    expect(warnings).toEqual([]);
+    expect(counts).toEqual([1]);
+  });
+
+  it('does not force the exit during a shutdown if it has another listener', async () => {
+    const exit = vi.spyOn(process, 'exit').mockReturnValue(undefined as never);
+    listen();
+    await register();
+    process.emit('SIGTERM', 'SIGTERM');
+    vi.advanceTimersByTime(2_000);
+    send();
+    expect(exit).not.toHaveBeenCalled();
+  });
+
+  it('starts a shutdown despite another listener if signals lists it', async () => {
+    listen();
+    const shutdown = await register({ signals: ['SIGUSR2'] });
+    send();
+    expect(shutdown).toHaveBeenCalledOnce();
   });
 });
 

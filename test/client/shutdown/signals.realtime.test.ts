@@ -216,7 +216,7 @@ const migrate = `
 
 describe('a signal during startup', { timeout: 60_000 }, () => {
   const register = `conclave.shutdownOnSignals({ afterClose: () => sleep(50).then(() => console.log('closed')) });`;
-  const clean = { exit: 0, stdout: 'ready\nclosed\n', stderr: '' };
+  const clean = { exit: 'SIGTERM', stdout: 'ready\nclosed\n', stderr: '' };
 
   it('finishes afterClose if a top-level await is waiting', async () => {
     expect(await runAndTerminate(prelude + register + migrate)).toEqual(clean);
@@ -287,6 +287,59 @@ describe('a signal during startup', { timeout: 60_000 }, () => {
   });
 });
 
+// shutdown.md: exit-status
+describe.concurrent('the exit status after SIGTERM', { timeout: 60_000 }, () => {
+  const setup = `${prelude}
+    const other = await open();
+    await other.mutex('held').acquire();
+    await new Promise((started) => other.once('started', () => new Promise(started)));
+    await other.queue('q').enqueue(1, { id: 'later', delayMs: 600_000 });
+    const ready = () => void setTimeout(() => console.log('ready'), 20);
+    const untilAborted = ({ signal }) => (ready(), once(signal, 'abort').then(() => {}));
+    const hang = () => (ready(), new Promise(() => {}));
+    process.on('exit', () => console.log('exit listener'));
+    conclave.shutdownOnSignals({ drainTimeoutMs: 50, afterClose: () => sleep(20).then(() => console.log('closed')) });`;
+  const stdout = 'ready\nclosed\nexit listener\n';
+
+  it.for([
+    "await conclave.mutex('m').run(untilAborted)",
+    "await conclave.inNamespace('tenant').semaphore('s', { limit: 1 }).run(untilAborted)",
+    "await conclave.once('o', untilAborted)",
+    "await conclave.doubleBarrier('b', { parties: 1 }).run(untilAborted).catch(() => {})",
+    "await using hold = await conclave.mutex('m').acquire(); await untilAborted(hold)",
+    "await conclave.mutex('m').run(({ stopping }) => (ready(), sleep(600_000, 0, { signal: stopping })))",
+    "ready(); await conclave.mutex('held').acquire({ signal: conclave.stopping })",
+    "ready(); await conclave.once('started', () => {})",
+    "ready(); await conclave.queue('q').waitFor('later')",
+    "process.on('SIGTERM', () => clearInterval(interval)); await conclave.mutex('m').run(untilAborted)",
+  ])('is the signal for %s', async (code, { expect }) => {
+    expect(await runAndTerminate(setup + code)).toMatchObject({ exit: 'SIGTERM', stdout });
+  });
+
+  it.for([
+    "await conclave.queue('jobs').enqueue(1); await conclave.queue('jobs').work(untilAborted)",
+    "await conclave.queue('jobs').enqueue(1); await using claim = await conclave.queue('jobs').receive(); await untilAborted(claim)",
+    "await other.election('e').campaign(''); ready(); await conclave.election('e').campaign('')",
+    "await conclave.election('e').lead(({ signal }) => (ready(), conclave.mutex('held').acquire({ signal })))",
+    "conclave.mutex('held').acquire().catch(() => {}); ready(); for await (const _ of conclave.store.watch('k'));",
+  ])('is 0 for %s', async (code, { expect }) => {
+    expect(await runAndTerminate(setup + code)).toMatchObject({ exit: 0, stdout });
+  });
+
+  it('is the signal if another listener exits with 0 during a run', async ({ expect }) => {
+    const code = `process.on('SIGTERM', () => process.exit(0)); await conclave.mutex('m').run(hang)`;
+    expect(await runAndTerminate(setup + code)).toMatchObject({ exit: 'SIGTERM' });
+  });
+
+  it.for([
+    [143, "Object.defineProperty(process, 'pid', { value: 1 })"],
+    [3, 'process.exitCode = 3'],
+  ] as const)('is %i for an aborted run after %s', async ([exit, code], { expect }) => {
+    const source = `${setup + code}; await conclave.mutex('m').run(untilAborted)`;
+    expect(await runAndTerminate(source)).toMatchObject({ exit, stdout });
+  });
+});
+
 /** Prints what is exported. Neither batch would be exported within the test's timeout. */
 const telemetry = `
   import { trace } from '@opentelemetry/api';
@@ -332,7 +385,7 @@ describe('a signal in a NestJS application', { timeout: 60_000 }, () => {
     const useFactory = (conclave) => ({ onModuleInit: async () => { ${onModuleInit} } });
     const app = await NestFactory.createApplicationContext({
       module: class {},
-      imports: [ConclaveModule.forRoot({ endpoints: 'memory:shared', drain: true })],
+      imports: [ConclaveModule.forRoot('memory:shared')],
       providers: [{ provide: 'startup', inject: [Conclave], useFactory }],
     }, { logger: false });`;
   const withHooks = `app.enableShutdownHooks(); console.log('ready');`;
