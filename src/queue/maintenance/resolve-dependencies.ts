@@ -44,7 +44,7 @@ const checksWhileBehind = 100;
 /**
  * Releases held jobs whose dependencies have finished, dead-letters those that can never run, and starts
  * pending next runs. Every release of Conclave deletes a job's body when the job finishes, so this task
- * watches for those deletions while any job is held, or is a dead letter that needs notes.
+ * watches for those deletions while any job is held, or was dead-lettered while it was held.
  */
 export async function resolveDependencies(loop: TaskLoop): Promise<TaskPass> {
   const { context } = loop;
@@ -138,7 +138,6 @@ export async function resolveOnce(context: MaintenanceContext): Promise<void> {
   for await (const page of scan(client.store, prefix(layout.held), { pageSize: 500, signal }))
     await mapInTurns(client.runtime, page, (kv) => graph.apply({ key: toText(kv.key), kv }));
   if (graph.isEmpty) return;
-  graph.mayHaveTombstones = context.keepDeadMs !== Infinity;
   await readNotes(context, graph);
   graph.skipHeldDependencies();
   for (let { edges } = graph.takePending(); edges.size > 0; { edges } = graph.takePending()) {
@@ -224,7 +223,7 @@ async function resolve(
   const releases = Iterator.from(ready.drain()).map((job) => release(context, job));
   const unmoved = new Set([
     ...(await moveJobs(context, releases)),
-    ...(await failDependents(context, graph, failed)),
+    ...(await failDependents(context, failed)),
   ]);
   if (candidates.size > 0 || failed.size > 0) runtime.probe('queue.released');
 
@@ -278,7 +277,6 @@ function release(
 /** @returns the ids of the jobs whose move failed a comparison */
 async function failDependents(
   context: MaintenanceContext,
-  { mayHaveTombstones }: DependencyGraph,
   failed: ReadonlyMap<DependentJob, DependencyFailure>,
 ): Promise<readonly string[]> {
   const { client, layout } = context;
@@ -293,7 +291,7 @@ async function failDependents(
         if (!from.body) return discard(layout, from);
         const to = { kind: 'dead', reason: 'failed', at: client.runtime.wallNow(), expiry } as const;
         const wasNotRetried = cause === undefined ? [] : isFinished(layout, cause);
-        const marker = mayHaveTombstones ? [put(layout.endedFor(from.id), '')] : [];
+        const marker = [put(layout.endedFor(from.id), '')];
         const death = transition(layout, {
           cause: 'failDependent',
           from,

@@ -1,3 +1,4 @@
+import { chunks } from '../../base/collections.js';
 import { compare, type Compare, get } from '../../store/model/operations.js';
 import type { KeyValue } from '../../store/model/results.js';
 import { ReadPacer } from '../../store/read/read-pacer.js';
@@ -5,6 +6,7 @@ import { readInBatches } from '../../store/read/read-together.js';
 import type { QueueContext } from './context.js';
 import type { QueueLayout } from './keys.js';
 import { outcomeAt } from './location.js';
+import type { Dependency, JobRecord } from './records.js';
 
 /** What a dependent needs to know about a job, without its value, options or errors. */
 export interface DependencyStatus {
@@ -23,11 +25,22 @@ export interface DependencyStatus {
     | Error;
 }
 
-/** The maximum number of ids per `readStatuses` call, given etcd's limit on operations. */
-export const maxStatusReads = 25;
+/** The number of ids per read, given etcd's limit on operations. */
+const maxStatusReads = 25;
 
 /** Reads the status of jobs, by id, each at one revision. Transfers no bodies or dead letters. */
 export async function readStatuses(
+  context: QueueContext,
+  ids: readonly string[],
+  signal: AbortSignal,
+): Promise<ReadonlyMap<string, DependencyStatus>> {
+  const statuses = new Map<string, DependencyStatus>();
+  for (const some of chunks(ids, maxStatusReads))
+    for (const [id, status] of await readSome(context, some, signal)) statuses.set(id, status);
+  return statuses;
+}
+
+async function readSome(
   { client, layout }: QueueContext,
   ids: readonly string[],
   signal: AbortSignal,
@@ -67,6 +80,17 @@ function withoutResult(kv: KeyValue): DependencyStatus['outcome'] {
   } catch (error) {
     return error as Error;
   }
+}
+
+/** Returns the dependencies in a record. @throws if another application overwrote their list */
+export function dependenciesIn(layout: QueueLayout, { after = [] }: JobRecord): readonly Dependency[] {
+  for (const { id } of after) layout.job(id);
+  return after;
+}
+
+/** Returns whether a dependency's dead letter, of this mod revision, keeps its dependent held. */
+export function holdsWhileDead({ ifFailed = 'hold', failsAfter }: Dependency, modRevision: bigint): boolean {
+  return failsAfter === undefined ? ifFailed === 'hold' : failsAfter === String(modRevision);
 }
 
 /** Returns the two comparisons that hold unless a job is waiting, running or has a pending next run. */

@@ -51,7 +51,7 @@ async function runJobs(world: World, worker: Conclave, ms: number): Promise<read
   return done;
 }
 
-/** Asserts that each job ran once and after its dependencies, and that the flow left no keys behind. */
+/** Asserts that each job ran once and after its dependencies, and that the flow left only the keys of its dead letters. */
 async function expectDone(world: World, worker: Conclave, done: readonly string[]): Promise<void> {
   expect([...done].sort()).toEqual(['begin', 'end', 'left', 'right']);
   expect([done[0], done.at(-1)]).toEqual(['begin', 'end']);
@@ -59,7 +59,9 @@ async function expectDone(world: World, worker: Conclave, done: readonly string[
     error: expect.stringMatching(/"bad".*Error: bad luck/) as unknown,
   });
   expect(await worker.queue('q').inspect()).toMatchObject({ dead: 2, ready: 0, running: [] });
-  for (const area of ['held', 'ended', 'job', 'place'])
+  const notes = await world.store.get(prefix('conclave/queue/q/ended/'));
+  for (const { key } of notes.kvs) expect(Buffer.from(key).toString()).toContain('/ended/never/');
+  for (const area of ['held', 'job', 'place'])
     expect((await world.store.get(prefix(`conclave/queue/q/${area}/`))).kvs).toEqual([]);
 }
 
@@ -157,7 +159,7 @@ describe('when job outcomes are not retained', () => {
     expect(await world.run(queue.waitFor('ship'))).toEqual({
       state: 'dead',
       reason: 'failed',
-      error: expect.stringMatching(/"charge".*keepMs/) as unknown,
+      error: expect.stringMatching(/"charge".*deadLetters.retry/) as unknown,
     });
   });
 });

@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { type Conclave, prefix, type Queue, type QueueOptions, toText } from '../../../src/index.js';
 import { type RequestTo, World } from '../../../src/testing/index.js';
 import { jobsOf, named } from '../crashes.js';
-import { isDependencyUpdate, isRelease } from '../requests.js';
+import { isDependencyUpdate, isEnqueue, isRelease } from '../requests.js';
 
 const minute = 60_000;
 const start = 'conclave/queue/q/';
@@ -333,13 +333,68 @@ describe('the notes of a dead letter', () => {
     expect([await resume(world, queue), fault.hasFired]).toEqual(['pack,ship', true]);
   });
 
-  it('are not written in a queue without keepDeadMs', async () => {
+  it('are also written in a queue without keepDeadMs', async () => {
     await using world = await World.open();
     const [queue] = await open(world, { keepDeadMs: Infinity });
     await queue.enqueueFlow([flow[1], flow[0], flow[2]]);
     await settle(world, queue, 'fail');
     await settle(world, queue, 'ack');
-    expect(await keys(world, 'ended/')).toEqual([]);
+    expect(await keys(world, 'ended/')).toEqual(['ship/', 'ship/charge']);
     expect(await resume(world, queue)).toBe('pack,ship');
+  });
+});
+
+// guarantees.md: job-dependencies
+describe('without keepDeadMs', () => {
+  const order = [flow[0], { id: 'ship', value: 0, after: ['charge'] }];
+
+  describe.each(['immediately', 'after the outcomes have expired'])('%s', (when) => {
+    it.each(['canceled', 'dropped'])('only a retry by id skips a dependency that was %s', async (how) => {
+      await using world = await World.open();
+      const [queue] = await open(world, { keepDeadMs: Infinity });
+      await queue.enqueueFlow(order);
+      if (how === 'dropped') await settle(world, queue, 'fail');
+      await (how === 'dropped' ? queue.deadLetters.drop('charge') : queue.cancel('charge'));
+      await world.advance(500);
+      if (when !== 'immediately') await forgetOutcomes(world);
+
+      expect(await queue.deadLetters.retryAll()).toBe(1);
+      expect(await drain(world, queue)).toBe('');
+      expect(await queue.deadLetters.retry('ship')).toBe(true);
+      expect(await drain(world, queue)).toBe('ship');
+    });
+  });
+
+  it('retryAll skips nothing when it retries the jobs of a batch one by one', async () => {
+    await using world = await World.open();
+    const [queue] = await open(world, { keepDeadMs: Infinity });
+    await queue.enqueue(0, { id: 'other' });
+    await settle(world, queue, 'fail');
+    await queue.enqueueFlow(order);
+    await queue.cancel('charge');
+    await world.advance(500);
+    const [operator, client] = await open(world, { keepDeadMs: Infinity });
+    world.delayRequest(client, { method: 'txn', where: isEnqueue, ms: 500, isSilent: true });
+    const retrying = operator.deadLetters.retryAll();
+    await world.advance(100);
+    await queue.deadLetters.drop('other');
+
+    expect([await world.run(retrying), await drain(world, queue)]).toEqual([1, '']);
+  });
+
+  it('a stored dead letter without notes stays dead, and its error names retry', async () => {
+    await using world = await World.open();
+    const [before, client] = await open(world, { keepDeadMs: Infinity });
+    await before.enqueueFlow([flow[1], flow[0], flow[2]]);
+    await settle(world, before, 'fail');
+    await settle(world, before, 'ack');
+    await world.run(client.close());
+    for (const path of ['ended/', 'kept/']) await world.store.remove(prefix(start + path));
+    const [queue] = await open(world, { keepDeadMs: Infinity });
+
+    expect(await resume(world, queue)).toBe('pack');
+    expect((await queue.deadLetters.get('ship'))?.error).toContain('deadLetters.retry(id)');
+    await queue.deadLetters.retry('ship');
+    expect(await drain(world, queue)).toBe('ship');
   });
 });

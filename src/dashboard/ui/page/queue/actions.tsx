@@ -103,7 +103,12 @@ function Subject({ queue, group }: QueueProps & { readonly group: JobGroupView |
 const dependentsNote = 'Jobs that depend on it may be dead-lettered.';
 
 const bulkActions = [
-  { do: 'retry', verb: 'Retry all', effect: 'They will run again, with their attempt counts reset.' },
+  {
+    do: 'retry',
+    verb: 'Retry all',
+    effect:
+      'They will run again, with their attempt counts reset, unless a dependency was canceled or dropped.',
+  },
   {
     do: 'drop',
     verb: 'Drop all',
