@@ -19,7 +19,8 @@ import { queueTokens } from '../limits/queue-limits.js';
 import type { QueueMaintenance } from '../maintenance/maintenance.js';
 import { resolveDependencies } from '../maintenance/resolve-dependencies.js';
 import type { QueueContext } from '../model/context.js';
-import { observeQueue, remaining } from '../read/observe.js';
+import { isExhausted } from '../read/exhausted.js';
+import { observeQueue } from '../read/observe.js';
 import type { Delivery } from './delivery.js';
 import { WorkerStats } from './worker-stats.js';
 
@@ -135,10 +136,16 @@ export class WorkerSupervisor {
       onRetry: (error: unknown) => this.report(error),
       untilNeeded: () => this.#untilIdle(),
     };
+    const notYet = (error: unknown): false => {
+      if (options.signal.aborted || isConclaveError(error, 'COMPACTED', 'FUTURE_REVISION')) return false;
+      if (!mayPass(this.#context.client, error)) throw error;
+      this.report(error);
+      return false;
+    };
     await this.#fireDueSchedules(); // only once, or a frequent schedule would keep the worker running
     try {
       for await (const { state } of observeQueue(this.#context, options)) {
-        if (remaining(state) > 0) continue;
+        if (!(await isExhausted(this.#context, state, options.signal).catch(notYet))) continue;
         this.stop.abort();
         // The process may exit next, and a dead dependent needs a note of the last completion.
         const resolving = this.#context.maintenance.catchUp?.loops.get(resolveDependencies)?.untilCaughtUp();

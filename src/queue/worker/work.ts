@@ -26,8 +26,8 @@ export interface WorkOptions<T = unknown, Result = unknown> {
   readonly signal?: AbortSignal | undefined;
   /**
    * Resolves the call when the queue has no waiting jobs, and no running jobs on any worker. Delayed jobs and jobs
-   * awaiting a retry count as waiting. So do the held dependents of a dead-letter job, so a failed flow can keep the
-   * call waiting forever. Schedules that are due when the call starts fire first. Use it in scripts and tests.
+   * awaiting a retry count as waiting. Jobs that are held behind a dead letter do not. Schedules that are due when the
+   * call starts fire first. Use it in scripts and tests.
    *
    * @default false
    */

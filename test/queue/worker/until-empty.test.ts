@@ -43,6 +43,22 @@ describe.each<[string, Start]>([
     await world.run(start(queue, handler, untilEmpty));
   });
 
+  it('resolves once every remaining job is held behind a dead letter', async () => {
+    await using world = await World.open();
+    const queue = (await world.client()).queue('q', { keepMs: 1_000 });
+    await queue.enqueueFlow([
+      { id: 'load', value: 0 },
+      { id: 'early', value: 0 },
+      { id: 'late', value: 0, after: ['early'], delayMs: 20_000 },
+      { id: 'report', value: 0, after: ['load', 'early', 'late'] },
+      { id: 'mail', value: 0, after: ['report'] },
+    ]);
+
+    await world.run(start(queue, (job) => (job.id === 'load' ? job.fail('no') : job.ack()), untilEmpty));
+
+    expect(await queue.inspect()).toMatchObject({ dead: 1, held: 2, delayed: 0 });
+  });
+
   /** Declares a schedule, and lets 100 occurrences pass without a worker. */
   async function missOccurrences(world: World, options: ScheduleOptions = {}): Promise<void> {
     const client = await world.client();
@@ -204,28 +220,49 @@ it('counts a large backlog less often', async () => {
   expect(counts.length).toBeLessThan(10); // a count every 100 ms would make more than 20
 });
 
-it.each([
-  [undefined, false],
-  ['fail', true],
-] as const)(
-  'untilEmpty ends after a flow fails under the policy %s: %s',
-  async (dependentsIfFailed, expected) => {
+describe('untilEmpty after a failure in a flow', () => {
+  it.each(['released', 'dead-lettered'])('waits for a job that is about to be %s', async (fate) => {
+    await using world = await World.open();
+    const leader = await world.client({ sessionTtlMs: 10 * minute });
+    await leader.queue('q').enqueueFlow([
+      { id: 'load', value: 0 },
+      { id: 'other', value: 0, dependentsIfFailed: 'fail' },
+      {
+        id: 'report',
+        value: 0,
+        after: fate === 'released' ? ['other'] : ['load', 'other'],
+        dependentsIfFailed: 'run',
+      },
+      { id: 'clean up', value: 0, after: ['report'] },
+    ]);
+    await world.advance(500);
+    world.pause(leader);
+    const seen: string[] = [];
+    const fails = fate === 'released' ? ['load'] : ['load', 'other'];
+
+    const working = (await world.client()).queue('q').work(async (job) => {
+      seen.push(job.id);
+      if (fails.includes(job.id)) await job.fail('no');
+    }, untilEmpty);
+    await world.advance(minute);
+    world.resume(leader);
+    await world.run(working);
+
+    expect(seen.at(-1)).toBe('clean up');
+  });
+
+  it('ignores a retried job that waits for a dead letter with the policy fail', async () => {
     await using world = await World.open();
     const queue = (await world.client()).queue('q');
     await queue.enqueueFlow([
-      { id: 'a', value: 1, dependentsIfFailed },
-      { id: 'b', value: 2, after: ['a'] },
+      { id: 'a', value: 0, dependentsIfFailed: 'fail' },
+      { id: 'b', value: 0, after: ['a'] },
     ]);
-    const stop = new AbortController();
-    let isDone = false;
+    await world.run(queue.work((job) => job.fail('no'), untilEmpty));
+    expect(await queue.deadLetters.retry('b')).toBe(true);
 
-    const working = queue
-      .work((job) => job.fail('no'), { untilEmpty: true, signal: stop.signal })
-      .then(() => (isDone = true));
-    await world.advance(10 * minute);
+    await world.run(queue.work(ignore, untilEmpty));
 
-    expect(isDone).toBe(expected);
-    stop.abort();
-    await world.run(working);
-  },
-);
+    expect(await queue.inspect()).toMatchObject({ dead: 1, held: 1 });
+  });
+});

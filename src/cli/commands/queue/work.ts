@@ -77,7 +77,7 @@ The second signal sends SIGTERM to CMD. The third signal kills CMD and exits imm
     ttl: holdOptions.ttl,
     'until-empty': {
       description:
-        'exit when the queue has no waiting or running jobs on any worker; jobs awaiting a retry count as waiting',
+        'exit when the queue has no waiting or running jobs on any worker; jobs awaiting a retry count as waiting, and jobs held behind a dead letter do not',
     },
   },
   statuses: {
