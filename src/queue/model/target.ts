@@ -22,6 +22,7 @@ import {
   placeholderBody,
   type Routing,
   type SlotAdmission,
+  resultIn,
 } from './records.js';
 import type { State } from './state.js';
 
@@ -116,6 +117,7 @@ export type FinalTarget =
   | {
       readonly kind: 'completed' | 'cancelled';
       readonly result?: unknown;
+      readonly isResultIncomplete?: true;
       readonly at: number;
       /** Retains the outcome. Without it, the transition only deletes, so it works while over quota. */
       readonly lease: bigint | undefined;
@@ -362,7 +364,7 @@ class Mover {
       const tombstone = hasTombstone ? [put(layout.tombstoneOf(this.#id), String(keepDeadMs))] : [];
       return [put(layout.deadOf(this.#id), encodeDead({ ...letter, keepDeadMs }), { lease }), ...tombstone];
     }
-    const { kind, result, at, lease } = to;
+    const { kind, at, lease } = to;
     if (lease === undefined) return [];
     const { group, enqueuedAt } = this.#job.body ?? {};
     const attempts = attemptOf(record);
@@ -370,7 +372,7 @@ class Mover {
       const cancelled = { at, group, attempts: attempts - 1, enqueuedAt };
       return [put(layout.cancelledOf(this.#id), encode(cancelled), { lease })];
     }
-    const outcome: EndRecord = { state: kind, at, group, attempts, enqueuedAt, result };
+    const outcome: EndRecord = { state: kind, at, group, attempts, enqueuedAt, ...resultIn(to) };
     return [put(layout.result(this.#id), encode(outcome), { lease })];
   }
 
