@@ -11,7 +11,14 @@ import type { Dependent } from '../core/session/session-monitor.js';
 import { enclosingCallbacks, reprieve, type Task } from '../core/session/tasks.js';
 import type { ArrivalOptions, BarrierOptions } from './round/options.js';
 import { type BarrierProgress, observeProgress } from './round/progress.js';
-import { type Barrier, defineBarrier, joinRound, leaveTogether, type TrippedParty } from './round/round.js';
+import {
+  type Barrier,
+  defineBarrier,
+  joinRound,
+  leaveAndBreak,
+  leaveTogether,
+  type TrippedParty,
+} from './round/round.js';
 
 /**
  * A barrier that `parties` processes or tasks enter together and leave together. No party enters until all
@@ -25,7 +32,8 @@ import { type Barrier, defineBarrier, joinRound, leaveTogether, type TrippedPart
  * - The outcome of a round is written once, so it is the same for all its parties, including those that learn
  *   of it late.
  * - `leave` resolves when all parties of the round have left. It rejects with `BrokenBarrierError` if a party
- *   died inside or stopped waiting before all had left, even if no party saw it happen.
+ *   died inside or stopped waiting before all had left, even if no party saw it happen, or if the function
+ *   that a party passed to `run` threw.
  * - If a party dies while waiting to enter and another party detects that, all parties of the round get
  *   `BrokenBarrierError`. A party that gives up (timeout, signal or close) does not break the round, and
  *   another party can take its place. The next round is unaffected.
@@ -55,6 +63,9 @@ export class DoubleBarrier {
    * aborted. If etcd does not respond to the withdrawal within one request timeout, the call rejects with the
    * original error. If the round did trip in that case, the other parties see this party as dead.
    *
+   * Leaving reports this party as done, even if `await using` does it after an error. Use
+   * `run` to break the round if the work fails.
+   *
    * @example
    * await using entry = await doubleBarrier.enter({ timeoutMs: 60_000 });
    * await exportCatalog({ signal: entry.signal });
@@ -70,7 +81,9 @@ export class DoubleBarrier {
   }
 
   /**
-   * Enters, runs `work`, leaves whether or not `work` succeeded, and waits for the other parties to leave.
+   * Enters, runs `work`, leaves, and waits for the other parties to leave. If `work` throws, the call rejects
+   * without waiting for them, and they get `BrokenBarrierError` when they leave.
+   *
    * Always waits for `work` to finish. `timeoutMs` limits only the wait to enter. `signal` also aborts the
    * wait for the others to leave, but it ends only those two waits: it does not stop `work` or abort
    * `entry.signal`. To cancel `work` with it, use `AbortSignal.any([signal, entry.signal])` inside `work`.
@@ -185,8 +198,8 @@ export class BarrierEntry implements AsyncDisposable {
    * Otherwise it rejects, and the other parties get `BrokenBarrierError`. If etcd does not complete that
    * check within one request timeout, the call rejects, and the other parties may get either result.
    *
-   * @throws BrokenBarrierError if another party died inside the barrier, or stopped waiting for the others to
-   *   leave
+   * @throws BrokenBarrierError if another party died inside the barrier, threw in `run`, or stopped waiting for
+   *   the others to leave
    * @throws SessionLostError if the session was already lost; ConflictError if another client deleted the
    *   ticket; WaitTimeoutError; the signal's reason; ClosedError; AuthError
    * @throws ResourceExhaustedError if etcd is already over quota; the other parties then see this party as dead
@@ -194,13 +207,7 @@ export class BarrierEntry implements AsyncDisposable {
    *   inside
    */
   async leave(options: WaitOptions = {}): Promise<void> {
-    if (!this.#leaving) {
-      const wait = this.#startWait(options);
-      this.#left.abort(undefined);
-      this.#party.ticket.session.forget(this.#dependent);
-      this.#leaving = leaveTogether(this.#barrier, this.#party, wait).finally(() => wait.end());
-    }
-    return this.#leaving;
+    return this.#leaveOnce(leaveTogether, options);
   }
 
   /** Leaves like `leave`, but never rejects, so it cannot mask an error thrown in the `await using` block. */
@@ -222,11 +229,21 @@ export class BarrierEntry implements AsyncDisposable {
     try {
       result = await work(this);
     } catch (error) {
-      await this.leave({ signal }).catch(() => {}); // Report the callback's error instead.
+      await this.#leaveOnce(leaveAndBreak, { signal }).catch(() => {}); // Report the callback's error instead.
       throw error;
     }
     await this.leave({ signal });
     return result;
+  }
+
+  #leaveOnce(leave: typeof leaveTogether, options: WaitOptions): Promise<void> {
+    if (!this.#leaving) {
+      const wait = this.#startWait(options);
+      this.#left.abort(undefined);
+      this.#party.ticket.session.forget(this.#dependent);
+      this.#leaving = leave(this.#barrier, this.#party, wait).finally(() => wait.end());
+    }
+    return this.#leaving;
   }
 
   /** @throws TypeError, RangeError */

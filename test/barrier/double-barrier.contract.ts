@@ -144,7 +144,7 @@ export function doubleBarrierContract(start: () => Promise<Backend>): void {
       await untilGone();
     });
 
-    it('rejects run with the error of its callback, and still leaves with the other parties', async () => {
+    it('rejects run with the error of its callback, and breaks for the other parties', async () => {
       const { one, other, untilGone } = at(2);
       const oops = new Error('oops');
       const failing = outcome(
@@ -152,7 +152,7 @@ export function doubleBarrierContract(start: () => Promise<Backend>): void {
           throw oops;
         }),
       );
-      expect(await other.run(({ index }) => index + 10)).toBeGreaterThanOrEqual(10);
+      expect(await outcome(other.run(() => {}))).toMatchObject({ code: 'BROKEN_BARRIER' });
       expect(await failing).toBe(oops);
       await untilGone();
     });

@@ -104,6 +104,18 @@ class DepartureDecision implements Decision<Outcome | 'gone'> {
   }
 }
 
+/**
+ * Returns the operation with which a party whose function threw breaks its round, unless the round is already
+ * broken. It must commit with the party's leave ticket, so that no revision shows a complete round without it.
+ */
+export function opToBreak(keys: BarrierKeys, { round, parties, index }: TrippedRound): Op {
+  const key = keys.departureOutcome(round);
+  const by = parties[index];
+  if (!by) throw new TypeError('the round does not list this party');
+  const outcome = encodeOutcome({ kind: 'broken', by, hasThrown: true });
+  return txn({ if: [compare.createRevision(key, '=', 0n)], then: [put(key, outcome)] });
+}
+
 /** A party that has left a double barrier and is waiting for the others to leave. */
 interface LeavingParty {
   readonly keys: BarrierKeys;

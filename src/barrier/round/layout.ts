@@ -132,10 +132,17 @@ export interface BarrierParty {
 export type Outcome =
   /** `parties` is in arrival order. */
   | { readonly kind: 'tripped'; readonly parties: readonly BarrierParty[] }
-  /** `by` is the party that vanished. */
-  | { readonly kind: 'broken'; readonly by: BarrierParty }
+  | BrokenRound
   /** The value was written by another application or a newer version of Conclave. */
   | { readonly kind: 'unreadable' };
+
+export interface BrokenRound {
+  readonly kind: 'broken';
+  /** The party that broke the round. */
+  readonly by: BarrierParty;
+  /** Set if the function of that party threw. Otherwise, the party vanished or gave up. */
+  readonly hasThrown?: true;
+}
 
 /** The outcome of a tripped round, as seen by one of its parties. */
 export interface TrippedRound {
@@ -159,10 +166,10 @@ export function encodeOutcome(outcome: WrittenOutcome): string {
 
 export function readOutcome({ value }: KeyValue): Outcome {
   try {
-    const { v, kind, parties, by } = JSON.parse(toText(value)) as Partial<Record<string, unknown>>;
+    const { v, kind, parties, by, hasThrown } = JSON.parse(toText(value)) as Partial<Record<string, unknown>>;
     if (v !== version) return { kind: 'unreadable' };
     if (kind === 'tripped' && Array.isArray(parties) && parties.every(isParty)) return { kind, parties };
-    if (kind === 'broken' && isParty(by)) return { kind, by };
+    if (kind === 'broken' && isParty(by)) return { kind, by, ...(hasThrown === true && { hasThrown }) };
   } catch {
     // Invalid JSON is treated as unreadable.
   }

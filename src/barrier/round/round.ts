@@ -27,14 +27,14 @@ import { createTicket, createTicketIf } from '../../core/wait-queue/create-ticke
 import { leaveWaitQueue } from '../../core/wait-queue/remove-ticket.js';
 import { contentOf } from '../../core/wait-queue/ticket-value.js';
 import { Ticket } from '../../core/wait-queue/ticket.js';
-import { compare, put, type PutOp, remove, txn } from '../../store/model/operations.js';
+import { compare, type Op, put, type PutOp, remove, txn } from '../../store/model/operations.js';
 import { AbandonedTickets, type PartyCall } from './abandoned-tickets.js';
 import type { BarrierChange, BarrierState, RoundOutcome, StoredKey, TicketId } from './barrier-state.js';
 import { BarrierWaitQueue } from './barrier-wait-queue.js';
-import { departureQueue, stopLeaving } from './departure.js';
+import { departureQueue, opToBreak, stopLeaving } from './departure.js';
 import {
   BarrierKeys,
-  type BarrierParty,
+  type BrokenRound,
   encodeOutcome,
   indexIn,
   type Outcome,
@@ -86,7 +86,7 @@ type OnTrip<T> = (party: TrippedParty) => T;
 /** The result of one party's arrival. */
 type ArrivalResult =
   | TrippedRound
-  | { readonly kind: 'broken'; readonly by: BarrierParty }
+  | BrokenRound
   /** The party cannot take part. Its ticket still exists unless it was withdrawn. */
   | { readonly kind: 'refused'; readonly reason: string; readonly isWithdrawn?: true }
   /** Another client or an arrival with the same id deleted the ticket, or its lease expired. */
@@ -131,7 +131,7 @@ async function runRound<T>(party: Party, onTrip: OnTrip<T>): Promise<T> {
     // A party passes while `close` is in progress, as the others do, but not after `close` has returned.
     barrier.client.closed.throwIfAborted();
     if (result.kind === 'tripped') return onTrip({ waitQueue, ticket, result, id: call.id });
-    if (result.kind === 'broken') throw brokenError(barrier, result.by);
+    if (result.kind === 'broken') throw brokenError(barrier, result);
     throw new ConflictError(`${barrier.keys.title}: ${result.reason}`);
   } catch (error) {
     if (result.kind !== 'refused' || !result.isWithdrawn)
@@ -392,19 +392,30 @@ export function leaveAlone({ waitQueue, ticket, id }: TrippedParty): void {
  *
  * Unlike in step 2, a party that gives up breaks the round, unless all have left by then.
  */
-export function leaveTogether(
-  barrier: Barrier,
-  { ticket, result, id }: TrippedParty,
-  wait: Wait,
-): Promise<void> {
+export function leaveTogether(barrier: Barrier, party: TrippedParty, wait: Wait): Promise<void> {
+  return startDeparture(barrier, { ...party, ops: [] }, wait);
+}
+
+/** Like `leaveTogether`, for a party whose function threw. It breaks the round, so it always rejects. */
+export function leaveAndBreak(barrier: Barrier, party: TrippedParty, wait: Wait): Promise<void> {
+  return startDeparture(barrier, { ...party, ops: [opToBreak(barrier.keys, party.result)] }, wait);
+}
+
+interface Departure extends TrippedParty {
+  /** The operations to commit with the leave ticket. */
+  readonly ops: readonly Op[];
+}
+
+function startDeparture(barrier: Barrier, departure: Departure, wait: Wait): Promise<void> {
+  const { ticket, id } = departure;
   const { session } = ticket;
   const call: PartyCall = { keys: barrier.keys, id, ticket };
-  const departing = depart({ barrier, call, session, wait }, ticket, result);
+  const departing = depart({ barrier, call, session, wait }, departure);
   finishBeforeClose(session, departing);
   return barrier.abandoned.track(call, wait, departing);
 }
 
-async function depart(party: Party, ticket: Ticket, entered: TrippedRound): Promise<void> {
+async function depart(party: Party, { ticket, result: entered, ops }: Departure): Promise<void> {
   const { barrier, call, session, wait } = party;
   const { client, keys } = barrier;
   session.assertAlive();
@@ -416,7 +427,7 @@ async function depart(party: Party, ticket: Ticket, entered: TrippedRound): Prom
     signal: session.signal, // outlasts the wait, because a party that has moved on must not remain inside
     retriesUnavailable: true,
     if: ticket.guards(),
-    then: [remove(ticket.key), ...(call.id ? [call.id.unmark(ticket.key)] : [])],
+    then: [remove(ticket.key), ...(call.id ? [call.id.unmark(ticket.key)] : []), ...ops],
   });
   try {
     let outcome: Outcome | 'gone' | undefined;
@@ -429,7 +440,7 @@ async function depart(party: Party, ticket: Ticket, entered: TrippedRound): Prom
       if (!outcome) throw error;
     }
     if (outcome === 'gone') return await ticket.explainGone(wait.signal);
-    if (outcome.kind === 'broken') throw brokenError(barrier, outcome.by, ' while its parties were leaving');
+    if (outcome.kind === 'broken') throw brokenError(barrier, outcome, ' while its parties were leaving');
     if (outcome.kind === 'unreadable')
       throw new ConflictError(`${keys.title}: cannot read the outcome of the round`);
   } finally {
@@ -484,8 +495,10 @@ function explainGone({ call: { keys, id }, wait }: Party, ticket: Ticket): Promi
   });
 }
 
-function brokenError({ keys }: Barrier, { ticket, holder }: BarrierParty, when = ''): BrokenBarrierError {
-  const key = keys.arrivals + ticket;
-  const message = `${keys.title}: the round broke${when} because ${holder} (${key}) is gone`;
-  return new BrokenBarrierError(message, { key, party: holder });
+function brokenError({ keys }: Barrier, { by, hasThrown }: BrokenRound, when = ''): BrokenBarrierError {
+  const key = keys.arrivals + by.ticket;
+  const message = hasThrown
+    ? `${keys.title}: the round broke because the function of ${by.holder} (${key}) threw an error, which only that party received`
+    : `${keys.title}: the round broke${when} because ${by.holder} (${key}) is gone`;
+  return new BrokenBarrierError(message, { key, party: by.holder });
 }
