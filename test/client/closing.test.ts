@@ -33,7 +33,7 @@ const operations: Readonly<Record<string, StartOperation>> = {
     Promise.resolve({ granted: outcome(client.multiLock(['a', 'b']).acquire()) }),
   'tryAcquire of permits alongside other holders': async (client) => {
     await client.semaphore('s', { limit: 2 }).acquire();
-    return { granted: outcome(client.semaphore('s').tryAcquire()) };
+    return { granted: outcome(client.semaphore('s', { limit: 2 }).tryAcquire()) };
   },
   'a handover from a writer to a reader': async (client) => {
     const hold = await client.rwLock('l').write.acquire();

@@ -104,7 +104,7 @@ export const startups: readonly Startup[] = [
         .acquire()
         .then(done),
     state: async (c) => JSON.stringify(await c.semaphore('x').inspect(), ['limit', 'used']),
-    inOrder: ['done', /^ConflictError: .*limit 20 .* limit 10/, '{"limit":10,"used":1}'],
+    inOrder: ['done', 'done', '{"limit":10,"used":2}'],
   },
   {
     name: 'a semaphore that is resized to another limit',

@@ -55,7 +55,7 @@ it('the last semaphore task with a ticket passes its position to the next local 
   await using world = await World.open({ trace: false });
   const [client, other] = [await opened(world, 60_000), await opened(world, 60_000)];
   const acquired = await other.semaphore('s', { limit: 2 }).acquire({ permits: 2 });
-  const semaphore = client.semaphore('s');
+  const semaphore = client.semaphore('s', { limit: 2 });
   const served: string[] = [];
   const record = (name: string, hold: Promise<Hold>): Promise<unknown> =>
     outcome(hold.then(async (each) => (served.push(name), each.release())));
@@ -64,7 +64,7 @@ it('the last semaphore task with a ticket passes its position to the next local 
   );
   await world.settle();
   const longWait = record('patient', semaphore.acquire({ permits: 2 }));
-  const later = record('later', other.semaphore('s').acquire({ permits: 2 }));
+  const later = record('later', other.semaphore('s', { limit: 2 }).acquire({ permits: 2 }));
   await world.settle();
 
   await world.advance(2_000);
@@ -80,13 +80,13 @@ it('tryAcquire returns undefined immediately if other local tasks are waiting', 
   await using acquired = await other.semaphore('s', { limit: 2 }).acquire({ permits: 2 });
   const stop = new AbortController();
   const waiting = Array.from({ length: 40 }, () =>
-    outcome(client.semaphore('s').acquire({ signal: stop.signal })),
+    outcome(client.semaphore('s', { limit: 2 }).acquire({ signal: stop.signal })),
   );
-  const early = client.semaphore('s').tryAcquire(); // called before the other tasks are known to be blocked
+  const early = client.semaphore('s', { limit: 2 }).tryAcquire(); // called before the other tasks are known to be blocked
   await world.settle();
 
   expect(await early).toBeUndefined();
-  expect(await client.semaphore('s').tryAcquire()).toBeUndefined();
+  expect(await client.semaphore('s', { limit: 2 }).tryAcquire()).toBeUndefined();
   expect(acquired.isHeld()).toBe(true);
   stop.abort('enough');
   await Promise.all(waiting);

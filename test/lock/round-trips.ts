@@ -276,7 +276,7 @@ export function roundTrips(start: () => Promise<Backend>): void {
     it('costs 1 for acquire and 2 for tryAcquire alongside other holders, or 1 if no permit is free', async () => {
       const name = randomUUID();
       await using hold = await other.conclave.semaphore(name, { limit: 3 }).acquire();
-      const semaphore = one.conclave.semaphore(name);
+      const semaphore = one.conclave.semaphore(name, { limit: 3 });
       await once(one, async () => await semaphore.acquire());
       let tried: Hold | undefined;
       expect(await requests(one, async () => (tried = await semaphore.tryAcquire()))).toEqual(['txn', 'txn']);
@@ -292,7 +292,7 @@ export function roundTrips(start: () => Promise<Backend>): void {
       const name = randomUUID();
       const hold = await other.conclave.semaphore(name, { limit: 1 }).acquire();
       const { sent, granted } = await handOver(
-        () => one.conclave.semaphore(name).acquire(),
+        () => one.conclave.semaphore(name, { limit: 1 }).acquire(),
         () => untilTickets(() => other.conclave.semaphore(name).inspect(), 2),
         hold,
       );
@@ -300,7 +300,7 @@ export function roundTrips(start: () => Promise<Backend>): void {
 
       const before = one.transport.calls.length;
       const createdBefore = created();
-      const second = one.conclave.semaphore(name).acquire();
+      const second = one.conclave.semaphore(name, { limit: 1 }).acquire();
       await untilTickets(() => other.conclave.semaphore(name).inspect(), 2);
       await untilWatching(createdBefore);
       expect(await requests(other, () => other.conclave.semaphore(name).resize(2))).toEqual(['get', 'txn']);

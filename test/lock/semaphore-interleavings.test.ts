@@ -67,6 +67,7 @@ describe.each(networkFaults)('a request for permits %s', (_, inject) => {
   it('is rejected for a mismatched limit, and no duplicate writes a ticket or limit later', async () => {
     await using world = await World.open();
     const [client, other] = [await opened(world, 60_000), await opened(world, 60_000)];
+    await other.semaphore('s').resize(1);
     await using hold = await other.semaphore('s', { limit: 1 }).acquire();
     inject(world, client, { method: 'txn', where: isTicketCreation });
 
@@ -103,7 +104,7 @@ describe.each(networkFaults)('a resize %s', (_, inject) => {
   it('is applied once alongside a concurrent resize by another client', async () => {
     await using world = await World.open();
     const [client, other] = [await opened(world, longTtlMs), await opened(world, longTtlMs)];
-    await (await client.semaphore('s', { limit: 2 }).acquire()).release();
+    await client.semaphore('s').resize(2);
     inject(world, client, { method: 'txn', where: isResize });
     const resized = client.semaphore('s').resize(5);
     await world.settle();
@@ -120,6 +121,7 @@ describe.each(networkFaults)('a resize %s', (_, inject) => {
   it('is seen by waiters', async () => {
     await using world = await World.open();
     const [client, other] = [await opened(world, longTtlMs), await opened(world, longTtlMs)];
+    await other.semaphore('s').resize(1);
     await using hold = await other.semaphore('s', { limit: 1 }).acquire();
     const waiting = other.semaphore('s').acquire();
     await world.settle();
@@ -280,6 +282,7 @@ describe('a resize', () => {
   it('to a lower limit rejects a waiter that needs too many permits, at any position and with a lagging watch', async () => {
     await using world = await World.open();
     const [client, lagging] = [await opened(world, 60_000), await opened(world, 60_000)];
+    await client.semaphore('s').resize(4);
     const hold = await client.semaphore('s', { limit: 4 }).acquire({ permits: 4 });
     const light = watched(world, client.semaphore('s').acquire({ permits: 2 }));
     await world.settle();
@@ -305,6 +308,7 @@ describe('a resize', () => {
   it('is seen by a waiter whose watch was compacted', async () => {
     await using world = await World.open();
     const [client, waiter] = [await opened(world, 60_000), await opened(world, 60_000)];
+    await client.semaphore('s').resize(1);
     await using hold = await client.semaphore('s', { limit: 1 }).acquire();
     const waiting = waiter.semaphore('s').acquire();
     await world.settle();
@@ -323,6 +327,7 @@ describe('a waiter for permits', () => {
   it('rejects instead of waiting forever if the limit is deleted', async () => {
     await using world = await World.open();
     const [client, waiter] = [await opened(world), await opened(world)];
+    await client.semaphore('s').resize(1);
     await using hold = await client.semaphore('s', { limit: 1 }).acquire();
     const waiting = outcome(waiter.semaphore('s').acquire());
     await world.settle();
@@ -338,6 +343,7 @@ describe('a waiter for permits', () => {
   it('rejects if its session is lost, and later waiters continue', async () => {
     await using world = await World.open();
     const [client, dead] = [await opened(world), await opened(world)];
+    await client.semaphore('s').resize(2);
     await using hold = await client.semaphore('s', { limit: 2 }).acquire();
     const heavy = outcome(dead.semaphore('s').acquire({ permits: 2 }));
     await world.settle();
@@ -430,7 +436,7 @@ describe('permits while etcd is over quota', () => {
     });
 
     expect(await weights(world)).toEqual([]);
-    await using hold = await client.semaphore('s').acquire();
+    await using hold = await client.semaphore('s', { limit: 1 }).acquire();
     expect(hold.isHeld()).toBe(true);
   });
 });
@@ -439,6 +445,7 @@ describe('tryAcquire of permits', () => {
   it('re-reads a changed wait queue and returns the current result', async () => {
     await using world = await World.open();
     const [client, other] = [await opened(world), await opened(world)];
+    await other.semaphore('s').resize(2);
     await using hold = await other.semaphore('s', { limit: 2 }).acquire();
     let second: Promise<unknown> | undefined;
     // Another client acquires the last permit between the read and the write.
@@ -465,6 +472,7 @@ describe('tryAcquire of permits', () => {
   it('acquires a free permit even if a holder releases concurrently', async () => {
     await using world = await World.open();
     const [client, other] = [await opened(world), await opened(world)];
+    await other.semaphore('s').resize(2);
     const hold = await other.semaphore('s', { limit: 2 }).acquire();
     world.latency(client, { requestMs: 20, replyMs: 20 });
     const trying = client.semaphore('s').tryAcquire();
@@ -482,6 +490,7 @@ describe('tryAcquire of permits', () => {
   it('does not overtake a resize that it has not seen', async () => {
     await using world = await World.open();
     const [client, other] = [await opened(world), await opened(world)];
+    await other.semaphore('s').resize(2);
     await using hold = await other.semaphore('s', { limit: 2 }).acquire();
     world.latency(client, { requestMs: 20, replyMs: 20 });
     const trying = client.semaphore('s').tryAcquire();
@@ -502,7 +511,7 @@ it.each(networkFaults)('a release of permits %s is applied once', async (_, inje
 
   await world.run(hold.release());
 
-  await using next = await client.semaphore('s').acquire();
+  await using next = await client.semaphore('s', { limit: 1 }).acquire();
   await world.advance(30_000);
   expect((await storedTickets(world, permitPrefix('s'))).map(({ key }) => key)).toEqual([next.key]);
 });

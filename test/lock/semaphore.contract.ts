@@ -110,9 +110,23 @@ export function semaphoreContract(start: () => Promise<Backend>): void {
       for (const hold of holds) await hold.release();
     });
 
-    it('stores the limit for clients that omit it, even while no permit is held', async () => {
+    it('keeps the limit of every holder if clients differ, and leaves no key', async () => {
       const place = newPlace();
-      await (await harness.one.semaphore(place, { limit: 2 }).acquire()).release();
+      const higher = harness.other.semaphore(place, { limit: 3 });
+      const hold = await harness.one.semaphore(place, { limit: 2 }).acquire();
+      expect(await higher.tryAcquire({ permits: 2 })).toBeUndefined();
+      const waiting = higher.acquire({ permits: 3 });
+      await until(() => countTickets(higher), 2);
+
+      await hold.release();
+
+      await (await waiting).release();
+      expect(await harness.keysBelow(waitQueuePrefix('conclave', 'semaphore', place))).toEqual([]);
+    });
+
+    it('applies a stored limit to clients that omit it', async () => {
+      const place = newPlace();
+      await harness.one.semaphore(place).resize(2);
       const { one, other } = at({}, place);
       await using both = await other.acquire({ permits: 2 });
       expect(both.isHeld()).toBe(true);
@@ -124,6 +138,7 @@ export function semaphoreContract(start: () => Promise<Backend>): void {
       'rejects %s with a mismatched limit and leaves no ticket',
       async (method) => {
         const place = newPlace();
+        await harness.one.semaphore(place).resize(2);
         await using hold = await harness.one.semaphore(place, { limit: 2 }).acquire();
         const disagreeing = harness.other.semaphore(place, { limit: 3 });
 
@@ -140,6 +155,7 @@ export function semaphoreContract(start: () => Promise<Backend>): void {
 
     it('rejects tryAcquire with a mismatched limit even if no permit is free', async () => {
       const place = newPlace();
+      await harness.one.semaphore(place).resize(1);
       await using hold = await harness.one.semaphore(place, { limit: 1 }).acquire();
 
       const trying = harness.other.semaphore(place, { limit: 3 }).tryAcquire();
@@ -160,16 +176,10 @@ export function semaphoreContract(start: () => Promise<Backend>): void {
       },
     );
 
-    it('has a limit after a resize', async () => {
-      const { one } = at();
-      await one.resize(2);
-      await using hold = await one.acquire({ permits: 2 });
-      expect(hold.isHeld()).toBe(true);
-    });
-
     it('admits waiters when the limit is raised', async () => {
       const place = newPlace();
-      await using first = await harness.one.semaphore(place, { limit: 1 }).acquire();
+      await harness.one.semaphore(place).resize(1);
+      await using first = await harness.one.semaphore(place).acquire();
       const { one, other, untilTickets } = at({}, place);
       const waiting = other.acquire();
       await untilTickets(2);
@@ -208,7 +218,8 @@ export function semaphoreContract(start: () => Promise<Backend>): void {
 
     it('rejects a waiter that needs more than a lowered limit, and later waiters continue', async () => {
       const place = newPlace();
-      const hold = await harness.one.semaphore(place, { limit: 3 }).acquire();
+      await harness.one.semaphore(place).resize(3);
+      const hold = await harness.one.semaphore(place).acquire();
       const { one, other, untilTickets } = at({}, place);
       const heavy = outcome(other.acquire({ permits: 3 }));
       await untilTickets(2);

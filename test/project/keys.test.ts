@@ -274,18 +274,16 @@ it('each kind of lock writes and leaves behind the keys in docs/reference/keys.m
     'conclave/delay/conclave%2Flock%2Fm%2F': 'conclave/lock/m/LEASE-1',
     'conclave/rw/r/LEASE-2': '{"mode":"read","rule":"read-write"} (leased)',
     'conclave/rw/w/LEASE-3': '{"mode":"write","rule":"read-write"} (leased)',
-    'conclave/semaphore/s/t/LEASE-4': '{"weight":2,"rule":"limit"} (leased)',
+    'conclave/semaphore/s/t/LEASE-4': '{"weight":2,"limit":5,"rule":"limit"} (leased)',
     'conclave/semaphore/s/limit': '3',
-    'conclave/semaphore/s/before': '5',
-    '/p/t/LEASE-5': '{"weight":1,"rule":"limit"} (leased)',
-    '/p/limit': '1',
+    'conclave/semaphore/s/before': '3',
+    '/p/t/LEASE-5': '{"weight":1,"limit":1,"rule":"limit"} (leased)',
     '/q/LEASE-6': '{"mode":"write","rule":"read-write"} (leased)',
     'conclave/did/LEASE/1': '1 (leased)',
   });
 
   for (const hold of holds) await hold.release();
   expect(Object.keys(await stored(conclave))).toEqual([
-    '/p/limit',
     'conclave/did/LEASE/1',
     'conclave/semaphore/s/before',
     'conclave/semaphore/s/limit',

@@ -54,6 +54,7 @@ const readWrite: Use = async (conclave) => {
 };
 
 const permits: Use = async (conclave) => {
+  await conclave.semaphore(name).resize(1);
   const hold = await conclave.semaphore(name, { limit: 1 }).acquire();
   // No `limit` here: it would conflict with the new limit if the resize commits first.
   const semaphore = conclave.semaphore(name);

@@ -86,7 +86,7 @@ function printKind(state: KindInUse, name: string): void {
 
 function describePermits({ limit, used, isOverLimit }: KindInUse): string {
   if (limit === undefined) return '';
-  if (limit === null) return ': no limit yet';
+  if (limit === null) return ': no stored limit';
   const taken = used === Infinity ? 'all' : used;
   return `: ${taken} of ${limit} permits taken${isOverLimit ? ', over limit' : ''}`;
 }

@@ -6,7 +6,7 @@ import { oneOf } from '../args/option-values.js';
 export interface Inspection {
   /** The revision of the read. Absent for elections. */
   readonly revision?: bigint;
-  /** The limit of a semaphore, or `null` if none is stored yet. */
+  /** The limit of a semaphore, or `null` if none is stored and no ticket records one. */
   readonly limit?: number | null;
   /** The number of semaphore permits in use. */
   readonly used?: number;

@@ -1,4 +1,6 @@
-import { type Hold, isConclaveError, type Semaphore, type WaitOptions } from '../../index.js';
+import { waitQueuePrefix } from '../../base/keys.js';
+import { hasStoredLimit, limitIn, limitName } from '../../core/wait-queue/rules.js';
+import { type Conclave, isConclaveError, type NameOrPath } from '../../index.js';
 import { type Command, command } from '../command.js';
 import { exitStatus, oneLine, usageError } from '../failure.js';
 import { childHelp, holding, holdOptions, runHolding, sharedTokenHelp } from '../exec/hold.js';
@@ -11,8 +13,9 @@ export const semaphore: Command = command({
   name: 'semaphore',
   description: `Run a command while holding semaphore permits.
 
-A semaphore has a limited number of permits. The first client that passes --limit stores the limit. Later clients must
-pass the same limit or omit it; a different limit fails with status 64. Requests are granted in arrival order.
+A semaphore has a limited number of permits. Requests are granted in arrival order, each once it fits within its own
+--limit and that of every request ahead of it. --resize stores a limit instead. Clients must then omit --limit or pass
+the same number. A different limit, or none at all, fails with status 64.
 
 ${childHelp}
 
@@ -29,7 +32,7 @@ ${sharedTokenHelp}`,
     resize: {
       value: 'N',
       description:
-        'change the limit instead of running a command; holders keep their permits, and waiters wait until enough are free',
+        'store a limit instead of running a command; holders keep their permits, and waiters wait until enough are free',
       parse: parseCount,
       excludes: ['permits', 'limit', 'ttl', 'timeout', 'try'],
     },
@@ -57,7 +60,12 @@ ${sharedTokenHelp}`,
       {
         name: nameOf(place),
         noun: 'permit',
-        acquire: (wait) => acquire(wanted, { permits, ...wait }, limit),
+        acquire: (wait) =>
+          wanted.acquire({ permits, ...wait }).catch(async (error: unknown) => {
+            const isMisuse =
+              isConclaveError(error, 'CONFLICT') && !(await isGrantable(conclave, place, { permits, limit }));
+            throw isMisuse ? usageError(oneLine(error), { cause: error }) : error;
+          }),
         holders: async () => (await wanted.inspect()).holders,
       },
       args,
@@ -66,21 +74,14 @@ ${sharedTokenHelp}`,
   },
 });
 
-/**
- * @throws Failure with a usage error if the stored limit is missing or conflicts with the request, since a
- *   retry would not help
- */
-async function acquire(
-  semaphore: Semaphore,
-  options: WaitOptions & { readonly permits: number },
-  limit: number | undefined,
-): Promise<Hold> {
-  try {
-    return await semaphore.acquire(options);
-  } catch (error) {
-    if (!isConclaveError(error, 'CONFLICT')) throw error;
-    const { limit: stored } = await semaphore.inspect();
-    const isAgreed = stored !== undefined && options.permits <= stored && (limit ?? stored) === stored;
-    throw isAgreed ? error : usageError(oneLine(error), { cause: error });
-  }
+/** Returns false if the request has no limit or conflicts with the stored limit, so that a retry would not help. */
+async function isGrantable(
+  { store, namespace }: Conclave,
+  place: NameOrPath,
+  { permits, limit }: { readonly permits: number; readonly limit: number | undefined },
+): Promise<boolean> {
+  const { kvs } = await store.get(waitQueuePrefix(namespace, 'semaphore', place) + limitName);
+  if (!hasStoredLimit(kvs)) return limit !== undefined;
+  const stored = limitIn(kvs);
+  return stored !== undefined && permits <= stored && (limit ?? stored) === stored;
 }

@@ -98,7 +98,11 @@ function lookupsOf(namespace: string, resource: Resource): readonly Lookup[] {
   };
   switch (kind) {
     case 'semaphore':
-      return lookup(prefix(waitQueuePrefix(namespace, kind, place)), kind, 'did not exist');
+      return lookup(
+        prefix(waitQueuePrefix(namespace, kind, place)),
+        kind,
+        'was unused and had no stored limit',
+      );
     case 'latch':
       return lookup(prefix(waitQueuePrefix(namespace, kind, place)), kind, 'has no arrivals');
     case 'gate':

@@ -1,3 +1,4 @@
+import { toBytes } from '../../base/bytes.js';
 import { detached } from '../../base/callback-context.js';
 import { Cancellation, type Signal } from '../../base/cancellation.js';
 import { sleep } from '../../base/runtime.js';
@@ -6,7 +7,8 @@ import { backgroundStore } from '../../store/traffic-classes.js';
 import type { KeyValue } from '../../store/model/results.js';
 import { Front, minSessionsAhead } from './front.js';
 import { type WaitQueue, type WaitQueueState, maxShortQueueKeys, positionOf, unread } from './wait-queue.js';
-import { markTickets, standBy } from './standby.js';
+import { hasStoredLimit } from './rules.js';
+import { markTickets, standBy, type WatchedKey } from './standby.js';
 import type { OnBlocked, Ticket, TicketRequest } from './ticket.js';
 import { contentOf } from './ticket-value.js';
 import { evaluate, type Verdict } from './verdict.js';
@@ -14,7 +16,7 @@ import { evaluate, type Verdict } from './verdict.js';
 /** How long stalled sessions can keep the sessions behind them on standby. */
 const stallCheckMs = 1_000;
 
-const noKeys: readonly KeyValue[] = [];
+const noKeys: readonly WatchedKey[] = [];
 
 type WaitMode = 'watching' | 'standby';
 
@@ -40,7 +42,7 @@ interface ChangedWaiters {
 
 interface Subscription {
   /** The keys that the session watches on standby. Empty while it watches the whole wait queue. */
-  readonly standbyKeys: readonly KeyValue[];
+  readonly standbyKeys: readonly WatchedKey[];
   readonly ended: Cancellation;
 }
 
@@ -229,7 +231,7 @@ export class SessionWaiters {
   }
 
   /** Returns the keys to watch on standby, or none if the session must watch the whole wait queue. */
-  #standbyKeys(front: Front): readonly KeyValue[] {
+  #standbyKeys(front: Front): readonly WatchedKey[] {
     const waiting = [...this.#waiters].map(({ ticket }) => ticket);
     if (waiting.length === 0 || waiting.some(({ messages }) => messages.forced)) return noKeys;
     const positions = waiting.map((ticket) => this.#positionOf(ticket));
@@ -238,7 +240,10 @@ export class SessionWaiters {
     // A lower limit can reject a ticket anywhere in the wait queue, unless it requests only one permit.
     const { tickets, settings } = this.#state;
     const isWeighted = positions.some((at) => tickets[at] && contentOf(tickets[at])?.weight !== 1);
-    return isWeighted ? [peer, ...settings] : [peer];
+    if (!isWeighted) return [peer];
+    const { limitKey } = this.#waitQueue;
+    if (limitKey === undefined || hasStoredLimit(settings)) return [peer, ...settings];
+    return [peer, { key: toBytes(limitKey), modRevision: 0n }];
   }
 
   /** Returns -1 if the ticket is gone, or is newer than the state. */
@@ -247,7 +252,7 @@ export class SessionWaiters {
   }
 
   /** Replaces the subscription unless it already watches the same keys, and ends it if no waiter is left. */
-  #subscribe(standbyKeys: readonly KeyValue[]): void {
+  #subscribe(standbyKeys: readonly WatchedKey[]): void {
     const current = this.#subscription;
     const isNeeded = this.#waiters.size > 0;
     if (isNeeded && current && haveSameModRevisions(current.standbyKeys, standbyKeys)) return;
@@ -301,6 +306,6 @@ function hasManySessions({ tickets }: WaitQueueState): boolean {
   return false;
 }
 
-function haveSameModRevisions(a: readonly KeyValue[], b: readonly KeyValue[]): boolean {
+function haveSameModRevisions(a: readonly WatchedKey[], b: readonly WatchedKey[]): boolean {
   return a.length === b.length && a.every(({ modRevision }, i) => modRevision === b[i]?.modRevision);
 }

@@ -9,11 +9,14 @@ import type { Watch } from '../../store/watch/watch.js';
 import type { WaitQueue, WaitQueueState } from './wait-queue.js';
 import type { TicketRequest } from './ticket.js';
 
+/** A key as a state shows it. The mod revision of a missing key is 0. */
+export type WatchedKey = Pick<KeyValue, 'key' | 'modRevision'>;
+
 export interface StandbyOptions {
   readonly waitQueue: WaitQueue;
   readonly state: WaitQueueState;
   /** The keys of `state` to watch. */
-  readonly watched: readonly KeyValue[];
+  readonly watched: readonly WatchedKey[];
   /** Receives the wait queue at each periodic resync. */
   readonly onResync: (state: WaitQueueState) => void;
 }
@@ -40,14 +43,14 @@ export async function standBy(
       },
     }),
   });
-  const untilChanged = ({ key, modRevision }: KeyValue): Promise<unknown> =>
+  const untilChanged = ({ key, modRevision }: WatchedKey): Promise<unknown> =>
     new Promise((wake) => {
       // etcd delays a watch with a start revision, so a read covers the time before the watch started.
       const checkGap = async (startedAt: bigint): Promise<void> => {
         if (startedAt <= state.revision) return;
         const read = await views.reads.read([get(key, { keysOnly: true })]);
         const coversGap = read.revision >= startedAt;
-        const isUnchanged = read.results[0]?.kvs[0]?.modRevision === modRevision;
+        const isUnchanged = (read.results[0]?.kvs[0]?.modRevision ?? 0n) === modRevision;
         if (!coversGap || !isUnchanged) wake(undefined);
       };
       const created = (startedAt: bigint): void => void checkGap(startedAt).catch(wake);

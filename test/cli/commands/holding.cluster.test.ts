@@ -54,7 +54,7 @@ describe('conclave semaphore', () => {
     expect(rejected).toMatchObject({ status: 75, stdout: '' });
     expect(rejected.stderr).toMatch(mentioning(cli.name, one.child.pid!));
     await using three = cli.start('semaphore', ...args, '--timeout', '60s', '--', 'echo', 'my turn');
-    await until(async () => (await keysOf('semaphore')).length === 4, 'the third is queued');
+    await until(async () => (await keysOf('semaphore')).length === 3, 'the third is queued');
     expect((await two.feed('\n').ended).status).toBe(7);
     expect(await three.ended).toMatchObject({ status: 0, stdout: 'my turn\n' });
   });
@@ -80,11 +80,19 @@ describe('conclave semaphore', () => {
   it('exits with 64 if the limit is missing, differs from the stored limit or is below --permits', async () => {
     const rejections = [
       [[], mentioning(cli.name, 'limit')],
+      [['--limit', '3'], undefined],
+      [['--limit', '2'], undefined],
+      'resize',
       [['--limit', '2'], undefined],
       [['--limit', '3'], mentioning('limit', 2, 3)],
       [['--permits', '3'], mentioning('permits', 2, 3)],
     ] as const;
-    for (const [options, reason] of rejections) {
+    for (const step of rejections) {
+      if (step === 'resize') {
+        await cli.other.semaphore(cli.name).resize(2);
+        continue;
+      }
+      const [options, reason] = step;
       const { status, stderr } = await cli.run('semaphore', cli.name, ...options, '--', 'true');
       expect([options, status]).toEqual([options, reason === undefined ? 0 : 64]);
       expect(stderr).toMatch(reason ?? /^$/);

@@ -39,6 +39,7 @@ describe('a ticket that leaves a long wait queue to the view', () => {
     await using world = await World.open();
     world.allowKeys('conclave/semaphore/');
     const client = await opened(world);
+    await client.semaphore('s').resize(20);
     const holds = await world.run(
       Promise.all(times(20, () => client.semaphore('s', { limit: 20 }).acquire())),
     );

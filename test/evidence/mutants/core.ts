@@ -237,9 +237,16 @@ export const coreMutants: readonly Mutant[] = [
   {
     name: 'a semaphore grants one permit too many',
     file: 'src/core/wait-queue/rules.ts',
-    find: 'return fits(older, mine, limit);',
-    replace: 'return fits(older, mine, limit + 1);',
+    find: 'if (total > smallest) return false;',
+    replace: 'if (total > smallest + 1) return false;',
     simulation: { workload: 'resized-semaphore', size: 'micro', rule: 'I1' },
+  },
+  {
+    name: 'a semaphore ignores the limits of older tickets',
+    file: 'src/core/wait-queue/rules.ts',
+    find: 'smallest = Math.min(smallest, limitOf(ticket) ?? 0);',
+    replace: '',
+    simulation: { workload: 'mixed-semaphore', size: 'micro', rule: 'holder-limit' },
   },
   {
     name: 'a ticket rewrite is not guarded',

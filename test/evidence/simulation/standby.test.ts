@@ -13,7 +13,7 @@ function countMarks(changes: readonly Change[]): number {
   }).length;
 }
 
-it.each(['semaphore', 'resized-semaphore', 'rw-lock', 'rate'])(
+it.each(['semaphore', 'resized-semaphore', 'mixed-semaphore', 'rw-lock', 'rate'])(
   'the workload %s passes with enough clients for standby',
   async (name) => {
     const workload = { ...workloadNamed(name), clients: 24 };

@@ -25,6 +25,7 @@ import { latch } from '../workload/latch.js';
 import { limitedQueue } from '../workload/limited-queue.js';
 import { managedQueue } from '../workload/managed-queue.js';
 import { mixedQueue } from '../workload/mixed-queue.js';
+import { mixedSemaphore } from '../workload/mixed-semaphore.js';
 import { multiLock } from '../workload/multi-lock.js';
 import { mutex } from '../workload/mutex.js';
 import { once } from '../workload/once.js';
@@ -113,6 +114,7 @@ export const workloads: readonly Workload[] = [
   counter,
   ids,
   transactions,
+  mixedSemaphore,
 ];
 
 export const simulatedWorkloads: readonly SimulatedWorkload[] = [...workloads, ...progressWorkloads, shares];

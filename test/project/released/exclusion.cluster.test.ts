@@ -51,6 +51,22 @@ describe.each([
     expect(await mutex.tryAcquire()).toBeUndefined();
   });
 
+  it('on a semaphore, under the limit that 0.5 stores', async () => {
+    const [semaphore, other] = [first, second].map((each) => clients[each].semaphore(first, { limit: 3 }));
+    const hold = await semaphore!.acquire({ permits: 2 });
+
+    await using last = await other!.tryAcquire();
+    expect(last).toBeDefined();
+    expect(await other!.tryAcquire()).toBeUndefined();
+    const differing = clients['the current source'].semaphore(first, { limit: 4 });
+    await expect(differing.acquire()).rejects.toMatchObject({ code: 'CONFLICT' });
+    const waiting = other!.acquire({ permits: 2 });
+    await expect.poll(async () => (await semaphore!.inspect()).waiters).toHaveLength(1);
+
+    await hold.release();
+    expect((await waiting).fencingToken).toBeGreaterThan(hold.fencingToken);
+  });
+
   it('in an election, until it resigns', async () => {
     const [election, other] = [clients[first].election(first), clients[second].election(first)];
     const leadership = await election.campaign('first');
@@ -65,4 +81,16 @@ describe.each([
     expect((await waiting).fencingToken).toBeGreaterThan(leadership.fencingToken);
     expect(await election.leader()).toMatchObject({ value: 'second' });
   });
+});
+
+it('a party of a double barrier that throws breaks the round for a party of 0.5', async () => {
+  const barrierOf = (client: current.Conclave) => client.doubleBarrier('b', { parties: 2 });
+  const oops = new Error('oops');
+
+  const results = await Promise.allSettled([
+    barrierOf(clients['the current source']).run(() => Promise.reject(oops)),
+    barrierOf(clients['0.5']).run(() => {}),
+  ]);
+
+  expect(results).toMatchObject([{ reason: oops }, { reason: { code: 'BROKEN_BARRIER' } }]);
 });

@@ -165,7 +165,7 @@ function describeHolders(
     text: `${blocker ? `${heldBy} ${names}, ${blocker.text}` : held}${limit}`,
     advice:
       waitQueue.kind === 'semaphore'
-        ? 'Check that the holders release their permits, or raise the limit with resize().'
+        ? 'Check that the holders release their permits, or raise the limit.'
         : lockAdvice,
     causedBy: blocker?.condition,
     resources: blocker ? [blocker.resource] : [],

@@ -1,7 +1,7 @@
 import { decodeName } from '../../../base/keys.js';
 import type { Runtime } from '../../../base/runtime.js';
 import { waitQueueAt, type WaitQueueKind, waitQueueKinds } from '../../../core/wait-queue/kinds.js';
-import { limitIn } from '../../../core/wait-queue/rules.js';
+import { currentLimit } from '../../../core/wait-queue/rules.js';
 import { contentOf } from '../../../core/wait-queue/ticket-value.js';
 import type { KeyValue } from '../../../store/model/results.js';
 import type { CacheEntry, NamespaceCache } from '../cache/namespace-cache.js';
@@ -49,7 +49,7 @@ function* decodeWaitQueues({
         waitQueue = divide(namespace, kind, name, entry);
         decoded.set(entry, waitQueue);
       }
-      if (waitQueue.holders.length + waitQueue.waiters.length > 0) yield waitQueue; // an unused semaphore has a key
+      if (waitQueue.holders.length + waitQueue.waiters.length > 0) yield waitQueue; // a stored limit remains
     }
   }
 }
@@ -58,7 +58,7 @@ function divide(namespace: string, kind: WaitQueueKind, name: string, { kvs }: C
   const { folder, divide: byRule } = waitQueueKinds[kind];
   const waitQueue = waitQueueAt(kind, { prefix: `${namespace}/${folder}/${name}/`, title: name });
   const state = waitQueue.stateOf(0n, [...kvs.values()]);
-  const limit = kind === 'semaphore' ? limitIn(state.settings) : undefined;
+  const limit = kind === 'semaphore' ? currentLimit(state) : undefined;
   return { namespace, kind, name: decodeName(name), limit, ...byRule(state) };
 }
 

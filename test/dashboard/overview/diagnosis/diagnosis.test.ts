@@ -112,8 +112,8 @@ describe('a queue without a worker', () => {
 
 it('names every holder of a semaphore, but no hold time, which differs among them', async () => {
   await fixture.api.semaphore('s', { limit: 2 }).acquire();
-  await fixture.worker.semaphore('s').acquire();
-  await fixture.wait(fixture.viewer.semaphore('s').acquire());
+  await fixture.worker.semaphore('s', { limit: 2 }).acquire();
+  await fixture.wait(fixture.viewer.semaphore('s', { limit: 2 }).acquire());
   await fixture.world.advance(61_000);
   expect((await firstProblem()).text).toMatch(/held by api and worker$/);
 });

@@ -63,7 +63,7 @@ describe('a wait cycle', () => {
     await fixture.wait(
       Promise.all([
         api.rwLock('b').write.acquire(),
-        worker.semaphore('c').acquire(),
+        worker.semaphore('c', { limit: 1 }).acquire(),
         viewer.mutex('a').acquire(),
       ]),
     );

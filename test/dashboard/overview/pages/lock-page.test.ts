@@ -10,6 +10,11 @@ it('counts the held permits of a semaphore', async () => {
   expect((await fixture.read(request)).line).toMatchObject({ holderCount: 2, used: 4, limit: 5 });
 });
 
+it('shows the smallest limit of the callers, and the holders that it admits', async () => {
+  for (const limit of [5, 2, 5]) await fixture.wait(fixture.api.semaphore('s', { limit }).acquire());
+  expect((await fixture.read(request)).line).toMatchObject({ holderCount: 2, waiterCount: 1, limit: 2 });
+});
+
 it('shows the lock that the holder is waiting for, however far back it is in that wait queue', async () => {
   await fixture.api.semaphore('s', { limit: 1 }).acquire();
   for (const name of 'abcdefgh')
