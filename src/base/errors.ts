@@ -187,8 +187,8 @@ export interface BreakingParty {
 }
 
 /**
- * A party disappeared from a barrier round without leaving it: the party crashed, lost its connection or gave
- * up. The next round is not affected.
+ * A party did not complete a barrier round: the party crashed, lost its connection or gave up, or its function
+ * threw. The next round is not affected.
  */
 export class BrokenBarrierError extends ConclaveError {
   readonly code = 'BROKEN_BARRIER';

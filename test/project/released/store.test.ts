@@ -583,7 +583,7 @@ describe.each(recordedSince('26dedad'))('with the features of %s, the current ve
 
   it('gets a permit after the waiters that name their rule', async () => {
     await using old = await OldStore.open(release);
-    const semaphore = (await old.world.client({ namespace: 'waiting' })).semaphore('full');
+    const semaphore = (await old.world.client({ namespace: 'waiting' })).semaphore('full', { limit: 1 });
     const waiting = semaphore.acquire({ timeoutMs: 1_000 });
     await old.world.settle();
     expect((await semaphore.inspect()).waiters).toHaveLength(2);
