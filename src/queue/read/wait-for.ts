@@ -7,8 +7,16 @@ import type { KeyValue } from '../../store/model/results.js';
 import { mirror } from '../../store/read/mirror.js';
 import { isUnavailable, retry } from '../../store/request/retry.js';
 import type { QueueContext } from '../model/context.js';
-import { deletedIn, deletionOf, deletionReads, finishedAt, readHistory } from '../model/history.js';
+import {
+  deletedIn,
+  deletionOf,
+  deletionReads,
+  finishedAt,
+  finishedWithin,
+  readHistory,
+} from '../model/history.js';
 import { type FinishedLookup, locateFinished } from '../model/locate.js';
+import { revisionOfEnqueue } from '../model/own-enqueues.js';
 import { type JobEnd, jobEndOf } from './job-info.js';
 
 /** A key that existed at a revision. */
@@ -62,10 +70,37 @@ export async function waitFor(context: QueueContext, id: string, options: WaitOp
         throw await unknownOutcome(run);
     }
     if (found.location.state !== 'absent') return jobEndOf(found.location);
+    const outcome = await outcomeSinceEnqueue(context, id, found.revision, signal);
+    if (outcome) return outcome;
     throw new NotFoundError(
       `${title}: there is no such job, or its outcome was not retained. Jobs enqueued with an id are retained for keepMs, and dead letters for keepDeadMs.`,
     );
   });
+}
+
+/**
+ * Finds in etcd's history how a job that this client enqueued has finished without storing an outcome.
+ *
+ * @param goneAt a revision at which the job has no keys
+ * @returns undefined if the enqueue is forgotten or compacted, or if a stored outcome has expired or was deleted
+ */
+async function outcomeSinceEnqueue(
+  context: QueueContext,
+  id: string,
+  goneAt: bigint,
+  signal: AbortSignal,
+): Promise<JobEnd | undefined> {
+  const { layout } = context;
+  let from = revisionOfEnqueue(context, id);
+  while (from !== undefined && from < goneAt) {
+    const run = await finishedWithin(context, id, { from, to: goneAt }, signal);
+    if (!run) return undefined;
+    if (!run.nextRun && run.state !== 'dead') return run.finishedAt === undefined ? jobEndOf(run) : undefined;
+    // The transaction that deletes a pending next run or a dead letter may enqueue the job again.
+    const key = run.nextRun ? layout.heldOf(id) : layout.deadOf(id);
+    from = await deletionOf(context, key, { from: run.deleteRevision, to: goneAt }, signal);
+  }
+  return undefined;
 }
 
 /** Checks whether etcd's history lacks the creation of a key, which only a restore can cause. False if it is unreadable. */

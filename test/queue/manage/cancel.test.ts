@@ -43,7 +43,8 @@ describe('a job that is canceled while it waits', () => {
     const queue = client.queue('q', { keepMs: 0 });
     await queue.enqueue('x', { id: 'job' });
     await (await queue.receive()).ack();
-    await expect(queue.waitFor('job')).rejects.toMatchObject({ code: 'NOT_FOUND' });
+    expect(await queue.get('job')).toBeUndefined();
+    expect(await queue.waitFor('job')).toEqual({ state: 'completed' });
   });
 
   it('needs no lease of its own, even if each call creates a new queue object', async () => {

@@ -101,7 +101,7 @@ describe('waitFor', () => {
       'cancelled',
       'completed',
     ]);
-    await expect(queue.waitFor('done')).rejects.toMatchObject({ code: 'NOT_FOUND' });
+    expect(await queue.get('done')).toBeUndefined();
   });
 
   it('rejects immediately for an unknown job', async () => {
