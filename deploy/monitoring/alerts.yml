@@ -181,7 +181,7 @@ groups:
             Check the service that the handlers call. Postponing uses no attempts, so these jobs do not fail.
 
       - alert: ConclaveQueueBlocked
-        expr: conclave_queue_problem{cause=~"hung-handlers|blocked-by-lock|blocked-by-barrier|dead-dependency"}
+        expr: conclave_queue_problem{cause=~"hung-handlers|blocked-by-lock|blocked-by-barrier|group-deadlock|dead-dependency"}
         for: 10m
         labels: { severity: warning }
         annotations:
@@ -191,13 +191,13 @@ groups:
             that the jobs are waiting for.
 
       - alert: ConclaveScheduleBlocked
-        expr: max_over_time(conclave_queue_problem{cause="schedule-blocked"}[5m])
+        expr: max_over_time(conclave_queue_problem{cause=~"schedule-blocked|schedule-ahead"}[5m])
         for: 10m
         labels: { severity: warning }
         annotations:
           summary: 'A schedule of queue {{ $labels.queue }} ({{ $labels.namespace }}) keeps skipping occurrences'
           description: >-
-            Its last job has not finished. Run `conclave status` to see the job, and why.
+            Its last job has not finished, or a wrong clock has advanced it. Run `conclave status` to see the cause.
 
       - alert: ConclaveQueueFailing
         expr: conclave_queue_problem{cause="failing"}

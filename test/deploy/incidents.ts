@@ -55,8 +55,8 @@ export const incidents: readonly Incident[] = [
   simple('ConclaveWaitCircle', ['conclave_wait_circles', during(1)], 15),
   simple('ConclaveMissingParties', [rootCause('missing-parties'), present], 40),
   simple('ConclaveOrphanShards', ['conclave_group_orphan_shards', during(2)], 20),
-  ...['hung-handlers', 'blocked-by-lock', 'blocked-by-barrier', 'dead-dependency'].map((cause) =>
-    simple('ConclaveQueueBlocked', [problem(cause), present], 20),
+  ...['hung-handlers', 'blocked-by-lock', 'blocked-by-barrier', 'group-deadlock', 'dead-dependency'].map(
+    (cause) => simple('ConclaveQueueBlocked', [problem(cause), present], 20),
   ),
   ...[20, -1].map((days) => ({
     alert: 'ConclaveCertificateExpiring',

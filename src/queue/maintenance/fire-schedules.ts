@@ -18,6 +18,7 @@ import {
   scheduleIn,
   type ScheduleRecord,
 } from '../schedule/schedule.js';
+import { AheadSchedules } from './ahead-schedules.js';
 import { DueTimes } from './due-times.js';
 import { skipBadJob } from './move-jobs.js';
 import {
@@ -65,6 +66,7 @@ export async function fireSchedules(loop: TaskLoop): Promise<TaskPass> {
   const { runtime } = context.client;
   const schedules = new Map<string, StoredSchedule>();
   const dueTimes = new DueTimes<StoredSchedule>();
+  const ahead = new AheadSchedules(context, schedules);
   let changed = new Map<string, KeyValue | undefined>();
   const update = async (key: string, kv: KeyValue | undefined): Promise<void> => {
     await runtime.untilLoopTurns?.();
@@ -89,6 +91,7 @@ export async function fireSchedules(loop: TaskLoop): Promise<TaskPass> {
     const changes = changed;
     changed = new Map();
     for (const [key, kv] of changes) await update(key, kv);
+    ahead.check(changes.keys());
     const due = dueTimes.takeUntil(now);
     const startedAt = runtime.now();
     let failure: unknown;

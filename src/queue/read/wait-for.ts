@@ -17,6 +17,7 @@ import {
 } from '../model/history.js';
 import { type FinishedLookup, locateFinished } from '../model/locate.js';
 import { revisionOfEnqueue } from '../model/own-enqueues.js';
+import { detectGroupDeadlock } from '../worker/own-group-wait.js';
 import { type JobEnd, jobEndOf } from './job-info.js';
 
 /** A key that existed at a revision. */
@@ -36,6 +37,7 @@ export async function waitFor(context: QueueContext, id: string, options: WaitOp
   const key = layout.job(id); // rejects an invalid id before any I/O
   return withWait(client, options, title, async (wait) => {
     const { signal } = wait;
+    using _detection = detectGroupDeadlock(layout, id);
     let found = await find(context, id, wait);
     const { nextRun } = found.location;
     wait.setReason('the job has not finished');

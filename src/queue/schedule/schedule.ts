@@ -1,7 +1,7 @@
 import { toText } from '../../base/bytes.js';
 import { stringifyDeep } from '../../base/json.js';
 import { decodeName } from '../../base/keys.js';
-import { isoTime, toDate } from '../../base/runtime.js';
+import { isoTime, isTime, toDate } from '../../base/runtime.js';
 import type { KeyValue } from '../../store/model/results.js';
 import { decode, type JobBody } from '../model/records.js';
 import type { Calendar, CheckedTiming } from './calendar.js';
@@ -30,6 +30,8 @@ export const overlaps: readonly Overlap[] = ['allow', 'skip'];
 export const maxCatchUp = 100;
 /** An occurrence that is overdue by more than this counts as missed. A failover takes less time. */
 const lateMs = 60_000;
+/** A schedule that is ahead by less is due to ordinary clock skew, and resumes soon. */
+const aheadMs = 300_000;
 
 /** A schedule as defined by the caller of `Queue.schedule`. */
 export interface ScheduleDefinition {
@@ -128,6 +130,15 @@ export function dueOccurrences(
   if (last === undefined) return undefined;
   return { occurrences: catchUp === 'none' && last < now - lateMs ? [] : occurrences, upTo: last };
 }
+
+/** Checks whether a wrong clock has advanced a schedule, which then does not fire until that time. */
+export function isAhead({ upTo }: Pick<ScheduleRecord, 'upTo'>, now: number): boolean {
+  return isTime(upTo) && upTo - now > aheadMs;
+}
+
+/** The remedy, for the log and for the diagnosis. */
+export const aheadAdvice =
+  'Correct the clock that is wrong. If it was ahead, call unschedule, and create the schedule again.';
 
 /** Returns the id of the job that a schedule enqueues for an occurrence. */
 export function firedId(name: string, occurrence: number): string {

@@ -1,7 +1,9 @@
 import { counted, numberText, plural } from '../../../base/format.js';
+import { awaitingAfterMs, deadlockAdvice } from '../../../queue/model/awaiting.js';
 import type { WaitingGroup } from '../queues/job-groups.js';
 import { limitingFactor, limitsOfGroup } from '../queues/limits.js';
 import type { PolledQueue } from '../queues/queue-state.js';
+import { idOf } from '../resource-id.js';
 import { holdersOf } from '../resources/tickets.js';
 import { rateText } from './capacity.js';
 import { ageText, type Finding, longBacklogMs } from './finding.js';
@@ -12,7 +14,10 @@ type Limit = Omit<Finding, 'severity' | 'about' | 'ageMs'>;
 
 /** Reports, for each kind of limit, the group that it has held back longest. */
 export function checkJobGroups(queue: PolledQueue): readonly Finding[] {
-  const late = queue.groups.longest.filter(({ waitMs }) => waitMs >= longBacklogMs);
+  const late = queue.groups.longest.filter(
+    ({ name, waitMs }) =>
+      waitMs >= longBacklogMs && !queue.groupDeadlocks.some(({ group }) => group === name),
+  );
   return Object.entries({ pause, rate, concurrency }).flatMap(([name, describe]) => {
     const [group, ...others] = late.filter((each) => limitingFactor(queue, each) === name);
     const limit = group && describe(queue, group);
@@ -28,6 +33,30 @@ export function checkJobGroups(queue: PolledQueue): readonly Finding[] {
       text: `group ${group.name} of queue ${queue.name} has ${jobs}, and ${limit.text}${others.length > 0 ? more : ''}`,
     };
   });
+}
+
+/** Reports the group that has been deadlocked longest. */
+export function checkGroupDeadlocks(queue: PolledQueue): Finding | undefined {
+  const [first, ...others] = queue.groupDeadlocks.toSorted((a, b) => a.since - b.since);
+  if (!first) return undefined;
+  const { id, group, awaits, concurrency: limit, since } = first;
+  const more = `; at least ${counted(others.length, 'more group')} ${plural(others.length, 'is', 'are')} deadlocked`;
+  return {
+    cause: 'group-deadlock',
+    title: 'Job awaits its own group',
+    severity: 'critical',
+    about: queue,
+    group,
+    ageMs: queue.countedAt - since + awaitingAfterMs,
+    explains: [deadlockCondition(queue)],
+    text: `job ${id} of queue ${queue.name} waits for job ${awaits} of its own group ${group}, whose concurrency of ${numberText(limit)} is used up by jobs that wait like this${others.length > 0 ? more : ''}`,
+    advice: deadlockAdvice,
+  };
+}
+
+/** Returns the condition that a group of the queue is deadlocked. */
+export function deadlockCondition(queue: PolledQueue): string {
+  return `group deadlock ${idOf(queue)}`;
 }
 
 function pause({ countedAt }: PolledQueue, { stored }: WaitingGroup): Limit | undefined {

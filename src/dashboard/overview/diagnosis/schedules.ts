@@ -1,4 +1,6 @@
 import { counted, plural } from '../../../base/format.js';
+import { isoTime } from '../../../base/runtime.js';
+import { aheadAdvice } from '../../../queue/schedule/schedule.js';
 import type { PolledQueue } from '../queues/queue-state.js';
 import { idOf } from '../resource-id.js';
 import { failingCondition } from './failures.js';
@@ -29,6 +31,22 @@ export function checkSchedules(queue: PolledQueue, stalled: readonly StalledJob[
     about: queue,
     ageMs: 0,
     text: `schedule ${name} of queue ${queue.name} last fired ${ageText(queue.countedAt - last)} ago, and skips its occurrences while job ${jobId} ${blocker.text}${others.length > 0 ? more : ''}`,
+  };
+}
+
+/** Reports the schedules that a wrong clock has advanced. */
+export function checkAheadSchedules(queue: PolledQueue): Finding | undefined {
+  const [first, ...others] = queue.aheadSchedules;
+  if (!first) return undefined;
+  const more = `; at least ${counted(others.length, 'more schedule')} ${plural(others.length, 'is', 'are')} ahead`;
+  return {
+    cause: 'schedule-ahead',
+    title: 'Schedule ahead of the clock',
+    severity: 'warning',
+    about: queue,
+    ageMs: 0,
+    text: `schedule ${first.name} of queue ${queue.name} does not fire before ${isoTime(first.upTo)}, because a clock has already shown that time${others.length > 0 ? more : ''}`,
+    advice: aheadAdvice,
   };
 }
 

@@ -53,6 +53,7 @@ const statesByCause: Partial<Record<ProblemCause, readonly JobTab[]>> = {
   'group-concurrency': ['grouped'],
   'group-rate': ['grouped'],
   'group-paused': ['grouped'],
+  'group-deadlock': ['running'],
 };
 const usualStates = ['ready', 'running', 'grouped', 'delayed', 'held', 'dead'] as const;
 

@@ -1,7 +1,9 @@
 import type { LimitOverrides } from '../../../queue/limits/limits.js';
+import type { AwaitingRecord } from '../../../queue/model/awaiting.js';
 import type { KeyValue } from '../../../store/model/results.js';
 import type { QueueView, ResourceId } from '../views.js';
 import type { WorkerActivity } from './activity.js';
+import type { AheadSchedule } from './ahead-schedules.js';
 import type { BlockedSchedule } from './blocked-schedules.js';
 import type { IndexedDeadLetters } from './dead-letter-index.js';
 import type { JobGroups } from './job-groups.js';
@@ -20,6 +22,9 @@ export interface PolledQueue extends ResourceId {
   readonly schedules: number;
   /** Oldest job first. */
   readonly blockedSchedules: readonly BlockedSchedule[];
+  readonly aheadSchedules: readonly AheadSchedule[];
+  /** One record for each deadlocked job group. */
+  readonly groupDeadlocks: readonly AwaitingRecord[];
   readonly paused: KeyValue | undefined;
   /** Undefined if no limit was ever stored for the queue or any of its groups. */
   readonly overrides: LimitOverrides | undefined;

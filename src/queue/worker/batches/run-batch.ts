@@ -8,6 +8,7 @@ import { detachCallback } from '../../../core/session/tasks.js';
 import type { QueueContext } from '../../model/context.js';
 import type { Delivery, Interruption } from '../delivery.js';
 import { observeThrow } from '../observe-throw.js';
+import { RunningAttempt } from '../running-attempt.js';
 import type { WorkerSupervisor } from '../supervisor.js';
 
 /** The second argument of a batch handler. */
@@ -67,7 +68,8 @@ export async function runBatch(deliveries: readonly Delivery[], run: BatchRun): 
     });
     return undefined;
   };
-  const running = inOwnContext(call);
+  const attempts = deliveries.map((delivery) => delivery.running);
+  const running = inOwnContext(() => RunningAttempt.run(attempts, call));
   const times = stopTimes.abort(supervisor.drainTimeoutMs);
   const sequence = new StopSequence(context.client.runtime, times, unwanted);
   const failure = await sequence.race(running).catch((error: unknown) => ({ error }));
