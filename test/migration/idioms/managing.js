@@ -17,16 +17,14 @@ export const managing = {
         const { id } = await queue.enqueue(value, { attempts: 1 });
         await idle();
         return outcomeOf(() =>
-          queue.waitFor(id).then(({ state, result }) => (state === 'completed' ? result : state)),
+          queue.waitFor(id).then(({ state, result }) => (state === 'completed' ? (result ?? null) : state)),
         );
       };
       return { good: await run({ result: 7 }), bad: await run({ fails: true }), empty: await run({}) };
     },
-    same: { good: 7 },
+    same: { good: 7, empty: null },
     differences: {
       'It also resolves for a failed job': { bad: ['Error', 'dead'] },
-      'It rejects with `NotFoundError` if the job has already completed with neither your own `id` nor a result':
-        { empty: [null, 'NotFoundError'] },
     },
   },
 

@@ -20,7 +20,12 @@ it('the fixture of the latest release has every kind of key that keys.md lists',
   expect(patterns.length).toBeGreaterThan(50);
   // The probe is removed immediately, only 5411ad2 writes the alert, and `<path>/...` is a placeholder for the other
   // kinds. Also list here a kind that is newer than the fixture.
-  const unrecorded = ['<ns>/doctor/probe-<pid>', '<ns>/queue/<name>/workers/alert', '<path>/...'];
+  const unrecorded = [
+    '<ns>/queue/<name>/awaiting/<group>/<ticket>',
+    '<ns>/doctor/probe-<pid>',
+    '<ns>/queue/<name>/workers/alert',
+    '<path>/...',
+  ];
   expect(patterns.filter((each) => !isStored(each, release) && !unrecorded.includes(each))).toEqual([]);
 });
 
