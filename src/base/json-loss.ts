@@ -1,4 +1,5 @@
 import { toWallMs } from './runtime.js';
+import { tagOf } from './tag.js';
 import { warnOnce } from './warnings.js';
 
 /** A part of a value that JSON does not preserve. */
@@ -35,8 +36,22 @@ export function jsonLossOf(value: unknown): Loss | undefined {
   }
 }
 
+/**
+ * Checks the result of `jsonLossOf` for a call that has done no work yet, and can therefore fail.
+ *
+ * @throws TypeError if JSON erases the part. A part that it only changes causes a warning.
+ */
+export function checkLoss(loss: Loss | undefined, call: string): void {
+  if (loss?.isErased) throw new TypeError(lossMessage(loss, call));
+  if (loss) warnOfLoss(loss, call);
+}
+
 export function warnOfLoss(loss: Loss, call: string): void {
-  warnOnce(`${call}: ${describeLoss(loss, 'value')}. ${loss.fix}.`, `${call}: ${loss.found}`);
+  warnOnce(lossMessage(loss, call), `${call}: ${loss.found}`);
+}
+
+function lossMessage(loss: Loss, call: string): string {
+  return `${call}: ${describeLoss(loss, 'value')}. ${loss.fix}.`;
 }
 
 /** @param root names the whole value, such as `result` */
@@ -84,9 +99,8 @@ function findInArray(items: readonly unknown[]): Loss | undefined {
   return first;
 }
 
-/** Recognizes classes by their tag, because `instanceof` fails across realms, as under Jest. */
 function lossOfBuiltIn(value: object): Loss | undefined {
-  const tag = Object.prototype.toString.call(value).slice('[object '.length, -1);
+  const tag = tagOf(value);
   if (['Object', 'String', 'Number', 'Boolean'].includes(tag)) return undefined;
   if (tag === 'Map') return lost('a Map', 'Convert it with Object.fromEntries(map)');
   if (tag === 'Set') return lost('a Set', 'Convert it with [...set]');

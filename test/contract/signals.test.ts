@@ -2,8 +2,6 @@ import { getEventListeners } from 'node:events';
 import { describe, expect, it } from 'vitest';
 import { type AbortOptions, type Conclave, OutcomeUnknownError, prefix, toText } from '../../src/index.js';
 import { World } from '../../src/testing/index.js';
-import { mentioning } from '../support/mentioning.js';
-import { collectWarnings } from '../support/warnings.js';
 
 type Call = (conclave: Conclave, options: AbortOptions) => Promise<unknown>;
 
@@ -219,14 +217,4 @@ it('waits for a timeout of 30 days', async () => {
   await world.run(client.gate('n').open());
 
   await expect(world.run(waiting)).resolves.toBeUndefined();
-});
-
-it('a value that JSON would change causes one warning', async () => {
-  const warnings = collectWarnings();
-  await using world = await World.open();
-
-  for (const namespace of ['a', 'b'])
-    await world.run((await world.client({ namespace })).config('sets').set({ tags: new Set([1]) }));
-
-  expect(warnings).toEqual([expect.stringMatching(mentioning('config "sets"', 'value.tags', 'Set'))]);
 });

@@ -1,7 +1,8 @@
 import { isDeepStrictEqual } from 'node:util';
 import { toText } from '../../base/bytes.js';
 import { InvalidValueError, isConclaveError, type StoredAt } from '../../base/errors.js';
-import { toJsonText } from '../../base/json.js';
+import { asJson, checkJsonSize, maxJsonBytes } from '../../base/json.js';
+import { checkLoss, jsonLossOf } from '../../base/json-loss.js';
 import { type StandardSchema, validate, validateMaybeSync } from '../../base/schema.js';
 import type { KeyValue } from '../../store/model/results.js';
 
@@ -43,7 +44,7 @@ export class Codec<T> {
    * @throws InvalidValueError; TypeError, RangeError if JSON cannot represent the value
    */
   async encode(value: unknown): Promise<string> {
-    const text = toJsonText(value, this.#title);
+    const text = serialize(value, this.#title);
     // Validate the value as readers will see it. For example, a Date is a string by then.
     await this.#check(JSON.parse(text), `the value for ${this.#title}`);
     return text;
@@ -55,7 +56,7 @@ export class Codec<T> {
    * @throws the same errors as `encode`, synchronously or as a rejection
    */
   fallback(value: unknown): ValidValue<T> | Promise<ValidValue<T>> {
-    const json = JSON.parse(toJsonText(value, `the fallback of ${this.#title}`)) as unknown;
+    const json = JSON.parse(serialize(value, `the fallback of ${this.#title}`)) as unknown;
     const toValidValue = (output: unknown): ValidValue<T> => ({ ...frozen<T>(output, json), revision: 0n });
     if (!this.#schema) return toValidValue(json);
     const output = validateMaybeSync(this.#schema, structuredClone(json), `the fallback of ${this.#title}`);
@@ -75,6 +76,13 @@ const maxLevels = 500;
 /** Checks whether two values have the same JSON, ignoring whitespace and key order. */
 export function isSameValue(one: ValidValue<unknown>, other: ValidValue<unknown>): boolean {
   return one === other || isDeepStrictEqual(one.json, other.json);
+}
+
+function serialize(value: unknown, call: string): string {
+  const text = asJson(value);
+  checkJsonSize(text, maxJsonBytes, `${call}: the value`);
+  checkLoss(jsonLossOf(value), call);
+  return text;
 }
 
 const decoder = new TextDecoder('utf-8', { fatal: true }); // also strips a byte order mark, which some editors write

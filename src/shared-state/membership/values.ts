@@ -1,6 +1,6 @@
 import { InvalidValueError } from '../../base/errors.js';
 import { checkTextSize } from '../../base/json.js';
-import { warnOfJsonLoss } from '../../base/json-loss.js';
+import { checkLoss, jsonLossOf } from '../../base/json-loss.js';
 import { type StandardSchema, validate } from '../../base/schema.js';
 
 /** Encodes member values: as plain strings, or as JSON if there is a schema. */
@@ -16,8 +16,8 @@ export class MemberCodec {
   }
 
   /**
-   * @throws TypeError if the value must be a string and is not; InvalidValueError if the schema rejects it or
-   *   JSON cannot represent it; RangeError if it is too large
+   * @throws TypeError if the value must be a string and is not, or if JSON erases a part; InvalidValueError if
+   *   the schema rejects it or JSON cannot represent it; RangeError if it is too large
    */
   async write(value: unknown, what: string): Promise<string> {
     if (!this.#schema) return checkText(value, what);
@@ -27,10 +27,10 @@ export class MemberCodec {
         { message: 'JSON cannot represent it' },
       ]);
     checkTextSize(text, what);
+    checkLoss(jsonLossOf(value), 'group.join or membership.update');
     // Validate the value as readers will see it. For example, a Date is a string by then. Readers would not
     // see a member whose value they cannot read.
     await validate(this.#schema, JSON.parse(text), what);
-    warnOfJsonLoss(value, 'group.join or membership.update');
     return text;
   }
 
