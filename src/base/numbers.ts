@@ -1,5 +1,3 @@
-import { warnOnce } from './warnings.js';
-
 export interface Bounds {
   /** @default 1 */
   readonly min?: number;
@@ -22,11 +20,11 @@ export function checkNumber(value: number, what: string): number {
 /**
  * Validates and returns a duration in milliseconds, which may be months or Infinity.
  *
- * @param advice is passed to `warnOfTimestamp`
+ * @param advice says what to do if it is a timestamp
  * @throws TypeError, RangeError
  */
 export function checkDuration(ms: number, what: string, advice?: string): number {
-  if (checkNumber(ms, what) >= 0) return warnOfTimestamp(ms, what, advice);
+  if (checkNumber(ms, what) >= 0) return checkNotTimestamp(ms, what, advice);
   throw new RangeError(`${what} must be 0 or more, got ${ms}`);
 }
 
@@ -37,18 +35,30 @@ export function checkDelay(ms: number, what: string, advice?: string): number {
 
 /** Like `checkDuration`, but rejects 0. */
 export function checkPositiveDuration(ms: number, what: string): number {
-  if (checkNumber(ms, what) > 0) return warnOfTimestamp(ms, what);
+  if (checkNumber(ms, what) > 0) return checkNotTimestamp(ms, what);
   throw new RangeError(`${what} must be greater than 0, got ${ms}`);
 }
 
+/** Returns a duration. @throws RangeError if `timestampMistake` recognizes it */
+export function checkNotTimestamp(ms: number, what: string, advice?: string): number {
+  const mistake = timestampMistake(ms, what, advice);
+  if (mistake === undefined) return ms;
+  throw new RangeError(mistake);
+}
+
 /**
- * Returns a duration, and warns if it would be a time from 2020 to 2065. That range needs no clock, and
- * excludes 50 and 100 years, which applications use for "forever".
+ * Describes a duration that would be a time from 2020 to 2065. That range needs no clock, and excludes 50 and
+ * 100 years, which applications use for "forever".
  */
-export function warnOfTimestamp(ms: number, what: string, advice = 'Subtract Date.now() from it.'): number {
-  if (ms > 1.6e12 && ms < 3e12)
-    warnOnce(`${what} is ${ms}, which looks like a timestamp but is a duration of decades. ${advice}`, what);
-  return ms;
+export function timestampMistake(
+  ms: number,
+  what: string,
+  advice = 'Subtract Date.now() from it.',
+): string | undefined {
+  const isTimestamp = ms > 1.6e12 && ms < 3e12;
+  return isTimestamp
+    ? `${what} must be a duration, got ${ms}, which looks like a timestamp. ${advice}`
+    : undefined;
 }
 
 /**

@@ -2,7 +2,7 @@ import { createServer, type Server, type Socket } from 'node:net';
 
 import { pathText } from '../base/addresses.js';
 import { checkNetworkPermission } from '../base/node-permissions.js';
-import { checkIntegerRange, warnOfTimestamp } from '../base/numbers.js';
+import { checkIntegerRange, checkNotTimestamp } from '../base/numbers.js';
 import { type Runtime, systemRuntime } from '../base/runtime.js';
 import { checkOptions } from '../base/wait.js';
 import { Engine, type EngineOptions } from '../transport/memory/engine.js';
@@ -76,7 +76,7 @@ export class DevServer implements AsyncDisposable {
     this.#runtime = runtime;
     const rpcs = rpcsOf(methods, engine, {
       runtime,
-      progressNotifyMs: warnOfTimestamp(progressNotifyMs, 'progressNotifyMs'),
+      progressNotifyMs: checkNotTimestamp(progressNotifyMs, 'progressNotifyMs'),
       fragmentBytes: maxRequestBytes,
       address: () => this.address,
     });

@@ -1,4 +1,4 @@
-import { warnOfTimestamp } from '../base/numbers.js';
+import { checkNotTimestamp } from '../base/numbers.js';
 import type { VirtualClock } from './virtual-clock.js';
 
 /** A delay in milliseconds: either a constant, or a range from which each delay is drawn at random. */
@@ -15,7 +15,7 @@ export function checkDelay(name: string, delay: Delay): void {
 /** @throws RangeError if `ms` is negative or not finite, because virtual time could never reach it */
 export function checkMs(name: string, ms: number): void {
   if (!(ms >= 0 && ms < Infinity)) throw new RangeError(`${name} must be finite and at least 0, got ${ms}`);
-  warnOfTimestamp(ms, name);
+  checkNotTimestamp(ms, name);
 }
 
 /** The reason that a path is blocked. */

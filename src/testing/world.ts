@@ -1,4 +1,4 @@
-import { warnOfTimestamp } from '../base/numbers.js';
+import { checkNotTimestamp } from '../base/numbers.js';
 import { sleep } from '../base/runtime.js';
 import { settledWithin } from '../base/wait.js';
 import { Conclave, type ConclaveOptions } from '../client/conclave.js';
@@ -464,5 +464,5 @@ function checkWait(promise: unknown, limitMs: number): void {
   const isThenable = typeof promise === 'object' && promise !== null && 'then' in promise;
   if (!isThenable) throw new TypeError(`run requires a promise, got ${typeof promise}`);
   if (!(limitMs >= 0)) throw new RangeError(`limitMs must be at least 0, got ${limitMs}`);
-  warnOfTimestamp(limitMs, 'limitMs');
+  checkNotTimestamp(limitMs, 'limitMs');
 }

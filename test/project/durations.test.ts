@@ -4,7 +4,6 @@ import { type Conclave, connect, type Delivery, type Queue } from '../../src/ind
 import { relayOutbox } from '../../src/integrations/outbox/index.js';
 import { World } from '../../src/testing/index.js';
 import { useVirtualClock } from '../support/virtual-clock.js';
-import { collectWarnings } from '../support/warnings.js';
 import { publicNodes } from './public-types.js';
 
 interface Subjects {
@@ -61,22 +60,16 @@ const optionOf = (title: string): string => title.split(' ').at(-1)!;
 
 useVirtualClock(); // for `connect`
 
-it.each(Object.entries(calls))('a timestamp as %s causes a warning or an error', async (title, call) => {
+it.each(Object.entries(calls))('a timestamp as %s is rejected', async (title, call) => {
   await using world = await World.open();
   const client = await world.client();
   const queue = client.queue(title);
   await queue.enqueue(1, { group: 'acme' });
   await using job = await queue.receive();
-  const warnings = collectWarnings();
 
-  const errors: string[] = [];
-  try {
-    await call({ world, client, queue, job });
-  } catch (error) {
-    errors.push(String(error));
-  }
-
-  expect([...warnings, ...errors]).toContainEqual(expect.stringMatching(`${optionOf(title)}.* ${ms}`));
+  await expect(Promise.try(call, { world, client, queue, job })).rejects.toThrow(
+    new RegExp(`${optionOf(title)}.* ${ms}`),
+  );
 });
 
 it('the calls cover every optional duration of the public API', () => {
@@ -89,14 +82,11 @@ it('the calls cover every optional duration of the public API', () => {
   expect(optional.filter((name) => name.endsWith('Ms') && !covered.includes(name))).toEqual([]);
 });
 
-it('the usual ways to write "forever" cause no warning', async () => {
+it('the usual ways to write "forever" are accepted', async () => {
   await using world = await World.open();
   const client = await world.client();
-  const warnings = collectWarnings();
   const years = [10, 50, 99, 100].map((count) => count * 365.25 * 86_400_000);
 
   for (const timeoutMs of [...years, 1e12, Number.MAX_SAFE_INTEGER, Infinity])
-    client.queue('forever', { timeoutMs });
-
-  expect(warnings).toEqual([]);
+    expect(() => client.queue('forever', { timeoutMs })).not.toThrow();
 });

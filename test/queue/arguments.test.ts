@@ -1,6 +1,7 @@
 import { describe, expect, expectTypeOf, it } from 'vitest';
 import type { EnqueueOptions, JobId, Queue } from '../../src/index.js';
 import { World } from '../../src/testing/index.js';
+import { errorMatching } from '../support/error-matching.js';
 import { collectWarnings } from '../support/warnings.js';
 import { completeNext } from './pair.js';
 
@@ -108,15 +109,8 @@ describe('a call that is probably a mistake', () => {
   const deliveryOf = (queue: Queue) => queue.enqueue(1).then(() => queue.receive());
 
   it.each<[string, (queue: Queue) => Promise<unknown>, string]>([
-    ['runAt in seconds', (queue) => queue.enqueue(1, { runAt: seconds }), 'enqueue: runAt'],
-    ['a Date from seconds', (queue) => queue.change('a', { runAt: new Date(seconds) }), 'change: runAt'],
-    ['a duration as expiresAt', (queue) => queue.enqueue(1, { expiresAt: 5_000 }), 'enqueue: expiresAt'],
-    ['a promise in a job', (queue) => queue.enqueue({ user: Promise.resolve() }), 'enqueue: value.user'],
     ['a Map as a result', async (queue) => (await deliveryOf(queue)).ack(new Map()), 'result of a job'],
     ['NaN as progress', async (queue) => (await deliveryOf(queue)).progress(NaN), 'progress: value is NaN'],
-    ['a Set in a change', (queue) => queue.change('a', { value: new Set() }), 'change: value'],
-    ['a Map in a schedule', (queue) => queue.schedule('s', '@daily', new Map()), 'schedule: value'],
-    ['options as the value', (queue) => queue.schedule('s', '@daily', { catchUp: 'all' }), 'catchUp'],
     ['a time zone as the value', (queue) => queue.schedule('s', '@daily', { timeZone: 'CET' }), 'UTC'],
   ])('works, with one warning: %s', async (name, call, text) => {
     await using world = await World.open();
@@ -129,18 +123,28 @@ describe('a call that is probably a mistake', () => {
     expect(warnings).toEqual([expect.stringContaining(text)]);
   });
 
-  it('warns of a timestamp as delayMs, but not of a correct time', async () => {
+  it.each<[string, (queue: Queue) => Promise<unknown>]>([
+    ['enqueue: runAt', (queue) => queue.enqueue(1, { runAt: seconds })],
+    ['change: runAt', (queue) => queue.change('a', { runAt: new Date(seconds) })],
+    ['enqueue: expiresAt', (queue) => queue.enqueueAll([{ value: 1, expiresAt: 5_000 }])],
+    ['pause: until', (queue) => queue.pause({ until: seconds })],
+  ])('%s rejects seconds or a duration, before any I/O', async (option, call) => {
     await using world = await World.open();
-    const queue = (await world.client()).queue('timestamps');
-    const warnings = collectWarnings();
-    await queue.enqueue(1, { id: 'a', runAt: 0, signal: undefined });
-    const now = (await queue.receive()).enqueuedAt.getTime();
+    const client = await world.client();
+    const { length } = world.calls(client);
 
-    await queue.enqueue(1, { runAt: now - dayMs, expiresAt: now + dayMs });
-    expect(warnings).toEqual([]);
+    await expect(call(client.queue('q'))).rejects.toThrow(errorMatching(RangeError, option));
 
-    await queue.enqueue(1, { delayMs: now + 5_000 });
-    expect(warnings).toEqual([expect.stringContaining('enqueue: delayMs')]);
+    expect(world.calls(client)).toHaveLength(length);
+  });
+
+  it('does not include a time in the past, or 0', async () => {
+    await using world = await World.open();
+    const queue = (await world.client()).queue('q');
+
+    for (const runAt of [0, Date.UTC(2020, 0)]) await queue.enqueue(1, { runAt });
+
+    expect(await queue.inspect()).toMatchObject({ ready: 2 });
   });
 });
 

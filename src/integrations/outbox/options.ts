@@ -1,4 +1,4 @@
-import { checkIntegerRange, warnOfTimestamp } from '../../base/numbers.js';
+import { checkIntegerRange, checkNotTimestamp } from '../../base/numbers.js';
 import type { InputOf } from '../../base/schema.js';
 import { checkOptions } from '../../base/wait.js';
 import { errorListener } from '../../core/context/error-listener.js';
@@ -92,7 +92,7 @@ export function checkOutboxOptions<T, Id extends OutboxId>(
   for (const [option, value] of Object.entries({ read, remove, onError }))
     if (typeof value !== 'function') throw new TypeError(`relayOutbox: ${option} must be a function`);
   for (const [option, ms] of Object.entries({ pollMs, timeoutMs }))
-    warnOfTimestamp(checkIntegerRange(ms, `relayOutbox: ${option}`), `relayOutbox: ${option}`);
+    checkNotTimestamp(checkIntegerRange(ms, `relayOutbox: ${option}`), `relayOutbox: ${option}`);
   const { client, layout } = Queue.contextOf(queue);
   const { name = layout.name } = options;
   const title = `outbox ${JSON.stringify(name)}`;

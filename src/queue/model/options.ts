@@ -3,7 +3,6 @@ import { checkDelay, checkDuration, checkIntegerRange } from '../../base/numbers
 import { isoTime, toWallMs } from '../../base/runtime.js';
 import { checkSchema, type StandardSchema } from '../../base/schema.js';
 import { checkOptions, checkTimeout } from '../../base/wait.js';
-import { warnOnce } from '../../base/warnings.js';
 import type { WithDefaults } from '../../base/with-defaults.js';
 import { checkRate, type Rate } from '../../core/rate-tokens/rate.js';
 import { type JobId, toJobId } from './job-id.js';
@@ -407,9 +406,8 @@ export function checkTime(time: Date | number | undefined, now: number, what: st
     throw new RangeError(`${what} is not a valid time: ${String(time)}`);
   // Seconds and durations both end up in the first months of 1970. 0 is a common way to say "long ago".
   if (ms > 0 && ms < now / 100)
-    warnOnce(
+    throw new RangeError(
       `${what} is ${ms}, which is ${isoTime(ms)}. It must be a point in time, in milliseconds since the Unix epoch. Multiply seconds by 1000, or add a duration to Date.now().`,
-      what,
     );
   return ms;
 }

@@ -1,4 +1,4 @@
-import { checkIntegerRange, warnOfTimestamp } from '../../base/numbers.js';
+import { checkIntegerRange } from '../../base/numbers.js';
 import { checkOptions } from '../../base/wait.js';
 import { warnOnce } from '../../base/warnings.js';
 import { loadCronParser, parseCron, quoted } from './cron.js';
@@ -60,7 +60,7 @@ const minEveryMs = 1_000;
 /** 100 years, so that multiples of the interval stay within the range of a Date. */
 const maxEveryMs = 100 * 366 * dayMs;
 
-/** Validates a timing, except for what `checkCron` needs the parser for. @throws TypeError, RangeError */
+/** Validates a timing, except for the mistakes that a stored schedule may have. @throws TypeError, RangeError */
 export function checkTiming(when: Timing | string, label: string): CheckedTiming {
   const timing = typeof when === 'string' ? { cron: when } : when;
   checkOptions(timing, ['cron', 'timeZone', 'everyMs'], `${label}: when`);
@@ -71,9 +71,8 @@ export function checkTiming(when: Timing | string, label: string): CheckedTiming
   if (everyMs !== undefined) {
     if (timeZone !== undefined)
       throw new TypeError(`${label}: timeZone applies only to cron, not to everyMs`);
-    const what = `${label}: everyMs`;
-    const ms = checkIntegerRange(everyMs as number, what, { min: minEveryMs, max: maxEveryMs });
-    return { everyMs: warnOfTimestamp(ms, what) };
+    const bounds = { min: minEveryMs, max: maxEveryMs };
+    return { everyMs: checkIntegerRange(everyMs as number, `${label}: everyMs`, bounds) };
   }
   if (typeof cron !== 'string') throw new TypeError(`${label}: cron must be a string`);
   return { cron: cron.trim().replace(/\s+/g, ' '), timeZone: checkTimeZone(timeZone, label) };

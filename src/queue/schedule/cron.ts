@@ -19,6 +19,8 @@ const lastValues = [59, 59, 23, 31, 12, 7];
  * have every date on every weekday.
  */
 const lastYearsStart = toDate(0).setUTCFullYear(9970);
+/** An expression that lists every value of every field has fewer than 600 characters. */
+const maxLength = 2_000;
 /** Expressions can come from an application's users, and would then exhaust the keys of `warnOnce`. */
 const maxWarnings = 20;
 const warned = new Set<string>();
@@ -74,12 +76,26 @@ export function withRanges(cron: string): string {
   return fields.map((field, i) => field.replace(start, `$1-${lastValues.at(i - fields.length)}`)).join(' ');
 }
 
-/** Validates an expression, and warns if it means something else in its apparent dialect. @throws RangeError */
-export function checkCron(parser: typeof Croner, cron: string, label: string): void {
-  const { nextLocal } = parseCron(parser, cron, label);
+/**
+ * Validates an expression, and warns if it may mean something else in its apparent dialect.
+ *
+ * @returns a mistake that only a stored expression may have
+ * @throws RangeError
+ */
+export function checkCron(parser: typeof Croner, cron: string, label: string): string | undefined {
   const what = `${label}: cron ${quoted(cron)}`;
+  if (cron.length > maxLength)
+    return `${what} has ${cron.length} characters, and the maximum for a new expression is ${maxLength}. Shorten it with ranges or steps.`;
+  const { nextLocal } = parseCron(parser, cron, label);
   if (nextLocal(lastYearsStart) === undefined)
     throw new RangeError(`${what} never fires. ${awsAdvice(cron) ?? 'Check its day, month and weekday.'}`);
+  if (cron.split(' ').at(-2) === '?')
+    return `${what} has "?" as its month. ${awsAdvice(cron) ?? 'Write "*" for every month.'}`;
+  warnOfMisreading(cron, what);
+  return undefined;
+}
+
+function warnOfMisreading(cron: string, what: string): void {
   const misreading = misreadingOf(withRanges(cron));
   if (misreading === undefined || warned.has(cron) || warned.size >= maxWarnings) return;
   warned.add(cron);
@@ -89,7 +105,7 @@ export function checkCron(parser: typeof Croner, cron: string, label: string): v
 function misreadingOf(cron: string): string | undefined {
   const [weekday = '', month, day = '', ...time] = cron.split(' ').reverse();
   const [hour, minute, second] = time;
-  if ([month, ...time].includes('?'))
+  if (time.includes('?'))
     return `as ${shortened(`second ${second ?? 0}, minute ${minute}, hour ${hour}, day ${day}, month ${month}`)}, where "?" matches every value. ${awsAdvice(cron) ?? 'Write "*" for that, or else a number.'}`;
   if (
     second !== undefined &&

@@ -1,14 +1,16 @@
+import { isDeepStrictEqual } from 'node:util';
 import { abortableWrites, type AbortOptions } from '../../base/abort-options.js';
 import type { Backlog } from '../../base/backlog.js';
 import { encodeName } from '../../base/keys.js';
+import { timestampMistake } from '../../base/numbers.js';
 import { checkOptions, checkSignal, type Wait } from '../../base/wait.js';
 import { warnOnce } from '../../base/warnings.js';
 import { removeExactlyOnce } from '../../core/commit/exactly-once.js';
 import { writeInOrder, writeValidatedInOrder } from '../../core/commit/write-in-order.js';
 import { prefix } from '../../store/model/operations.js';
 import { scan } from '../../store/read/scan.js';
-import { calendarOf, checkTiming, type Timing } from './calendar.js';
-import { checkCron, loadCronParser, quoted, withRanges } from './cron.js';
+import { calendarOf, type CheckedTiming, checkTiming, type Timing } from './calendar.js';
+import { checkCron, loadCronParser, withRanges } from './cron.js';
 import { snapshotValue } from '../model/prepare-job.js';
 import type { Backoff } from '../model/records.js';
 import { checkChoice, type CheckedQueueOptions, checkEnqueueOptions } from '../model/options.js';
@@ -64,6 +66,8 @@ export type ScheduleEntry<Input> =
 
 type AnyEntry = Omit<NewSchedule<unknown>, 'value'> & { readonly value?: unknown };
 
+type SchedulePart = { readonly timing: CheckedTiming } | { readonly value: unknown };
+
 const optionNames = [
   'catchUp',
   'overlap',
@@ -77,8 +81,6 @@ const optionNames = [
  * Lower than the limit of `enqueue`, because the transaction that fires a schedule writes the value twice.
  */
 const maxValueBytes = 400_000;
-/** An expression that lists every value of every field has fewer than 600 characters. */
-const maxCronLength = 2_000;
 
 /** Creates, lists and removes the schedules of a queue. See `Queue.schedule`. */
 export class Schedules {
@@ -195,7 +197,7 @@ export class Schedules {
     const { priority, attempts, backoff, group } = checkEnqueueOptions(jobOptions, this.#options, now, label);
     const given = checkTiming(when, label);
     const call = `${this.#context.layout.title}: schedule`;
-    warnOfOptionsInValue(value, when, call);
+    warnOfTimeZoneInValue(value, when, call);
     const snapshot = await snapshotValue(this.#options, value ?? null, maxValueBytes, {
       call,
       what: `value for ${label}`,
@@ -204,22 +206,26 @@ export class Schedules {
     // With an unconditional `await`, concurrent calls would all pass this point before the first one parses.
     const turning = client.runtime.untilLoopTurns?.();
     if (turning) await turning;
-    if (parser && given.cron.length > maxCronLength) await this.#checkLongCron(name, given.cron);
-    else if (parser) checkCron(parser, given.cron, label);
+    const mistake = parser ? checkCron(parser, given.cron, label) : intervalMistake(given, label);
     const timing = parser ? { ...given, cron: withRanges(given.cron) } : given;
+    if (mistake) await this.#rejectUnlessStored(name, { timing }, new RangeError(mistake));
+    if (areOptions(snapshot.value)) {
+      const text = `${label}: the job's value consists of options, which would not configure the schedule. Pass options after the value, which may be null.`;
+      await this.#rejectUnlessStored(name, { value: snapshot.value }, new TypeError(text));
+    }
     client.closing.throwIfAborted();
     const job = { value: snapshot.value, priority, attempts, backoff, ...(group !== undefined && { group }) };
     return { timing, catchUp, overlap: overlap === 'skip' ? overlap : undefined, set: undefined, job };
   }
 
-  async #checkLongCron(name: string, cron: string): Promise<void> {
+  /** A stored schedule may contain a mistake, and applications declare their schedules at every startup. */
+  async #rejectUnlessStored(name: string, part: SchedulePart, error: Error): Promise<void> {
     const { client, layout } = this.#context;
-    // A stored expression may exceed the limit, and applications declare their schedules at every startup.
     const [kv] = (await client.store.get(layout.schedule(name))).kvs;
-    const stored = kv && scheduleIn(kv)?.timing;
-    const problem = `${this.#label(name)}: cron ${quoted(cron)} has ${cron.length} characters, and the maximum for a new expression is ${maxCronLength}. Shorten it with ranges or steps.`;
-    if (!(stored && 'cron' in stored && stored.cron === cron)) throw new RangeError(problem);
-    warnOnce(problem, 'long cron expression');
+    const stored = kv && scheduleIn(kv);
+    const storedPart = 'timing' in part ? { timing: stored?.timing } : { value: stored?.job.value };
+    if (!isDeepStrictEqual(storedPart, part)) throw error;
+    warnOnce(error.message, `${layout.title}: stored schedule`);
   }
 
   async #describe(name: string, record: ScheduleRecord): Promise<Schedule> {
@@ -238,14 +244,19 @@ export class Schedules {
   }
 }
 
-/** The value is optional, so options can end up in its position. */
-function warnOfOptionsInValue(value: unknown, when: Timing | string, label: string): void {
+function intervalMistake(timing: CheckedTiming, label: string): string | undefined {
+  return 'everyMs' in timing ? timestampMistake(timing.everyMs, `${label}: everyMs`) : undefined;
+}
+
+/** The value is optional, so options can end up in its position. A job may well have a `priority` or a `group`. */
+function areOptions(value: unknown): boolean {
+  const { catchUp, overlap } = Object(value) as ScheduleOptions;
+  const hasChoice = catchUps.some((each) => each === catchUp) || overlaps.some((each) => each === overlap);
+  return hasChoice && Object.keys(value as object).every((key) => optionNames.some((each) => each === key));
+}
+
+function warnOfTimeZoneInValue(value: unknown, when: Timing | string, label: string): void {
   if (typeof value !== 'object' || value === null) return;
-  const option = ['catchUp', 'overlap', 'signal'].find((name) => name in value);
-  if (option !== undefined && Object.keys(value).every((key) => [...optionNames, 'signal'].includes(key)))
-    warnOnce(
-      `${label}: ${option} is part of the job's value, so it does not configure the schedule. Pass options after the value, which may be null.`,
-    );
   if (typeof when === 'string' && ('timeZone' in value || 'timezone' in value))
     warnOnce(
       `${label}: the time zone is part of the job's value, so the schedule uses UTC. Pass { cron, timeZone } instead of the cron string.`,

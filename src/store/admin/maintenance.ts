@@ -87,6 +87,7 @@ export class Maintenance {
    * `OutcomeUnknownError`.
    */
   async defragment(options: MemberOptions = {}): Promise<void> {
+    checkOptions(options, ['signal', 'timeoutMs', 'endpoint'], 'maintenance.defragment');
     const { timeoutMs = Infinity, endpoint = this.#endpoints.pick() } = options;
     // Pin the endpoint, so that a retry goes to the same member as the first attempt.
     await this.#caller.call('maintenance.defragment', { ...options, timeoutMs, endpoint }, () => ({}));

@@ -1,5 +1,6 @@
 import { createSecureContext } from 'node:tls';
 
+import { checkOptions } from '../../base/wait.js';
 import { warnOnce } from '../../base/warnings.js';
 import { certificatesIn, keyProblem, type PemKind, pemProblem, tidyPem } from './pem.js';
 import { connectionErrorText } from './transport-error.js';
@@ -34,13 +35,11 @@ const readableBlocks = new Set<string>();
 /**
  * @param nameOf returns what to call an option in a message
  * @returns the options with their PEM in a form that OpenSSL reads completely
- * @throws TypeError for an invalid certificate or key, or if only one of `cert` and `key` is set
+ * @throws TypeError for an unknown option, an invalid certificate or key, or if only one of `cert` and `key` is set
  */
 export function checkedTls(tls: TlsOptions, nameOf: NameOf = (option) => `tls.${option}`): TlsOptions {
+  checkOptions(tls, knownOptions, 'connect: tls');
   const { ca, cert, key, serverName } = tls;
-  for (const [name, value] of Object.entries(tls))
-    if (value !== undefined && !knownOptions.includes(name))
-      warnOnce(`connect: tls.${name} is ignored. The supported options are ${knownOptions.join(', ')}`);
   if ((cert === undefined) !== (key === undefined))
     throw new TypeError(`${nameOf('cert')} and ${nameOf('key')} must be specified together`);
   const server = { serverName, ca: ca === undefined ? undefined : checkedAuthorities(nameOf('ca'), ca) };

@@ -195,7 +195,7 @@ describe('a replaced job', () => {
     await using world = await World.open();
     const queue = (await world.client()).queue('q');
     await queue.enqueue('other');
-    await queue.enqueue('old', { id, expiresAt: 1, attempts: 1 });
+    await queue.enqueue('old', { id, expiresAt: 0, attempts: 1 });
     const old = await queue.get(id);
     await world.advance(1_000);
 

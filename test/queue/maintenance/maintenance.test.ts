@@ -93,7 +93,7 @@ describe('a group', () => {
     await using world = await World.open();
     const [client] = await clients(world, 1);
     const queue = client!.queue('q');
-    await queue.enqueue('late', { group: 'g', expiresAt: 1 });
+    await queue.enqueue('late', { group: 'g', expiresAt: 0 });
     await queue.enqueue('next', { group: 'g' });
     await world.advance(100);
 

@@ -23,7 +23,6 @@ afterEach(async () => {
 
 describe('an expression in another dialect', () => {
   it.each([
-    ['0 12 * * ? *', 'minute 12, hour *', '"0 12 * * *"'],
     ['0 12 ? * 2-6 *', 'month 2-6', '"0 12 * * MON-FRI"'],
     ['0 0 12 ? * 2', '"TUE"', '"MON"'],
     ['0 0 12 ? * 6#3,7L', '"SAT#3,SUNL"', '"FRI#3,SATL"'],
@@ -57,7 +56,7 @@ describe('an expression in another dialect', () => {
 
   it('does not flood the log if every tenant has one', async () => {
     const warnings = collectWarnings();
-    for (let minute = 0; minute < 60; minute++) await queue.schedule('s', `${minute} 1 * * ? *`);
+    for (let minute = 0; minute < 60; minute++) await queue.schedule('s', `${minute} 1 ? * 2 *`);
     expect(warnings.length).toBeLessThanOrEqual(20);
   });
 });

@@ -67,6 +67,15 @@ describe('the options', () => {
     );
   });
 
+  it.each<[string, unknown]>([
+    ['checkServerIdentity', { checkServerIdentity: () => new Error('not the pinned certificate') }],
+    ['promise', Promise.resolve({})],
+  ])('reject TLS settings that would be ignored: %s', (name, tls) => {
+    expect(() => open({ endpoints: ['https://127.0.0.1:2379'], tls: tls as never })).toThrow(
+      errorMatching(TypeError, name),
+    );
+  });
+
   it('reject certificates that cannot be parsed', () => {
     const endpoints = ['https://127.0.0.1:2379'];
     expect(() => open({ endpoints, tls: { ca: 'no certificate' } })).toThrow(

@@ -4,6 +4,7 @@ import { Cancellation } from '../../../../base/cancellation.js';
 import { HoldLostError } from '../../../../base/errors.js';
 import { systemRuntime } from '../../../../base/runtime.js';
 import { inspectedAs, serializable, serializableResponse } from '../../../../base/serializable.js';
+import { checkOptions } from '../../../../base/wait.js';
 import { isCausedByDrain } from '../../../../core/context/drain.js';
 import type { Compare } from '../../../../store/model/operations.js';
 import { observeThrow } from '../../observe-throw.js';
@@ -100,7 +101,10 @@ export class Attempt {
           );
         return this.#call('ack', packJson(result)).then(ruleOutFailure);
       },
-      retry: (options) => this.#call('retry', { ...options, error: undefined }, packError(options?.error)),
+      retry: async (options = {}) => {
+        checkOptions(options, ['delayMs', 'error'], 'retry'); // a copy would hide the kind of object
+        return this.#call('retry', { ...options, error: undefined }, packError(options.error));
+      },
       fail: (error) => this.#call('fail', packError(error)),
       postpone: (options) => this.#call('postpone', options).then(ruleOutFailure),
       release: () => this.#call('release').then(ruleOutFailure),
