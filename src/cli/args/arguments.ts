@@ -2,10 +2,10 @@ import { parseArgs } from 'node:util';
 import { didYouMean } from '../../base/did-you-mean.js';
 import type { NameOrPath } from '../../index.js';
 import { commonOptions, type CommonValues, variables } from './connection.js';
-import { oneLine, usageError } from '../failure.js';
+import { type Failure, oneLine, usageError } from '../failure.js';
 import { warn } from '../io/printing.js';
 import type { Option, Options, OptionValues } from './option.js';
-import { type Input, warnOfSplitLists, warnOfStrayNames } from './script-mistakes.js';
+import { checkLists, checkNames, type Input } from './script-mistakes.js';
 
 /** The syntax of a command: its name, operands and options. */
 export interface Syntax<
@@ -63,7 +63,7 @@ export function parseArguments<const Operands extends readonly string[], const O
   const end = child ? args.indexOf('--') : -1;
   const [before, command] = end < 0 ? [args, []] : [args.slice(0, end), args.slice(end + 1)];
   const known: Options = { ...commonOptions, ...options };
-  const { values, positionals } = scan(syntax, known, before);
+  const { values, positionals, followers } = scan(syntax, known, before);
   for (const [name, { excludes = [], overrides = [] }] of Object.entries(known)) {
     if (values[name] === undefined) continue;
     const other = excludes.find((each) => values[each] !== undefined);
@@ -71,7 +71,7 @@ export function parseArguments<const Operands extends readonly string[], const O
     for (const ignored of overrides)
       if (values[ignored] !== undefined) warn(`--${ignored} has no effect with --${name}`);
   }
-  warnOfSplitLists(inputsOf(known, values), before);
+  checkLists(inputsOf(known, values), followers);
   const isEmpty = command.length === 0 || command[0] === '';
   if (isEmpty && (end >= 0 || child === 'required'))
     throw usageError(`missing the command to run. ${usageOf(syntax)}`);
@@ -79,7 +79,7 @@ export function parseArguments<const Operands extends readonly string[], const O
   const operands = readOperands(syntax, positionals, values['path']);
   const own = readOptions(syntax, options, values);
   const { namespace: _, ...checked } = known; // the library warns about the namespace
-  warnOfStrayNames([
+  checkNames(syntax.name, [
     ...syntax.operands.map((label, i) => {
       const source = label.replace(/\W/g, '');
       return { source, placeholder: source, value: operands[i] };
@@ -105,30 +105,37 @@ function inputsOf(options: Options, values: Readonly<Record<string, unknown>>): 
   });
 }
 
-function scan(
-  syntax: Syntax,
-  known: Options,
-  args: readonly string[],
-): { readonly values: Given; readonly positionals: readonly string[] } {
+interface Scanned {
+  readonly values: Given;
+  readonly positionals: readonly string[];
+  /** The operand that directly follows an option, by the option as typed. */
+  readonly followers: ReadonlyMap<string, string>;
+}
+
+function scan(syntax: Syntax, known: Options, args: readonly string[]): Scanned {
   if (args.some((arg) => /^--password(=|$)/.test(arg))) {
     throw usageError(
       '--password is not supported, because other users of this machine can read command lines. Use CONCLAVE_PASSWORD or --password-file',
     );
   }
+  const { values, positionals, tokens } = tokenize(syntax, known, args);
+  const followers = new Map<string, string>();
+  for (const [i, token] of tokens.entries()) {
+    if (token.kind !== 'option' || token.value === undefined) continue;
+    if (token.value !== values[token.name]) throw repetitionError(token.name, known[token.name]);
+    const next = tokens[i + 1];
+    if (next?.kind === 'positional') followers.set(`--${token.name}`, next.value);
+  }
+  return { values, positionals, followers };
+}
+
+type Tokenized = Omit<Scanned, 'followers'> & {
+  readonly tokens: NonNullable<ReturnType<typeof parseArgs>['tokens']>;
+};
+
+function tokenize(syntax: Syntax, known: Options, args: readonly string[]): Tokenized {
   try {
-    const { values, positionals, tokens } = parseArgs({
-      args: [...args],
-      options: typesOf(known),
-      allowPositionals: true,
-      tokens: true,
-    });
-    const repeated = tokens.flatMap((token) =>
-      token.kind === 'option' && token.value !== undefined && token.value !== values[token.name]
-        ? [token.name]
-        : [],
-    );
-    for (const name of new Set(repeated)) warnAboutRepetition(name, known[name]);
-    return { values, positionals };
+    return parseArgs({ args: [...args], options: typesOf(known), allowPositionals: true, tokens: true });
   } catch (error) {
     // Drop the rest of Node's message, whose advice does not apply here.
     const what = oneLine(error).replace(/(\. To specify .*|\.)$/, '');
@@ -140,9 +147,9 @@ function scan(
 }
 
 /** Omits the values, because an endpoint can contain a password. */
-function warnAboutRepetition(name: string, option: Option | undefined): void {
-  const advice = option?.value?.endsWith(',...') ? '. Separate several values with commas' : '';
-  warn(`--${name} is given more than once, and only its last value is used${advice}`);
+function repetitionError(name: string, option: Option | undefined): Failure {
+  const advice = option?.value?.endsWith(',...') ? 'Separate several values with commas' : 'Pass only one';
+  return usageError(`--${name} is given more than once, with different values. ${advice}`);
 }
 
 /** Converts option definitions to the format that `parseArgs` expects. */

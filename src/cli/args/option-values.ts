@@ -1,6 +1,6 @@
+import { timestampMistake } from '../../base/numbers.js';
 import type { Rate } from '../../index.js';
 import { type Failure, usageError } from '../failure.js';
-import { warn } from '../io/printing.js';
 
 const unitMs: Readonly<Record<string, number>> = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 };
 const unit = /ms|s(?:ec(?:ond)?s?)?|m(?:in(?:ute)?s?)?|h(?:(?:ou)?rs?)?|d(?:ays?)?/;
@@ -26,23 +26,17 @@ export function parseDuration(text: string, option: string): number {
     return ms + Number(digits) * (unitMs[unitName] ?? NaN);
   }, 0);
   const ms = Number(sum.toFixed(3)); // 0.07 * 1000 is slightly more than 70
+  if (timestampMistake(ms, option) !== undefined)
+    throw unexpected(option, 'a duration, not a timestamp', text);
   if (Number.isSafeInteger(ms)) return ms;
   throw unexpected(option, 'a whole number of milliseconds', text);
 }
 
-/** Parses an age or a lifetime after which data is deleted. It rejects `1M`, which may mean a month. */
-export function parseRetention(text: string, option: string): number {
+/** Parses a duration for which months are plausible, and therefore rejects `1M`. */
+export function parseLongDuration(text: string, option: string): number {
   const ms = parseDuration(text, option);
   const advice = adviceForM(text);
-  if (advice) throw usageError(`${option}: ${text} is ambiguous, and this option deletes data. ${advice}`);
-  return ms;
-}
-
-/** Parses a duration for which months are plausible. It warns that `1M` is a minute. */
-export function parseDelay(text: string, option: string): number {
-  const ms = parseDuration(text, option);
-  const advice = adviceForM(text);
-  if (advice) warn(`${option}: M is read as minutes. ${advice}`);
+  if (advice) throw usageError(`${option}: ${text} is ambiguous. ${advice}`);
   return ms;
 }
 
@@ -63,7 +57,7 @@ export function parseTimeout(text: string, option: string): number {
 
 /** Parses the lifetime of a key as whole seconds, the unit of a lease TTL. */
 export function parseSeconds(text: string, option: string): number {
-  const seconds = parseRetention(text, option) / 1_000;
+  const seconds = parseLongDuration(text, option) / 1_000;
   if (Number.isInteger(seconds) && seconds > 0) return seconds;
   throw unexpected(option, 'a whole number of seconds, at least 1s', text);
 }
@@ -76,7 +70,9 @@ export function parseRate(text: string, option: string): Rate {
   const perMs = parseDuration(per, option);
   if (perMs === 0 || perMs > 7 * 86_400_000) throw unexpected(option, 'a duration from 1ms to 7d', window);
   if (adviceForM(per))
-    warn(`${option}: M is read as minutes. Use m for minutes, or a duration of at most 7d instead of months`);
+    throw usageError(
+      `${option}: ${text} is ambiguous. Use m for minutes, or a duration of at most 7d instead of months`,
+    );
   return { max: parseCount(max, option), perMs };
 }
 

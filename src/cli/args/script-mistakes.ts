@@ -1,5 +1,6 @@
 import { describeStrayCharacters } from '../../base/namespace-warning.js';
 import { containsPem } from '../../transport/etcd/pem.js';
+import { usageError } from '../failure.js';
 import { warn } from '../io/printing.js';
 
 /** The value of an operand, an option or an environment variable. */
@@ -14,28 +15,45 @@ export interface Input {
 /** The placeholders of data, and of endpoints, which the library trims. Any other string counts as a name. */
 const notNames = new Set<string | undefined>(['VALUE', 'JSON', 'TEXT', 'CURSOR', 'URL,...']);
 
-/** Warns of names with stray characters. Trimming them would strand the data that is stored under such a name. */
-export function warnOfStrayNames(inputs: readonly Input[]): void {
+/** The commands that, under a wrong name, exclude no other process or store data that no process reads. */
+const strictCommands =
+  /^(lock|rwlock|semaphore|elect|barrier (?!reset|open).*|queue (push|pause)|config set)$/;
+const strictSources = new Set(['NAME', '--group', '--id']);
+
+/**
+ * Rejects a name with stray characters where it does harm. Other commands only warn, so that they can read, drain
+ * and delete the data that is stored under such a name.
+ */
+export function checkNames(command: string, inputs: readonly Input[]): void {
   for (const { source, placeholder, value } of inputs) {
     if (notNames.has(placeholder)) continue;
     for (const name of new Set([value].flat())) {
       const problem =
         typeof name === 'string' && !containsPem(name) ? describeStrayCharacters(name) : undefined;
       if (problem === undefined) continue;
-      warn(
-        `${source} ${problem}, so it differs from the name without them. Check the line endings and quotes of your script or env file`,
-      );
+      const message = `${source} ${problem}, so it differs from the name without them. Check the line endings and quotes of your script or env file`;
+      if (strictCommands.test(command) && strictSources.has(source)) throw usageError(message);
+      warn(message);
     }
   }
 }
 
-/** Warns of a list that a shell split at a space. Omits the values, because an endpoint can contain a password. */
-export function warnOfSplitLists(inputs: readonly Input[], args: readonly string[]): void {
+/**
+ * Rejects a list that a shell split at a space, because its remainder would become an operand. Omits the values,
+ * because an endpoint can contain a password.
+ *
+ * @param followers the operand that directly follows each option
+ */
+export function checkLists(inputs: readonly Input[], followers: ReadonlyMap<string, string>): void {
   for (const { source, placeholder, value } of inputs) {
     if (!placeholder?.endsWith(',...') || typeof value !== 'string' || value === '') continue;
     const advice = 'If the shell split the list at a space, remove the space or quote the list';
-    if (/,[\s"']*$/.test(value)) warn(`${source} ends with a comma. ${advice}. Otherwise, remove the comma`);
-    else if (args.some((arg, i) => arg.startsWith(',') && args[i - 1]?.endsWith(value)))
-      warn(`the argument after ${source} starts with a comma. ${advice}`);
+    const follower = followers.get(source);
+    if (follower?.startsWith(','))
+      throw usageError(`the argument after ${source} starts with a comma. ${advice}`);
+    if (!/,[\s"']*$/.test(value)) continue;
+    const message = `${source} ends with a comma. ${advice}. Otherwise, remove the comma`;
+    if (follower !== undefined) throw usageError(message);
+    warn(message);
   }
 }

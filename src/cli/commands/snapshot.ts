@@ -1,7 +1,7 @@
 import { isConclaveError } from '../../index.js';
 import { type Command, command } from '../command.js';
-import { exitStatus, Failure, oneLine } from '../failure.js';
-import { escapeControls, warn } from '../io/printing.js';
+import { exitStatus, Failure, oneLine, usageError } from '../failure.js';
+import { escapeControls } from '../io/printing.js';
 import { progressBar, StatusLine } from '../io/status-line.js';
 
 export const snapshotSave: Command = command({
@@ -20,7 +20,7 @@ restore FILE").`,
   statuses: { 73: 'FILE already exists (see --force) or cannot be written' },
   prepare(args, { namespace }) {
     if (namespace !== undefined)
-      warn('--namespace does not limit a snapshot, which contains all keys of etcd');
+      throw usageError('--namespace cannot limit a snapshot, which contains all keys of etcd. Omit it');
     return args;
   },
   async run({ store }, { operands: [path], options: { force: overwrite } }, { print, signals }) {

@@ -52,10 +52,18 @@ describe('a name with stray characters', () => {
   /** Data, and the two options that the library checks. */
   const unchecked = /VALUE|JSON|^--(reason|search|after|namespace|endpoints)$/;
 
-  it.each(commands)('causes one warning in each operand and option of $name', (command) => {
+  const rejected = [
+    ...['lock', 'rwlock', 'semaphore', 'elect', 'queue push', 'queue pause', 'config set'],
+    ...['meet', 'arrive', 'await', 'close', 'wait'].map((each) => `barrier ${each}`),
+  ];
+
+  it.each(commands)('causes one warning or error in each operand and option of $name', (command) => {
     const verbatim = optionsOf(command).filter(([, { parse, keepsSpaces }]) => !parse || keepsSpaces);
     for (const input of [...command.operands, ...verbatim.map(([name]) => name)]) {
-      const expected = unchecked.test(input) ? [] : [warning(input.replace(/[[\].]/g, ''), '"b\\r"')];
+      const status = rejected.includes(command.name) && /^(NAME|--group$|--id$)/.test(input) ? '64: ' : '';
+      const expected = unchecked.test(input)
+        ? []
+        : [status + warning(input.replace(/[[\].]/g, ''), '"b\\r"')];
       expect(messagesOfLine(...lineOf(command, { [input]: 'b\r' })), input).toEqual(expected);
       expect(messagesOfLine(...lineOf(command, { [input]: "eu/o'b c" })), input).toEqual([]);
     }
@@ -65,10 +73,9 @@ describe('a name with stray characters', () => {
     ['\ufeffa', '"\\ufeffa"'],
     ['a ', '"a "'],
     ['"a"', '"\\"a\\""'],
-  ])('is shown once for %j, and is not changed', (name, shown) => {
-    const { command, args } = findCommand(['lock', 'b', name, name]);
-    const parse = (): void =>
-      expect(parseArguments(command!, args).own.operands).toEqual([['b', name, name]]);
+  ])('is shown for %j, and is not changed', (name, shown) => {
+    const { command, args } = findCommand(['queue', 'clear', name]);
+    const parse = (): void => expect(parseArguments(command!, args).own.operands).toEqual([name]);
     expect(messagesOf(parse)).toEqual([warning('NAME', shown)]);
   });
 
@@ -91,15 +98,15 @@ describe('a list that the shell split', () => {
   const advice = 'If the shell split the list at a space, remove the space or quote the list';
   const trailing = (source: string): string =>
     `${source} ends with a comma. ${advice}. Otherwise, remove the comma`;
-  const leading = `the argument after --endpoints starts with a comma. ${advice}`;
+  const leading = `64: the argument after --endpoints starts with a comma. ${advice}`;
 
   it.each([
-    ['lock x --endpoints a:1, b:1', [trailing('--endpoints')]],
-    ['queue push q --endpoints=a:1, b:1', [trailing('--endpoints')]],
+    ['lock x --endpoints a:1, b:1', [`64: ${trailing('--endpoints')}`]],
+    ['queue push q --endpoints=a:1, b:1', [`64: ${trailing('--endpoints')}`]],
     ['ls --endpoints a:1,\r', [trailing('--endpoints')]],
     ['lock x --endpoints a:1 ,b:1', [leading]],
     ['lock x --endpoints=a:1 , b:1', [leading]],
-    ['status --only a, b', [trailing('--only'), expect.stringMatching(/^64: expected no arguments/)]],
+    ['status --only a, b', [`64: ${trailing('--only')}`]],
     ['ui --only a,', [trailing('--only')]],
     ['kv put --endpoints a:1,b:1 k, ,v', []],
     ['lock x -- other --endpoints a:1, b:1', []],
@@ -116,9 +123,9 @@ describe('a list that the shell split', () => {
 
 describe('a duration with a capital M', () => {
   const rejection = (option: string, text: string, minutes: string, days: string): string =>
-    `64: ${option}: ${text} is ambiguous, and this option deletes data. Use ${minutes} for minutes, or ${days} for months`;
+    `64: ${option}: ${text} is ambiguous. Use ${minutes} for minutes, or ${days} for months`;
 
-  it('is rejected where it deletes data, and causes a warning where months are plausible', () => {
+  it('is rejected where months are plausible', () => {
     const found = commands.flatMap((command) =>
       optionsOf(command).flatMap(([name, { value, parse }]) => {
         const text = value === 'RATE' ? '5/' : '';
@@ -129,8 +136,7 @@ describe('a duration with a capital M', () => {
         ];
       }),
     );
-    const delay = 'M is read as minutes. Use 1m for minutes, or 30d for months';
-    const rate = 'M is read as minutes. Use m for minutes, or a duration of at most 7d instead of months';
+    const rate = '5/1M is ambiguous. Use m for minutes, or a duration of at most 7d instead of months';
     // These are timeouts and TTLs of sessions. Any other duration must be listed below.
     const isBrief =
       /--(timeout|deadline|lock-delay)$|^(lock|rwlock|semaphore|elect|queue work|doctor) --ttl$/;
@@ -140,10 +146,10 @@ describe('a duration with a capital M', () => {
       'queue clear-finished --older-than': [rejection('--older-than', '1M', '1m', '30d')],
       'queue work --keep-dead': [rejection('--keep-dead', '1M', '1m', '30d')],
       'kv put --ttl': [rejection('--ttl', '1M', '1m', '30d')],
-      'queue push --delay': [`--delay: ${delay}`],
-      'queue pause --for': [`--for: ${delay}`],
-      'queue work --group-rate': [`--group-rate: ${rate}`],
-      'queue set-limits --rate': [`--rate: ${rate}`],
+      'queue push --delay': [rejection('--delay', '1M', '1m', '30d')],
+      'queue pause --for': [rejection('--for', '1M', '1m', '30d')],
+      'queue work --group-rate': [`64: --group-rate: ${rate}`],
+      'queue set-limits --rate': [`64: --rate: ${rate}`],
     });
   });
 
@@ -163,11 +169,4 @@ describe('a duration with a capital M', () => {
       expect(messagesOfLine('queue', 'clear', 'q', '--older-than', text)).toEqual([]);
     },
   );
-
-  it('still means minutes after the warning', () => {
-    const { command, args } = findCommand(['queue', 'pause', 'q', '--for', '2M']);
-    const parse = (): void =>
-      expect(parseArguments(command!, args).own.options).toMatchObject({ for: 120_000 });
-    expect(messagesOf(parse)).toHaveLength(1);
-  });
 });

@@ -1,7 +1,7 @@
 import { type Command, command } from '../../command.js';
 import { printJson, printLine, warn } from '../../io/printing.js';
 import { pairAsJson, printCells } from './printing.js';
-import { keyHelp, rangeOf, rangeOptions } from './range.js';
+import { checkInNamespace, keyHelp, rangeOf, rangeOptions } from './range.js';
 
 export const kvDel: Command = command({
   name: 'kv del',
@@ -11,10 +11,11 @@ ${keyHelp} Prints the number of deleted keys. It is not an error if no key match
   examples: ['conclave kv del app/color', 'conclave kv del app/ --prefix --prev-kv'],
   operands: ['KEY'],
   options: { ...rangeOptions, 'prev-kv': { description: 'also print the deleted keys and values' } },
-  prepare: ({ operands: [key], options }, common) => ({
-    target: rangeOf(key, options, common),
-    prevKv: options['prev-kv'],
-  }),
+  prepare({ operands: [key], options }, common) {
+    const target = rangeOf(key, options);
+    checkInNamespace(key, common, options);
+    return { target, prevKv: options['prev-kv'] };
+  },
   async run({ store }, { target, prevKv }, { isJson, signals }) {
     const signal = signals.interruption();
     const { deleted, prevKvs, header } = await store.remove(target, { prevKv, signal });

@@ -5,7 +5,7 @@ import { defined } from '../../args/option.js';
 import { oneOf, parseCount, parseInt64 } from '../../args/option-values.js';
 import { printJson, printLine } from '../../io/printing.js';
 import { pairAsJson, printCells } from './printing.js';
-import { keyHelp, rangeOf, rangeOptions } from './range.js';
+import { keyHelp, rangeOptions, rangeToRead } from './range.js';
 
 const sortTargets = ['key', 'version', 'create', 'mod', 'value'] as const;
 
@@ -35,7 +35,7 @@ valueBase64.`,
   statuses: { 66: 'key not found, or the revision is compacted or in the future' },
   prepare: ({ operands: [key], options }, common) => ({
     key,
-    target: rangeOf(key, options, common),
+    target: rangeToRead(key, options, common),
     options,
   }),
   async run({ store }, { key, target, options }, { isJson, print, signals }) {

@@ -3,7 +3,7 @@ import { parseInt64, parseSeconds } from '../../args/option-values.js';
 import { printJson, printLine } from '../../io/printing.js';
 import { readStdin } from '../../io/stdin.js';
 import { pairAsJson, printCells } from './printing.js';
-import { checkKey, keyHelp } from './range.js';
+import { checkInNamespace, checkKey, keyHelp } from './range.js';
 
 export const kvPut: Command = command({
   name: 'kv put',
@@ -28,7 +28,8 @@ ${keyHelp} If VALUE is -, the value is read from stdin byte for byte. Prints the
   },
   statuses: { 66: 'lease not found' },
   async prepare({ operands: [key, value], options }, common) {
-    checkKey(key, common);
+    checkKey(key);
+    checkInNamespace(key, common);
     return { key, value: value === '-' ? await readStdin() : value, options };
   },
   async run({ store }, { key, value, options }, { isJson, signals }) {

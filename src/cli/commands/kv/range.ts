@@ -17,31 +17,40 @@ export const rangeOptions = {
   end: { value: 'END', description: 'select the keys from KEY (inclusive) to END (exclusive)' },
 } as const;
 
+type RangeValues = OptionValues<typeof rangeOptions>;
+
 /** Checks the KEY operand. @throws Failure if it is empty */
-export function checkKey(key: string, common: CommonValues): void {
+export function checkKey(key: string): void {
   if (key === '') throw usageError('KEY must not be empty');
-  warnIfOutsideNamespace(key, common);
 }
 
 /** Returns the key, or the range that the options select. @throws Failure if the key is empty */
-export function rangeOf(
-  key: string,
-  options: OptionValues<typeof rangeOptions>,
-  common: CommonValues,
-): RangeLike {
-  if (options.prefix) {
-    warnIfOutsideNamespace(key, common);
-    return prefix(key);
-  }
-  checkKey(key, common);
+export function rangeOf(key: string, options: RangeValues): RangeLike {
+  if (options.prefix) return prefix(key);
+  checkKey(key);
   if (options['from-key']) return fromKey(key);
   return options.end === undefined ? key : range(key, options.end);
 }
 
-function warnIfOutsideNamespace(key: string, { namespace }: CommonValues): void {
-  if (namespace === undefined || key.startsWith(namespace)) return;
+/** Like `rangeOf`, and warns if KEY is outside of `--namespace`. */
+export function rangeToRead(key: string, options: RangeValues, { namespace }: CommonValues): RangeLike {
+  const target = rangeOf(key, options);
+  if (namespace !== undefined && !key.startsWith(namespace)) warn(describeOutside(key, namespace));
+  return target;
+}
+
+/** @throws Failure if a write would change keys outside of `--namespace` */
+export function checkInNamespace(key: string, { namespace }: CommonValues, options?: RangeValues): void {
+  if (namespace === undefined) return;
+  const isInside = (each: string): boolean => each.startsWith(`${namespace}/`);
+  if (!isInside(key)) throw usageError(`${describeOutside(key, namespace)}. Otherwise, omit --namespace`);
+  if (options?.['from-key'] || !isInside(options?.end ?? key))
+    throw usageError(
+      'the range does not end in --namespace. Use --prefix or an --end in it, or omit --namespace',
+    );
+}
+
+function describeOutside(key: string, namespace: string): string {
   const [given, inside] = [key, `${namespace}/${key}`].map((each) => JSON.stringify(each));
-  warn(
-    `--namespace is not prepended to KEY, so this command uses ${given}. To use ${inside}, pass that as KEY`,
-  );
+  return `--namespace is not prepended to KEY, so ${given} is outside of it. To use ${inside}, pass that as KEY`;
 }

@@ -3,7 +3,7 @@ import { type Command, command } from '../../command.js';
 import { parseInt64 } from '../../args/option-values.js';
 import { printJson } from '../../io/printing.js';
 import { bytesAsJson, pairAsJson, printCells } from './printing.js';
-import { keyHelp, rangeOf, rangeOptions } from './range.js';
+import { keyHelp, rangeOptions, rangeToRead } from './range.js';
 
 export const kvWatch: Command = command({
   name: 'kv watch',
@@ -22,7 +22,7 @@ the revision in that object is reported.`,
     'prev-kv': { description: 'also print the previous value' },
   },
   statuses: { 66: 'the revision is compacted' },
-  prepare: ({ operands: [key], options }, common) => ({ target: rangeOf(key, options, common), options }),
+  prepare: ({ operands: [key], options }, common) => ({ target: rangeToRead(key, options, common), options }),
   run: ({ store }, { target, options: { rev: startRevision = 0n, 'prev-kv': prevKv } }, context) =>
     context.signals.untilStopped(async (signal) => {
       for await (const notice of store.watch(target, { startRevision, prevKv, signal })) {

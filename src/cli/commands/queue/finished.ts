@@ -1,5 +1,5 @@
 import { counted, shellWord } from '../../../base/format.js';
-import { integerFrom, oneOf, parseRetention } from '../../args/option-values.js';
+import { integerFrom, oneOf, parseLongDuration } from '../../args/option-values.js';
 import { typeIn } from '../../../queue/read/job-search.js';
 import { defined } from '../../args/option.js';
 import { type Command, command } from '../../command.js';
@@ -70,7 +70,7 @@ outcomes that a held or dead job depends on. This command works even while etcd 
     'older-than': {
       value: 'TIME',
       description: 'delete only jobs that finished at least this long ago',
-      parse: parseRetention,
+      parse: parseLongDuration,
     },
   },
   async run(conclave, { operands: [name], options: { 'older-than': olderThanMs } }, context) {

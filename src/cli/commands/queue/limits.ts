@@ -1,6 +1,6 @@
 import { exactDurationText } from '../../../base/format.js';
 import type { PauseInfo, StoredLimits } from '../../../index.js';
-import { parseCount, parseDelay, parseRate, parseTime } from '../../args/option-values.js';
+import { parseCount, parseLongDuration, parseRate, parseTime } from '../../args/option-values.js';
 import { defined } from '../../args/option.js';
 import { type Command, command, type Context } from '../../command.js';
 import { usageError } from '../../failure.js';
@@ -21,7 +21,7 @@ longer pause is never shortened.`,
     for: {
       value: 'DURATION',
       description: 'resume after this duration',
-      parse: parseDelay,
+      parse: parseLongDuration,
       excludes: ['until'],
     },
     until: { value: 'TIME', description: 'resume at this time, such as 2030-01-31T09:00Z', parse: parseTime },

@@ -5,7 +5,7 @@ import { type Command, command, type Context } from '../../command.js';
 import { usageError } from '../../failure.js';
 import { defined } from '../../args/option.js';
 import { parseJson } from '../../io/json.js';
-import { oneOf, parseCount, parseDelay, unexpected } from '../../args/option-values.js';
+import { oneOf, parseCount, parseLongDuration, unexpected } from '../../args/option-values.js';
 import { warn } from '../../io/printing.js';
 import { progressBar, StatusLine } from '../../io/status-line.js';
 import { isStdinRedirected, stdinLines } from '../../io/stdin.js';
@@ -49,7 +49,7 @@ the ID of each job. On failure, reports on stderr how many jobs were enqueued.`,
     delay: {
       value: 'DURATION',
       description: 'delay the job by this duration, measured by the clock of this machine',
-      parse: parseDelay,
+      parse: parseLongDuration,
     },
     group: { value: 'G', description: 'job group, such as a tenant; by default, its jobs run one at a time' },
     attempts: { value: 'N', description: 'maximum number of attempts (default 3)', parse: parseCount },
@@ -65,21 +65,20 @@ the ID of each job. On failure, reports on stderr how many jobs were enqueued.`,
     if (text === '-' && others.id !== undefined)
       throw usageError('--id applies to a single job and cannot be used when VALUE is -');
     let skipJsonWarning = as !== undefined;
-    let skipNulWarning = false;
     const read = (line: string, what: string): unknown => {
       if (as === 'json') return parseJson(line, what);
-      if (!skipNulWarning && line.includes('\0')) {
-        skipNulWarning = true;
-        warn(
-          `${what} contains a NUL byte, which is stored in the job. If part of the input is UTF-16, as Windows PowerShell's >> writes it, convert that part to UTF-8. If NUL separates the values, use newlines instead`,
+      if (line.includes('\0'))
+        throw usageError(
+          `${what} contains a NUL byte. If part of the input is UTF-16, as Windows PowerShell's >> writes it, convert that part to UTF-8. If NUL separates the values, use newlines instead`,
         );
-      }
+      if (as === undefined && what === 'line 1' && /^\s*[[{]\s*$/.test(line))
+        throw usageError(
+          `${what} starts indented JSON, but each line becomes a job. Pipe it through jq -c . and use --as json, or use --as text`,
+        );
       if (!skipJsonWarning && looksLikeJson(line)) {
         skipJsonWarning = true;
-        const advice =
-          text === '-' ? '. Each line becomes a job, so pipe indented JSON through jq -c . first' : '';
         warn(
-          `${what} looks like JSON but will be enqueued as a string. Use --as json to enqueue an object, or --as text to silence this warning${advice}`,
+          `${what} looks like JSON but will be enqueued as a string. Use --as json to enqueue an object, or --as text to silence this warning`,
         );
       }
       return line;

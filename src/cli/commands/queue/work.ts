@@ -3,7 +3,7 @@ import { stringifyDeep } from '../../../base/json.js';
 import { type Delivery, isConclaveError } from '../../../index.js';
 import { Queue } from '../../../queue/queue.js';
 import { observeQueue } from '../../../queue/read/observe.js';
-import { integerFrom, parseCount, parseRate, parseRetention } from '../../args/option-values.js';
+import { integerFrom, parseCount, parseRate, parseLongDuration } from '../../args/option-values.js';
 import { defined } from '../../args/option.js';
 import { type Command, command } from '../../command.js';
 import { describeExit, runChild } from '../../exec/child.js';
@@ -66,7 +66,7 @@ The second signal sends SIGTERM to CMD. The third signal kills CMD and exits imm
       value: 'TIME',
       description:
         'drop the jobs that this worker dead-letters after this time: 0, or at least 1s (default: never)',
-      parse: parseRetention,
+      parse: parseLongDuration,
     },
     'keep-recent': {
       value: 'N',

@@ -20,18 +20,19 @@ it('queue push accepts a longer line of JSON than of text', async () => {
   await expect(push(escaped, 'text')).rejects.toThrow(/line 1 .* 900000/);
 });
 
-it('queue push stores lines with NUL bytes, and warns once', async () => {
+it.each([
+  ['one.txt\0two.txt\0', /line 1 .*NUL/],
+  ['{\n  "to": "ada"\n}\n', /line 1 .*indented JSON/],
+])('queue push rejects %j, whose lines are not its values', async (input, message) => {
   const server = await devServer();
   onTestFinished(() => server.close());
   onTestFinished(() => void vi.restoreAllMocks());
-  vi.spyOn(process, 'stdin', 'get').mockReturnValue(Readable.from([Buffer.from('a\nb\0\nc\0\n')]) as never);
-  const stdout = vi.spyOn(process.stdout, 'write').mockReturnValue(true);
+  vi.spyOn(process, 'stdin', 'get').mockReturnValue(Readable.from([Buffer.from(input)]) as never);
   const stderr = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
 
-  await queuePush.run(['q', '-', '--endpoints', server.address]);
+  await expect(queuePush.run(['q', '-', '--endpoints', server.address])).rejects.toThrow(message);
 
-  expect(stdout.mock.calls.join('')).toMatch(/^3 /);
-  expect(stderr.mock.calls).toEqual([[expect.stringMatching(/line 2 .*NUL/)]]);
+  expect(stderr.mock.calls).toEqual([[expect.stringContaining(' 0 enqueued')]]);
 });
 
 it('queue push reports the jobs that it stored before a failure', async () => {
