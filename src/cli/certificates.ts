@@ -63,7 +63,7 @@ export async function clientCertificateProblem(
   return `the client certificate is not valid until ${new Date(issuedAt).toISOString()}. Check the clocks`;
 }
 
-async function currentTls(option: NonNullable<ConnectOptions['tls']>): Promise<TlsOptions> {
+export async function currentTls(option: NonNullable<ConnectOptions['tls']>): Promise<TlsOptions> {
   return typeof option === 'function' ? option() : option;
 }
 

@@ -52,6 +52,11 @@ it('reports certificate expiry and a wiped etcd, and follows renewed files witho
     client.keyFile,
   ];
   await using ui = new ConclaveProgram(['ui', '--port', '0', '--token-file', tokenFile, ...args]);
+  {
+    await using withoutTokenFile = new ConclaveProgram(['ui', '--port', '0', ...args]);
+    await withoutTokenFile.printed('Ctrl-C');
+    expect(withoutTokenFile.stdout, 'a client certificate is a login').toMatch(/#token=\w{48}/);
+  }
   const { stdout } = await conclave(['doctor', ...args]);
   expect(stdout.match(/(?<=^ok +certificates .* expires in )\d+ d/gm)).toEqual(['9 d', '19 d', '29 d']);
 

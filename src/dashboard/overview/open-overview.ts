@@ -109,7 +109,7 @@ class StoreOverview implements Overview {
 
 function checkNamespaces(names: readonly string[]): readonly string[] {
   if (!Array.isArray(names) || names.length === 0)
-    throw new TypeError('namespaces must be a non-empty array of names. Omit it to show all namespaces');
+    throw new TypeError('namespaces must be a non-empty array of names');
   return [...new Set(names.map(checkNamespace))];
 }
 

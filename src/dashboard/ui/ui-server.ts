@@ -3,17 +3,18 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import { type AddressInfo, isIPv6 } from 'node:net';
 import type { Conclave } from '../../index.js';
-import type { OverviewOptions } from '../overview/overview.js';
 import { nodeListener } from './node-listener.js';
 import { preloadModules } from './preload.js';
 import { HttpError } from './responses.js';
-import { isDataRequest, Routes, type UiOptions } from './ui.js';
+import { dataRouteOf, Routes, type RoutesOptions } from './ui.js';
 
-export interface UiServerOptions extends UiOptions, Pick<OverviewOptions, 'certificates'> {
+export interface UiServerOptions extends RoutesOptions {
   readonly host: string;
   readonly port: number;
   /** The access token. Without it, only requests whose Host header is a loopback address are served. */
   readonly token?: string | (() => string);
+  /** Serves `/metrics` without the token to requests whose Host header is a loopback address. @default false */
+  readonly hasOpenMetrics?: boolean;
 }
 
 export interface UiServer {
@@ -24,13 +25,15 @@ export interface UiServer {
 /** Starts the HTTP server of `conclave ui`. @throws the error of Node's `server.listen` */
 export async function serveUi(
   conclave: Conclave,
-  { host, port, token, ...options }: UiServerOptions,
+  { host, port, token, hasOpenMetrics = false, ...options }: UiServerOptions,
 ): Promise<UiServer> {
   const ui = new Routes(conclave, options);
   const server = createServer(
     nodeListener(async (request) => {
+      const route = dataRouteOf(request);
+      const isOpen = route === undefined || (route === 'metrics' && hasOpenMetrics && isForLoopback(request));
       if (token === undefined) checkHost(request);
-      else if (isDataRequest(request)) checkToken(request, typeof token === 'string' ? token : token());
+      else if (!isOpen) checkToken(request, typeof token === 'string' ? token : token());
       return ui.fetch(request);
     }),
   );
@@ -52,8 +55,12 @@ export function isLoopback(host: string): boolean {
 }
 
 /** Prevents DNS rebinding, in which a site resolves its own name to 127.0.0.1 to become the same origin. */
-function checkHost({ headers }: Request): void {
-  if (isLoopback(headers.get('host')?.replace(/:\d+$/, '') ?? '')) return;
+function isForLoopback({ headers }: Request): boolean {
+  return isLoopback(headers.get('host')?.replace(/:\d+$/, '') ?? '');
+}
+
+function checkHost(request: Request): void {
+  if (isForLoopback(request)) return;
   throw new HttpError(
     403,
     'Open the dashboard at localhost or 127.0.0.1. To use another host name, start conclave ui with --token-file.',

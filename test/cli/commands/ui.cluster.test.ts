@@ -22,6 +22,19 @@ it('exits with 77 if etcd rejects the password', async () => {
   expect(ui.stderr).toContain('password');
 });
 
+it('requires a generated token on loopback, except for the metrics', async () => {
+  await using ui = start(password);
+  await ui.printed('Open ');
+  const [, url, token] = /(http:\S+)#token=(\w+)/.exec(ui.stdout)!;
+  const live = `${url}live?request={"view":"locks"}`;
+
+  expect((await fetch(live)).status).toBe(401);
+  expect((await fetch(`${url}metrics`)).status).toBe(200);
+  const response = await fetch(live, { headers: { authorization: `Bearer ${token}` } });
+  await response.body?.cancel();
+  expect(response.status).toBe(200);
+});
+
 it('starts while etcd is down, reports the outage, and recovers when etcd starts', async () => {
   await cluster.etcdctl('put', 'conclave/gate/deploy', '');
   await cluster.kill(0);
@@ -31,7 +44,7 @@ it('starts while etcd is down, reports the outage, and recovers when etcd starts
   await using invalid = start(password, '--only', 'a,');
   for (const each of [ui, stoppedEarly, rejected]) await each.printed('dashboard is running');
   await ui.printed('Open ');
-  const [url = ''] = /http:\S+/.exec(ui.stdout) ?? [];
+  const [url = ''] = /http:[^#]+/.exec(ui.stdout) ?? [];
   const metrics = async (): Promise<string> => (await fetch(`${url}metrics`)).text();
 
   expect(ui.stderr).toMatch(mentioning(...cluster.endpoints));

@@ -38,6 +38,13 @@ it('with a token, serves the dashboard to everyone but data only to requests wit
   expect(await statusOf(`${url}metrics`, { authorization: `Bearer ${token}` })).toBe(200);
 });
 
+it('with open metrics, serves only them without the token, and only for a loopback host', async () => {
+  const url = await serve({ token, hasOpenMetrics: true });
+  expect(await statusOf(`${url}metrics`)).toBe(200);
+  expect(await statusOf(`${url}metrics`, { host: 'shop.example' })).toBe(401);
+  for (const path of ['live', 'do', 'metrics/live']) expect(await statusOf(url + path)).toBe(401);
+});
+
 it('responds with 413 to a body that is too large', async () => {
   const request = { method: 'POST', headers: { 'x-conclave': '1' }, body: ' '.repeat(100_000) };
   expect((await fetch(`${await serve({ allowChanges: true })}do`, request)).status).toBe(413);

@@ -20,7 +20,7 @@ beforeEach(async () => {
   world = await World.open();
   shop = await world.client({ namespace: 'shop', holder: 'api-7' });
   admin = await world.client({ holder: 'admin' });
-  ui = createUi(admin, { allowChanges: true });
+  ui = createUi(admin, { allowChanges: true, namespaces: 'all' });
 });
 
 afterEach(async () => {
@@ -149,7 +149,11 @@ describe('a stream of views', () => {
 describe('a change', () => {
   it('with an empty reason does not reach the audit log', async () => {
     const logged: unknown[] = [];
-    ui = createUi(admin, { allowChanges: true, beforeChange: (action) => void logged.push(action) });
+    ui = createUi(admin, {
+      allowChanges: true,
+      namespaces: 'all',
+      beforeChange: (action) => void logged.push(action),
+    });
     expect(await change({ do: 'ask', thing: orders, reason: '' })).toMatchObject({ status: 400 });
     expect(logged).toEqual([]);
   });
@@ -190,6 +194,20 @@ describe('a change', () => {
     { do: 'cancel', thing: mails, id: '*', scope: 'all', group: 'acme' },
   ];
 
+  it("is limited to the client's namespace by default, as are reads", async () => {
+    const billing = await world.client({ namespace: 'billing' });
+    await world.run(shop.queue('mails').enqueue(1));
+    await world.run(billing.queue('invoices').enqueue(1));
+    ui = createUi(billing, { allowChanges: true });
+
+    expect(await change(pause)).toMatchObject({ status: 403 });
+    expect((await live({ view: 'queue', thing: mails })).status).toBe(403);
+    const metrics = await world.run((await send('/metrics')).text());
+    expect([metrics.includes('invoices'), metrics.includes('mails')]).toEqual([true, false]);
+    const own = { do: 'pause', thing: { namespace: 'billing', kind: 'queue', name: 'invoices' } };
+    expect(await change(own)).toMatchObject({ status: 200 });
+  });
+
   it('is rejected outside the configured namespaces, as are reads', async () => {
     ui = createUi(admin, { allowChanges: true, namespaces: ['billing'] });
     expect(await change(pause)).toMatchObject({ status: 403 });
@@ -223,6 +241,7 @@ describe('a change', () => {
 
   it('is not applied if beforeChange rejects', async () => {
     ui = createUi(admin, {
+      namespaces: 'all',
       allowChanges: true,
       beforeChange: (action, { headers }) =>
         Promise.reject(new Error(`${headers.get('x-user')} may not ${action.do}`)),
@@ -235,6 +254,7 @@ describe('a change', () => {
     'with scope $scope is rejected by a beforeChange that rejects $do',
     async (action) => {
       ui = createUi(admin, {
+        namespaces: 'all',
         allowChanges: true,
         beforeChange: ({ do: verb }) => {
           if (['retry', 'drop', 'cancel'].includes(verb)) throw new Error('admins only');
@@ -358,7 +378,11 @@ describe('an action on a job group', () => {
   beforeEach(async () => {
     await world.run(ui.close());
     seen = [];
-    ui = createUi(admin, { allowChanges: true, beforeChange: (action) => void seen.push(action) });
+    ui = createUi(admin, {
+      allowChanges: true,
+      namespaces: 'all',
+      beforeChange: (action) => void seen.push(action),
+    });
   });
 
   it('is rejected before the hook if the group is empty, missing or without effect', async () => {
