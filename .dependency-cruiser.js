@@ -61,6 +61,7 @@ const layers = {
     'transport/etcd/dial.ts',
     'transport/etcd/pem.ts',
     'transport/etcd/tls.ts',
+    'store/compactor.ts',
     ...within('store/read', ['read-sliced.ts', 'scan.ts', 'skip-scan.ts']),
     ...within('store/request', ['outcome.ts', 'rejections.ts']),
     'dev-server',

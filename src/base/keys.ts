@@ -18,6 +18,9 @@ export type WaitQueueFolder =
 
 export const defaultNamespace = 'conclave';
 
+/** The plan for compacting etcd. It is outside all namespaces, because they share one history. */
+export const compactionKey = 'conclave:compaction';
+
 /**
  * Identifies a primitive: either a name within the namespace, or a raw key prefix that is shared with other
  * etcd clients (using the Go client's layout, `<path>/<ticket>`).

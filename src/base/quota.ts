@@ -25,6 +25,15 @@ export function usedShare({ sizeBytes, quotaBytes = defaultQuotaBytes }: Databas
   return Math.max(0, sizeBytes / quotaBytes);
 }
 
+/**
+ * Returns the quota, which is infinite if it is disabled. If etcd does not report it, returns the default, doubled
+ * until the database fits.
+ */
+export function assumedQuotaBytes({ sizeBytes, quotaBytes }: DatabaseUsage): number {
+  if (quotaBytes !== undefined) return quotaBytes < 0 ? Infinity : quotaBytes;
+  return Math.max(defaultQuotaBytes, 2 ** Math.ceil(Math.log2(sizeBytes)));
+}
+
 export function isNearQuota(usage: DatabaseUsage): boolean {
   return usedShare(usage) > 0.8;
 }

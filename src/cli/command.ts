@@ -40,6 +40,8 @@ interface Definition<Operands extends readonly string[], Own extends Options, Re
   readonly prepare?: (args: Arguments<Operands, Own>, common: CommonValues) => Request | Promise<Request>;
   /** Returns the session TTL to connect with. @default the library's default TTL */
   readonly sessionTtlMs?: (request: Request) => number;
+  /** Whether the command may compact etcd as a last resort, as a client does. @default holdsLease */
+  readonly mayCompact?: boolean;
   /** Runs the command even if etcd is unreachable. @default false */
   readonly startsWithoutEtcd?: boolean;
   /** Runs the command even if its endpoints are not a single etcd cluster. @default false */
@@ -70,6 +72,7 @@ export function command<
     run,
     sessionTtlMs,
     failures,
+    mayCompact = definition.holdsLease ?? false,
     startsWithoutEtcd,
     allowsConflictingClusters,
     ...description
@@ -86,6 +89,7 @@ export function command<
       let outage: Outage | undefined;
       const settings = {
         failures,
+        autoCompact: mayCompact && !common['no-auto-compact'],
         allowsConflictingClusters,
         ...(sessionTtlMs && { sessionTtlMs: sessionTtlMs(request) }),
         ...(startsWithoutEtcd && {

@@ -68,6 +68,13 @@ export interface ConclaveOptions extends KeepAliveOptions {
    */
   readonly logger?: Logger | undefined;
   /**
+   * Whether the client compacts etcd's history as a last resort: if nobody else does, and more than half of the
+   * quota is in use.
+   *
+   * @default true
+   */
+  readonly autoCompact?: boolean | undefined;
+  /**
    * The source of time and randomness. Override it in tests.
    *
    * @default the system's clocks and randomness
@@ -122,6 +129,8 @@ export class Conclave extends Primitives implements AsyncDisposable {
     checkNamespace(namespace);
     if (options.holder !== undefined && typeof options.holder !== 'string')
       throw new TypeError('holder must be a string');
+    const { autoCompact = true } = options;
+    if (typeof autoCompact !== 'boolean') throw new TypeError('autoCompact must be true or false');
     const { host, pid } = options.process ?? { host: hostname(), pid: process.pid };
     const name = options.holder ?? `${host}:${pid}`;
     checkTimeout(dialTimeoutMs, 'dialTimeoutMs');
@@ -138,7 +147,7 @@ export class Conclave extends Primitives implements AsyncDisposable {
     const client = new ClientContext(store, { ...sessionOptions, hasRoleLease });
     const deduplicator = new Deduplicator(store, namespace);
     store.deduplicatedTxn = (parts) => deduplicator.txn(parts);
-    store.storage.start(sessionKey(namespace, 0n));
+    store.storage.start({ key: sessionKey(namespace, 0n), autoCompact });
     const processKeepAlive = options.keepsAlive ? keepProcessAlive(runtime) : undefined;
     return new Conclave(client, async () => {
       if (thread) await thread.close();

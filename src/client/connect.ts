@@ -59,6 +59,7 @@ const knownOptions = [
   'keepAlive',
   'maxStallMs',
   'logger',
+  'autoCompact',
   'runtime',
   ...firstResponseOptions,
 ];

@@ -180,6 +180,8 @@ export interface Calls {
       readonly version: string;
       readonly dbSizeBytes: bigint;
       /** See `MemberStatus`. */
+      readonly dbSizeInUseBytes?: bigint;
+      /** See `MemberStatus`. */
       readonly dbSizeQuotaBytes?: bigint;
       /** The member id of the leader, or 0n if this member does not know of a leader. */
       readonly leader: bigint;

@@ -23,6 +23,7 @@ export const commonOptions = {
     value: 'NAME',
     description: 'name shown for this process as a holder or waiter (default HOST:PID)',
   },
+  'no-auto-compact': { description: "never compact etcd's history, even if it is about to fill the quota" },
   json: { description: 'print one JSON object per line, with 64-bit integers as strings' },
   help: { description: 'show this help' },
 } as const;
@@ -62,7 +63,7 @@ export interface Outage {
   untilOver(signal: AbortSignal): Promise<void>;
 }
 
-export interface ConnectionSettings extends Pick<ConnectOptions, 'sessionTtlMs'> {
+export interface ConnectionSettings extends Pick<ConnectOptions, 'sessionTtlMs' | 'autoCompact'> {
   /** Overrides for the default mapping from error codes to exit statuses. */
   readonly failures?: StatusByCode | undefined;
   /** If set, an unreachable etcd is reported to this callback, and the command runs anyway. */

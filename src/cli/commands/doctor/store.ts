@@ -1,3 +1,4 @@
+import { compactionKey } from '../../../base/keys.js';
 import { type DatabaseUsage, fullest, longHistory, usageText, usedShare } from '../../../base/quota.js';
 import {
   compare,
@@ -8,9 +9,12 @@ import {
   UnavailableError,
   type WatchNotice,
 } from '../../../index.js';
+import { lastCompactionIn } from '../../../store/compactor.js';
+import { isDenied } from '../../../store/request/rejections.js';
 import { lookAlikes, lookAlikesAdvice } from '../../hints/similar-names.js';
 import { type CheckContext, type CheckResult, note, ok, problem, warning } from './finding.js';
 
+const autoCompactionAdvice = 'set --auto-compaction-retention (off by default) to 10m or less';
 const rounds = 20;
 /** etcd raises a TTL this short to its minimum, which is at least 1.5 election timeouts. */
 const tinyTtlSeconds = 1;
@@ -167,7 +171,22 @@ export async function checkHistory({ conclave, reachable }: CheckContext): Promi
     sizeBytes: Number(dbSizeInUseBytes),
     quotaBytes: quota === undefined ? quota : Number(quota),
   }));
-  return evaluateHistory(header.revision, await compactRevisionOf(conclave, key), fullest(inUse));
+  const compactRevision = await compactRevisionOf(conclave, key);
+  if (await isLastResort(conclave, compactRevision)) {
+    const text = 'only Conclave has compacted the history, as a last resort before it fills the quota';
+    return [warning('history', text, autoCompactionAdvice)];
+  }
+  return evaluateHistory(header.revision, compactRevision, fullest(inUse));
+}
+
+async function isLastResort({ store }: Conclave, compactRevision: bigint): Promise<boolean> {
+  try {
+    const [plan] = (await store.get(compactionKey)).kvs;
+    return plan !== undefined && lastCompactionIn(plan.value) === compactRevision;
+  } catch (error) {
+    if (isDenied(error)) return false;
+    throw error;
+  }
 }
 
 /**
@@ -203,7 +222,7 @@ export function evaluateHistory(
   inUse?: DatabaseUsage,
 ): readonly CheckResult[] {
   const kept = revision - compactRevision;
-  const advice = 'set --auto-compaction-retention (off by default) to 10m or less';
+  const advice = autoCompactionAdvice;
   if (compactRevision === 0n) {
     const text = `all ${kept} revisions are retained, because the history has never been compacted`;
     return [kept > longHistory ? warning('history', text, advice) : note('history', `${text}; ${advice}`)];

@@ -166,8 +166,14 @@ function readLeaseId(from: Reader): bigint {
 }
 
 export function readStatus(from: Reader): Omit<Calls['status']['response'], 'header'> {
-  const { version, dbSizeBytes, leader, dbSizeQuotaBytes } = readMemberStatus(from);
-  return { version, dbSizeBytes, leader, ...(dbSizeQuotaBytes !== undefined && { dbSizeQuotaBytes }) };
+  const { version, dbSizeBytes, dbSizeInUseBytes, leader, dbSizeQuotaBytes } = readMemberStatus(from);
+  return {
+    version,
+    dbSizeBytes,
+    dbSizeInUseBytes,
+    leader,
+    ...(dbSizeQuotaBytes !== undefined && { dbSizeQuotaBytes }),
+  };
 }
 
 export function readMemberStatus(from: Reader): Omit<MemberStatus, 'header'> {

@@ -116,10 +116,11 @@ export const methods: { readonly [M in Method]: Translation<M> } = {
   },
   status: {
     encode: () => ({}),
-    decode: ({ header, version, dbSize, leader }) => ({
+    decode: ({ header, version, dbSize, dbSizeInUse, leader }) => ({
       header: decodeHeader(header),
       version,
       dbSizeBytes: BigInt(dbSize),
+      dbSizeInUseBytes: BigInt(dbSizeInUse),
       leader: BigInt(leader),
     }),
   },
