@@ -29,7 +29,7 @@ const verify = {
   'etcd-versions': clusterTests(
     'store/{newer,configured}-etcd',
     'queue/restore',
-    'operations/{upgrade,stopping-member,live-restore}',
+    'operations/{upgrade,stopping-member,live-restore,uncompacted}',
   ),
   runtimes: clusterTests('project/runtimes/*', 'project/{bundlers,tsx,hot-reload,git-install,publishing}'),
   windows: clusterTests('windows/wine'),

@@ -5,6 +5,7 @@ import type { Reporter } from '../base/reporter.js';
 import { clockOriginMs, type Runtime, sharedClockMs, systemRuntime } from '../base/runtime.js';
 import { errorMessage } from '../base/thrown.js';
 import { checkOptions, raceSignal } from '../base/wait.js';
+import { rejectMistypedNamespace } from './check-namespace.js';
 import { Conclave, type ConclaveOptions, type CustomTransportOptions } from './conclave.js';
 import type { EtcdTransportOptions } from '../transport/etcd/options.js';
 import { EtcdTransport } from '../transport/etcd/transport.js';
@@ -86,7 +87,8 @@ const keptRevisions = 10_000;
  * @example
  * const conclave = await connect('localhost:2379');
  * conclave.shutdownOnSignals();
- * @throws TypeError, RangeError for invalid options, before any I/O
+ * @throws TypeError, RangeError for invalid options, before any I/O; TypeError for an empty namespace whose name
+ *   has control characters, or surrounding spaces or quotes
  * @throws UnavailableError if no endpoint responds within `connectTimeoutMs`, or if the endpoints belong to
  *   different clusters and none has a majority. The message lists the endpoints.
  * @throws UnsupportedError if an incompatible version of this package in the same process shares
@@ -178,7 +180,9 @@ async function openConclave(
   });
   try {
     if (launcher) await untilStarted(launcher, options.signal);
-    if (!options.skipFirstResponse) await waitForFirstResponse(conclave, options);
+    if (options.skipFirstResponse) return conclave;
+    await waitForFirstResponse(conclave, options);
+    await rejectMistypedNamespace(conclave, options.signal);
     return conclave;
   } catch (error) {
     await conclave.close();

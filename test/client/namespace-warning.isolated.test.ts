@@ -14,14 +14,17 @@ it.each([
   [' env', '" env"'],
   ['"env"', '"\\"env\\""'],
   ["'env'", `"'env'"`],
-])('warns once about the namespace %j, and uses it unchanged', async (namespace, shown) => {
+])('rejects the namespace %j until it has data, and warns once', async (namespace, shown) => {
   const warnings = collectWarnings();
+  await using other = await connect('memory:stray');
 
-  await using first = await connect({ endpoints: 'memory:', namespace });
-  await using second = await connect({ endpoints: 'memory:', namespace });
+  const refusal = connect({ endpoints: 'memory:stray', namespace });
+  await expect(refusal).rejects.toThrow(TypeError);
+  await expect(refusal).rejects.toThrow(shown);
+  await other.inNamespace(namespace).queue('mails').enqueue('stored');
+  await using conclave = await connect({ endpoints: 'memory:stray', namespace });
 
-  for (const client of [first, second])
-    expect((await client.mutex('m').acquire()).key).toContain(`${namespace}/lock/`);
+  expect(await conclave.queue('mails').inspect()).toMatchObject({ ready: 1 });
   expect(warnings).toEqual([expect.stringContaining(shown)]);
 });
 

@@ -45,8 +45,8 @@ class SizedEtcd {
       const dbSizeQuotaBytes = this.reportsQuota ? BigInt(this.quota) : undefined;
       return { ...response, dbSizeBytes: size, dbSizeInUseBytes: size, dbSizeQuotaBytes };
     };
-    const patched = Object.assign(transport, { admin: {}, unary: sized }) as Transport;
-    const client = Conclave.over(patched, { runtime: this.runtime, logger: this.logger, ...options });
+    const patched = Object.assign(transport, { admin: {}, unary: sized }) as unknown as Transport;
+    const client = Conclave.over(patched, { ...options, runtime: this.runtime, logger: this.logger });
     this.clients.push(client);
     return client;
   }
@@ -102,7 +102,6 @@ function expectGentleCompactions(): void {
 const denied = new TransportError('permission-denied', 'etcdserver: permission denied');
 
 describe('an etcd that nobody compacts', () => {
-  // guarantees.md: last-resort-compaction
   it.each([1, 5])('stays below its quota with %i clients, and keeps ten minutes', async (clients) => {
     for (let i = 0; i < clients; i++) etcd.client({ namespace: `app${i}` });
     await etcd.write(3, { minutes: 120, writes: 600 });

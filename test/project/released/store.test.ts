@@ -21,6 +21,7 @@ it('the fixture of the latest release has every kind of key that keys.md lists',
   // The probe is removed immediately, only 5411ad2 writes the alert, and `<path>/...` is a placeholder for the other
   // kinds. Also list here a kind that is newer than the fixture.
   const unrecorded = [
+    'conclave:compaction',
     '<ns>/queue/<name>/awaiting/<group>/<ticket>',
     '<ns>/doctor/probe-<pid>',
     '<ns>/queue/<name>/workers/alert',
