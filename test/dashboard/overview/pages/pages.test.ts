@@ -29,6 +29,21 @@ function countTransfers(marker: string): () => number {
 }
 
 describe('the page of a job', () => {
+  it('marks the results that could not be stored whole, as does its recent record', async () => {
+    using _ = vi.spyOn(process, 'emitWarning').mockReturnValue();
+    const queue = fixture.worker.queue('mails', { keepRecent: 10 });
+    await queue.enqueue(1, { id: 'a' });
+    const job = await queue.receive();
+
+    await job.step('load', () => new Set([1]));
+    expect((await jobAfter(2, 'a'))?.steps[0]?.result).toMatch(/not stored.*Set/);
+    await job.ack([NaN]);
+
+    const outcome = { result: '[null]', isResultIncomplete: true };
+    expect(await jobAfter(2, 'a')).toMatchObject(outcome);
+    expect((await fixture.read({ ...queuePage, recent: 'all' })).recent?.rows).toMatchObject([outcome]);
+  });
+
   it('follows the job through its steps, a failure and its completion', async () => {
     const queue = fixture.worker.queue('mails');
     await queue.enqueue({ to: 'ann' }, { id: 'a/1', priority: 3 });

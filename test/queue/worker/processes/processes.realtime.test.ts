@@ -208,7 +208,7 @@ describe('a handler in a child process', () => {
   it('causes one warning in the parent for each call whose value JSON does not preserve', async () => {
     const warn = vi.spyOn(process, 'emitWarning').mockReturnValue();
     onTestFinished(() => warn.mockRestore());
-    const { run } = await start({ maxJobsPerProcess: 1 });
+    const { run, queue } = await start({ maxJobsPerProcess: 1 });
     const code = 'await delivery.step("s", () => [NaN]); return { sizes: new Map() }';
     for (const each of [code, code, 'await delivery.ack(new Set())']) await run(each);
     expect(warn.mock.calls.map(([text]) => String(text).split(',')[0])).toEqual([
@@ -216,6 +216,9 @@ describe('a handler in a child process', () => {
       'queue "q": work: value.sizes is a Map',
       'queue "q": ack: value is a Set',
     ]);
+    await run('return 1n');
+    const { jobs: outcomes } = await queue.jobs({ state: 'completed' });
+    expect(outcomes.map((job) => job.isResultIncomplete)).toEqual([true, true, true, true]);
   });
 
   it('gets the unstorable result of a step once, and then UnstorableResultError', async () => {

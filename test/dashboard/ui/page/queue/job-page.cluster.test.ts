@@ -55,6 +55,14 @@ function jobWith(text: string): Partial<JobDetails> {
   };
 }
 
+it.each([
+  [{}, 'Not stored'],
+  [{ result: '[null]' }, 'Incomplete'],
+])('marks a result that could not be stored whole: %j', async (stored, note) => {
+  const page = await open(jobPage({ state: 'completed', isResultIncomplete: true, ...stored }));
+  expect(await section(page, 'Result').innerText()).toContain(note);
+});
+
 describe('the value', () => {
   it('is indented if it is complete', async () => {
     const page = await open(jobPage({ value: '{"to":["a"]}' }));
