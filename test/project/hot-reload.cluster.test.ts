@@ -42,7 +42,8 @@ function snippet(comment: string, namespace: string): string {
 function withSignalExit(): string {
   const [v3, v4] = signalExits.map((folder) => JSON.stringify(join(folder, 'node_modules/signal-exit')));
   return `const load = process.getBuiltinModule('node:module').createRequire(import.meta.url);
-    for (const onExit of [load(${v3}), load(${v4} + '/dist/cjs').onExit]) onExit(() => console.log('cleaned up'));\n`;
+    load(${v3})(() => console.log('cleaned up'));
+    load(${v4} + '/dist/cjs').onExit(() => console.log('cleaned up'));\n`;
 }
 
 const nodemonArgs = (): string[] => [
