@@ -19,8 +19,9 @@ export const queueWork: Command = command({
   name: 'queue work',
   description: `Run a command for each job.
 
-CMD receives the job's value on stdin: a string as is, any other value as JSON. CONCLAVE_JOB_ID contains the job ID,
-CONCLAVE_JOB_GROUP its group or an empty string, and CONCLAVE_JOB_ATTEMPT the attempt number, starting at 1.
+CMD receives the job's value on stdin: a string as is, any other value as JSON, with a final newline if it has none.
+CONCLAVE_JOB_ID contains the job ID, CONCLAVE_JOB_GROUP its group or an empty string, and CONCLAVE_JOB_ATTEMPT the
+attempt number, starting at 1.
 CONCLAVE_JOB_IS_LAST_ATTEMPT is true if the job has no attempts left after this one, and false otherwise.
 The exit status of CMD determines the outcome:
 
