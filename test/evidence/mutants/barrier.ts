@@ -86,8 +86,8 @@ export const barrierMutants: readonly Mutant[] = [
   {
     name: 'barrier: the departure outcome is decided twice',
     file: 'src/barrier/round/departure.ts',
-    find: "if: [compare.createRevision(key, '=', 0n)],",
-    replace: 'if: [],',
+    find: "if: [compare.createRevision(key, '=', 0n)], then: put(key,",
+    replace: 'if: [], then: put(key,',
     simulation: { workload: 'double-barrier', size: 'micro', rule: 'I6' },
   },
   {
