@@ -54,7 +54,8 @@ const candidaciesOf = weakMemo<ClientContext, Map<string, Candidacy>>(() => new 
  * Runs the work on a queue that no call triggers. All processes that use the queue join a wait queue, and the
  * first one runs the tasks. That only saves requests: if two processes run them, nothing happens twice.
  *
- * A process leaves the wait queue once it no longer uses the queue and the queue has no jobs or schedules.
+ * A process leaves the wait queue once it no longer uses the queue and the queue has no jobs, schedules or kept
+ * results.
  */
 export class QueueMaintenance {
   readonly #context: Omit<MaintenanceContext, 'signal'>;
@@ -147,7 +148,7 @@ export class QueueMaintenance {
     const { client, layout } = this.#context;
     const { closing, runtime, store } = client;
     const isEmpty = async (): Promise<boolean> => {
-      const prefixes = [layout.jobs, layout.schedules, layout.held];
+      const prefixes = [layout.jobs, layout.schedules, layout.held, layout.flows];
       const { results } = await readById(store, prefixes, { limit: 1, keysOnly: true, signal: closing });
       return results.every(({ kvs }) => kvs.length === 0);
     };

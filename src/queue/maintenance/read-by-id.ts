@@ -4,6 +4,7 @@ import { readTogether } from '../../store/read/read-together.js';
 import { maxBatchOps } from '../../store/request/txn-limit.js';
 import type { Store } from '../../store/store.js';
 import { slicesById } from '../model/id-slices.js';
+import type { MaintenanceContext } from './reconcile.js';
 
 /**
  * Returns as many slices of a prefix of job ids as one read can have. A longer list would be nested, and etcd runs a
@@ -27,4 +28,10 @@ export async function readById(
     slices.map((slice) => get(slice, options)),
     { signal },
   );
+}
+
+/** Returns a string that changes with the numbers of unfinished and dead jobs. */
+export async function readJobCounts({ client, layout, signal }: MaintenanceContext): Promise<string> {
+  const { results } = await readById(client.store, [layout.jobs, layout.dead], { countOnly: true, signal });
+  return results.map(({ count }) => count).join();
 }

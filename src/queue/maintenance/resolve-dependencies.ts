@@ -4,9 +4,11 @@ import { mapInTurns } from '../../base/in-turns.js';
 import { compare, get, prefix, put, remove } from '../../store/model/operations.js';
 import type { KeyValue } from '../../store/model/results.js';
 import { ReadPacer } from '../../store/read/read-pacer.js';
+import { readTogether } from '../../store/read/read-together.js';
 import { scan } from '../../store/read/scan.js';
 import { combineMoves, type Move } from '../model/batch.js';
 import { isFinished } from '../model/dependencies.js';
+import { storeNeeds } from '../model/flow-needs.js';
 import { ifReadable } from '../model/if-readable.js';
 import { reportDeadLetter } from '../model/job-failures.js';
 import { idIn } from '../model/lane.js';
@@ -17,7 +19,8 @@ import { whenDue } from '../model/target.js';
 import { transition } from '../model/transition.js';
 import { DependencyCheck, type DependencyFailure, type Evidence } from './check-dependencies.js';
 import { deadPerPass, DependencyGraph, type DependentJob, type Pending } from './dependency-graph.js';
-import { readById } from './read-by-id.js';
+import { keepResults, ResultSweeper } from './kept-results.js';
+import { readJobCounts } from './read-by-id.js';
 import {
   bodiesPerRead,
   bytesOf,
@@ -25,6 +28,7 @@ import {
   isSmall,
   moveJobs,
   type PlannedMove,
+  removeUnchanged,
   whereFound,
   withBodies,
 } from './move-jobs.js';
@@ -50,6 +54,7 @@ export async function resolveDependencies(loop: TaskLoop): Promise<TaskPass> {
   const { context } = loop;
   const { client, layout, signal } = context;
   const graph = new DependencyGraph(layout);
+  const sweeper = new ResultSweeper(loop, graph);
   let unwatchDeletions: (() => void) | undefined;
   /** The dependencies that may have finished, although no deletion was reported yet. */
   const hints = new Set<string>();
@@ -59,11 +64,6 @@ export async function resolveDependencies(loop: TaskLoop): Promise<TaskPass> {
   let isListed = false;
   let mirroredAt = 0n;
   graph.mayHaveTombstones = context.keepDeadMs !== Infinity;
-
-  const readCounts = async (): Promise<string> => {
-    const { results } = await readById(client.store, [layout.jobs, layout.dead], { countOnly: true, signal });
-    return results.map(({ count }) => count).join();
-  };
 
   const updateWatches = (): void => {
     if (graph.isEmpty) {
@@ -93,12 +93,15 @@ export async function resolveDependencies(loop: TaskLoop): Promise<TaskPass> {
   });
   isListed = true;
   updateWatches();
-  await readNotes(context, graph);
+  const counts = [layout.ended, layout.flows].map((start) => get(prefix(start), { countOnly: true }));
+  const [notes, flows] = (await readTogether(client.store, counts, { signal })).results;
+  if (notes?.count) await readNotes(context, graph);
+  if (flows?.count) graph.hasFlows = true;
 
   return async (isResync) => {
     if (isResync && !graph.isEmpty) {
       // A deletion whose event was lost changes a count, unless a new job replaces it.
-      const counts = await readCounts();
+      const counts = await readJobCounts(context);
       const ids = graph.blockers(counts === idleCounts ? checksWhileIdle : Infinity);
       idleCounts = counts;
       const dead = graph.nextDead();
@@ -119,15 +122,16 @@ export async function resolveDependencies(loop: TaskLoop): Promise<TaskPass> {
     if (hints.size > 0) await resolveEarly(context, graph, hints);
     if (graph.leftovers.size > 0) {
       loop.wakeAt(0);
-      return; // They may need tombstones, so the sweep waits.
+      return; // They may need tombstones and results, so the sweeps wait.
     }
+    await sweeper.sweepIfDue();
     if (!graph.mayHaveTombstones || sweptAt === loop.verifiedAt) return;
     sweptAt = loop.verifiedAt; // The dependents of a newer tombstone may not be in the graph yet.
     const isUnneeded = (kv: KeyValue): boolean =>
       kv.modRevision <= sweptAt && !graph.hasDependents(idIn(toText(kv.key)));
     const options = { pageSize: 1_000, keysOnly: true, signal };
     for await (const page of scan(client.store, prefix(layout.tombstones), options))
-      await moveJobs(context, page.filter(isUnneeded).map(removeTombstone));
+      await moveJobs(context, page.filter(isUnneeded).map(removeUnchanged));
   };
 }
 
@@ -215,6 +219,7 @@ async function resolve(
   });
   await check.run(candidates);
   graph.mayHaveTombstones ||= check.mayHaveExpired;
+  await keepResults(context, check.unkept);
 
   const ready = new WriteOrder<DependentJob>();
   await mapInTurns(runtime, candidates.keys(), (job) => {
@@ -238,7 +243,7 @@ async function resolve(
       graph.leftovers.delete(job.location.id);
     }
   });
-  await moveJobs(context, notes.concat(await mapInTurns(runtime, check.obsolete, removeTombstone)));
+  await moveJobs(context, notes.concat(await mapInTurns(runtime, check.obsolete, removeUnchanged)));
   if (notes.length > 0) runtime.probe('queue.noted');
   return { conflicts, failed: failed.keys() };
 }
@@ -261,9 +266,11 @@ function release(
     // If a dependency beyond these is enqueued again at this moment, the job starts without waiting for that run.
     const compared = guarded.slice(0, client.store.txnLimit.scale(maxGuarded));
     const areFinished = { if: compared.flatMap((other) => isFinished(layout, other)), then: [] };
-    return combineMoves([areFinished, transition(layout, { cause: 'unblock', from: location, to })]);
+    const needs = { if: [], then: [storeNeeds(layout, location, [...after.keys()])] };
+    return combineMoves([areFinished, needs, transition(layout, { cause: 'unblock', from: location, to })]);
   };
-  const bytes = guarded.length > maxGuardedInBatch ? Infinity : bytesOf(nextRun && record, guarded, guarded);
+  const bytes =
+    guarded.length > maxGuardedInBatch ? Infinity : bytesOf(nextRun && record, guarded, guarded, guarded);
   const isSimple = !nextRun && guarded.length <= 2;
   return {
     id,
@@ -310,9 +317,23 @@ async function failDependents(
       const bytes = bytesOf(from.record, from.body, error) + recordBytes;
       return { id: from.id, bytes, keepDeadMs, build, onApplied };
     });
-    conflicts.push(...(await moveJobs(context, moves)));
+    const needs = chunk.map(([job]) => storeNeedsAlone(context, job));
+    conflicts.push(...(await moveJobs(context, [...needs, ...moves])));
   }
   return conflicts;
+}
+
+/** Precedes the move that dead-letters the job, whose request may have no room for the list. */
+function storeNeedsAlone(
+  { layout }: MaintenanceContext,
+  { location, after, createRevision }: DependentJob,
+): PlannedMove {
+  const ids = [...after.keys()];
+  const move = {
+    if: [compare.createRevision(location.key, '=', createRevision)],
+    then: [storeNeeds(layout, location, ids)],
+  };
+  return { id: layout.needsOf(location.id), bytes: bytesOf(ids), build: () => move };
 }
 
 /** Copies a job's notes into its record, because its dead letter outlasts them. */
@@ -358,9 +379,4 @@ function removeNotes({ layout }: MaintenanceContext, id: string, dead: KeyValue 
     then: [remove(prefix(layout.endedFor(id)))],
   });
   return { id, bytes: bytesOf(), build };
-}
-
-function removeTombstone({ key, modRevision }: KeyValue): PlannedMove {
-  const move = { if: [compare.modRevision(key, '=', modRevision)], then: [remove(key)] };
-  return { id: idIn(toText(key)), bytes: bytesOf(), build: () => move };
 }

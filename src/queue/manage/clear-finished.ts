@@ -11,6 +11,7 @@ import type { KeyValue } from '../../store/model/results.js';
 import { readInBatches } from '../../store/read/read-together.js';
 import { jobsPerTransaction, splitForTransactions } from '../model/batch.js';
 import type { QueueContext } from '../model/context.js';
+import { readNeeds } from '../model/flow-needs.js';
 import { slicesById } from '../model/id-slices.js';
 import { ifReadable } from '../model/if-readable.js';
 import { idIn } from '../model/lane.js';
@@ -67,9 +68,10 @@ class FinishedClearing {
   async run(onCount: (count: number) => void): Promise<number> {
     const { client, layout } = this.#context;
     const { signal } = this.#call;
-    await this.#bulk.read(
-      async () => (await client.store.get(layout.paused, { keysOnly: true, signal })).header,
-    );
+    const flows = await this.#bulk.read(async () => {
+      const { header, count } = await client.store.get(prefix(layout.flows), { countOnly: true, signal });
+      return { ...header, count };
+    });
     const done = new Cancellation();
     const watching = this.#watchHeld(done.signal).catch(() => {});
     let count = 0;
@@ -84,6 +86,7 @@ class FinishedClearing {
         count += await this.#remove(unneeded.filter((kv) => this.#isCleared(kv)));
         onCount(count);
       }
+      if (flows.count > 0) await this.#clearKept();
     } finally {
       done.abort(undefined);
       await watching;
@@ -109,6 +112,16 @@ class FinishedClearing {
   #spare(record: JobRecord | undefined): void {
     for (const id of ifReadable(() => record?.after?.map((each) => each.id)) ?? [])
       this.#dependencies.add(id);
+  }
+
+  /** Deletes the copies of results that no unfinished or dead job needs. */
+  async #clearKept(): Promise<void> {
+    const dependencies = this.#dependencies;
+    const needs = await readNeeds(this.#context, { dependencies }, this.#call.signal);
+    const isNeeded = (id: string): boolean => needs.ids.has(id) || dependencies.has(id);
+    for await (const page of this.#pages([prefix(this.#context.layout.kept)]))
+      await this.#remove(page.filter((kv) => !isNeeded(idIn(toText(kv.key))) && this.#isCleared(kv)));
+    await this.#remove(needs.obsolete.filter(({ modRevision }) => modRevision <= this.#bulk.start));
   }
 
   /** Also moves the floor past the deleted records, which no trim would do if clearing keeps the list short. */

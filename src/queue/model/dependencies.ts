@@ -18,6 +18,8 @@ export interface DependencyStatus {
   /** Dead letters of this queue can expire, so an absent job may have died. */
   readonly mayHaveExpired: boolean;
   readonly tombstone: KeyValue | undefined;
+  /** The job completed, and its result will expire after `keepMs`. See `QueueLayout.keptOf`. */
+  readonly lacksCopy: boolean;
   /** How a finished job finished, or a ConflictError if a newer version of Conclave wrote its result. */
   readonly outcome:
     | { readonly state: 'dead'; readonly modRevision: bigint }
@@ -26,7 +28,7 @@ export interface DependencyStatus {
 }
 
 /** The number of ids per read, given etcd's limit on operations. */
-const maxStatusReads = 25;
+const maxStatusReads = 21;
 
 /** Reads the status of jobs, by id, each at one revision. Transfers no bodies or dead letters. */
 export async function readStatuses(
@@ -46,8 +48,8 @@ async function readSome(
   signal: AbortSignal,
 ): Promise<ReadonlyMap<string, DependencyStatus>> {
   const reads = ids.map((id) => [
-    ...[layout.job(id), layout.heldOf(id), layout.deadOf(id), layout.cancelledOf(id)].map((key) =>
-      get(key, { keysOnly: true }),
+    ...[layout.job(id), layout.heldOf(id), layout.deadOf(id), layout.cancelledOf(id), layout.keptOf(id)].map(
+      (key) => get(key, { keysOnly: true }),
     ),
     get(layout.result(id)),
   ]);
@@ -59,15 +61,25 @@ async function readSome(
   return new Map(
     ids.map((id, i) => {
       const { revision = 0n, kvs = [] } = found[i] ?? {};
-      const [body, held, dead, cancelled, result] = kvs;
+      const [body, held, dead, cancelled, kept, result] = kvs;
+      const withoutOutcome = kept ? 'completed' : 'absent';
       const outcome: DependencyStatus['outcome'] = dead
         ? { state: 'dead', modRevision: dead.modRevision }
-        : ((result && withoutResult(result)) ?? { state: cancelled ? 'cancelled' : 'absent' });
+        : ((result && withoutResult(result)) ?? { state: cancelled ? 'cancelled' : withoutOutcome });
+      const lacksCopy = !kept && 'state' in outcome && outcome.state === 'completed';
       const isUnfinished = (body ?? held) !== undefined;
       const tombstone = tombstones[i]?.kvs[0];
       return [
         id,
-        { revision, isQueued: body !== undefined, isUnfinished, mayHaveExpired, tombstone, outcome },
+        {
+          revision,
+          isQueued: body !== undefined,
+          isUnfinished,
+          mayHaveExpired,
+          tombstone,
+          lacksCopy,
+          outcome,
+        },
       ];
     }),
   );

@@ -94,8 +94,8 @@ export async function locateFinished(
 ): Promise<FinishedLookup> {
   const reads = [get(layout.job(id), { keysOnly: true }), ...finishedReads(layout, id)];
   const { revision, results } = await readTogether(client.store, reads, { signal });
-  const [body, , dead, result, cancelled] = results.map(({ kvs }) => kvs[0]);
-  const since = body?.createRevision ?? (dead ?? result ?? cancelled)?.modRevision ?? 0n;
+  const [body, , dead, result, cancelled, kept] = results.map(({ kvs }) => kvs[0]);
+  const since = body?.createRevision ?? (dead ?? result ?? cancelled ?? kept)?.modRevision ?? 0n;
   return { revision, body, since, location: finishedIn(id, results.slice(1)) };
 }
 
@@ -105,12 +105,14 @@ function finishedReads(layout: QueueLayout, id: string): readonly GetOp[] {
     get(layout.deadOf(id)),
     get(layout.result(id)),
     get(layout.cancelledOf(id)),
+    get(layout.keptOf(id)),
   ];
 }
 
 function finishedIn(id: string, results: readonly GetResult[]): FinishedLocation | AbsentLocation {
-  const [held, dead, result, cancelled] = results.map(({ kvs }) => kvs[0]);
+  const [held, dead, retained, cancelled, kept] = results.map(({ kvs }) => kvs[0]);
   const nextRun = nextRunIn(held);
+  const result = retained ?? kept;
   if (dead) return { ...deadAt(dead), nextRun };
   if (result) return { ...outcomeAt(result), nextRun };
   return cancelled

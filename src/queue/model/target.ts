@@ -121,6 +121,8 @@ export type FinalTarget =
       readonly at: number;
       /** Retains the outcome. Without it, the transition only deletes, so it works while over quota. */
       readonly lease: bigint | undefined;
+      /** Also stores the outcome at `QueueLayout.keptOf`, even without a lease. @default false */
+      readonly isKept?: boolean;
     }
   /** `keepsBody`: the key of the body is left alone, because another application owns it. */
   | { readonly kind: 'absent'; readonly keepsBody?: true };
@@ -347,6 +349,10 @@ class Mover {
       if (to.kind !== 'absent' || !to.keepsBody) then.push(remove(layout.job(id)));
       if (!running?.hasNoPointer) then.push(remove(layout.placeOf(id)));
       if (running?.cancelRevision !== 0n) then.push(remove(layout.cancelOf(id)));
+      // The copy of an earlier run's result must not pass for the outcome of this run.
+      const { body = placeholderBody } = this.#job;
+      const mayHaveRunBefore = body.isNamed ?? body === placeholderBody;
+      if (mayHaveRunBefore && !('isKept' in to && to.isKept)) then.push(remove(layout.keptOf(id)));
     }
     then.push(...this.#freeSlotUnless(undefined), ...this.#outcome(to));
     return { states: [to.kind], key: undefined, if: [], then };
@@ -364,16 +370,18 @@ class Mover {
       const tombstone = hasTombstone ? [put(layout.tombstoneOf(this.#id), String(keepDeadMs))] : [];
       return [put(layout.deadOf(this.#id), encodeDead({ ...letter, keepDeadMs }), { lease }), ...tombstone];
     }
-    const { kind, at, lease } = to;
-    if (lease === undefined) return [];
+    const { kind, at, lease, isKept } = to;
+    if (lease === undefined && !isKept) return [];
     const { group, enqueuedAt } = this.#job.body ?? {};
     const attempts = attemptOf(record);
     if (from.state !== 'running') {
       const cancelled = { at, group, attempts: attempts - 1, enqueuedAt };
-      return [put(layout.cancelledOf(this.#id), encode(cancelled), { lease })];
+      return [put(layout.cancelledOf(this.#id), encode(cancelled), { lease: lease ?? 0n })];
     }
     const outcome: EndRecord = { state: kind, at, group, attempts, enqueuedAt, ...resultIn(to) };
-    return [put(layout.result(this.#id), encode(outcome), { lease })];
+    const value = encode(outcome);
+    const retained = lease === undefined ? [] : [put(layout.result(this.#id), value, { lease })];
+    return isKept ? [...retained, put(layout.keptOf(this.#id), value)] : retained;
   }
 
   #record(slot?: number, admission?: SlotAdmission): JobRecord {

@@ -16,6 +16,7 @@ import { isSpaceExceeded } from '../../store/request/outcome.js';
 import { isAwaitingCredentials } from '../../store/request/rejections.js';
 import { isUnreachableOrUnknown, retry } from '../../store/request/retry.js';
 import { queueTokens } from '../limits/queue-limits.js';
+import { ResultSweeper } from '../maintenance/kept-results.js';
 import type { QueueMaintenance } from '../maintenance/maintenance.js';
 import { resolveDependencies } from '../maintenance/resolve-dependencies.js';
 import type { QueueContext } from '../model/context.js';
@@ -147,9 +148,11 @@ export class WorkerSupervisor {
       for await (const { state } of observeQueue(this.#context, options)) {
         if (!(await isExhausted(this.#context, state, options.signal).catch(notYet))) continue;
         this.stop.abort();
-        // The process may exit next, and a dead dependent needs a note of the last completion.
-        const resolving = this.#context.maintenance.catchUp?.loops.get(resolveDependencies)?.untilCaughtUp();
-        if (resolving && state.dead > 0) await raceSignal(resolving, this.#draining.signal);
+        // The process may exit next. A dead dependent needs a note of the last completion, and no lease removes the
+        // results that a finished flow has kept.
+        const loop = this.#context.maintenance.catchUp?.loops.get(resolveDependencies);
+        if (loop && (ResultSweeper.request(loop) || state.dead > 0))
+          await raceSignal(loop.untilCaughtUp(), this.#draining.signal);
       }
     } catch (error) {
       this.#draining.abort(error);

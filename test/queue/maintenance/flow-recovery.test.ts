@@ -83,7 +83,9 @@ describe('dependents of a job that finished unwatched, and whose outcome has exp
     await world.advance(500);
     world.crash(leader);
     const client = await world.client();
-    return [client.queue('q', { keepMs: 1_000 }), client];
+    const queue = client.queue('q', { keepMs: 1_000 });
+    await queue.enqueue(0, { id: 'charge' }); // before its flow, so that its worker keeps no copy of the result
+    return [queue, client];
   }
 
   async function statesAfterTakeover(world: World, queue: Queue): Promise<unknown[]> {

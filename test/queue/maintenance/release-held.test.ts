@@ -114,12 +114,18 @@ describe('when job outcomes are not retained', () => {
     { id: 'ship', value: 'ship', after: ['charge'] },
   ];
 
+  /** The dependency precedes its flow, so that its worker keeps no copy of the result. */
+  async function enqueuePair(client: Conclave): Promise<void> {
+    await client.queue('q').enqueue('charge', { id: 'charge' });
+    await client.queue('q').enqueueFlow(pair);
+  }
+
   it("maintenance reads the outcome from etcd's history, even if it starts later", async () => {
     for (const isLate of [false, true]) {
       await using world = await World.open({ trace: false });
       const { maintainer, worker } = await opened(world);
       const queue = worker.queue('q', { keepMs: 0 });
-      await worker.queue('q').enqueueFlow(pair);
+      await enqueuePair(worker);
       const delivery = await queue.receive();
       if (isLate) world.crash(maintainer);
       await delivery.ack();
@@ -133,7 +139,7 @@ describe('when job outcomes are not retained', () => {
     await using world = await World.open({ trace: false });
     const { maintainer, worker } = await opened(world);
     const queue = worker.queue('q', { keepMs: 0 });
-    await worker.queue('q').enqueueFlow(pair);
+    await enqueuePair(worker);
     await (await queue.receive()).fail('no card');
     await world.settle();
     world.lagWatches(maintainer, 2_000);
@@ -149,7 +155,7 @@ describe('when job outcomes are not retained', () => {
     await using world = await World.open({ trace: false });
     const { maintainer, worker } = await opened(world);
     const queue = worker.queue('q', { keepMs: 0 });
-    await worker.queue('q').enqueueFlow(pair);
+    await enqueuePair(worker);
     const delivery = await queue.receive();
     world.crash(maintainer);
     await delivery.ack();
@@ -238,6 +244,7 @@ it('a completed dependency stays satisfied if its outcome expires before the oth
   ]);
   await (await queue.receive()).ack();
   await world.advance(300_000);
+  await world.store.remove('conclave/queue/q/flow/kept/a'); // stored data may lack the copy
   expect(await queue.get('a')).toBeUndefined();
   await world.store.compact(world.revision);
   world.crash(maintainer);

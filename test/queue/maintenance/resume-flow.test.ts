@@ -389,7 +389,7 @@ describe('without keepDeadMs', () => {
     await settle(world, before, 'fail');
     await settle(world, before, 'ack');
     await world.run(client.close());
-    for (const path of ['ended/', 'kept/']) await world.store.remove(prefix(start + path));
+    for (const path of ['ended/', 'flow/']) await world.store.remove(prefix(start + path));
     const [queue] = await open(world, { keepDeadMs: Infinity });
 
     expect(await resume(world, queue)).toBe('pack');

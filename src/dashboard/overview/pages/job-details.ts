@@ -79,6 +79,7 @@ export class JobReader implements PageReader<JobRequest, JobPageData> {
       layout.deadOf(id),
       layout.result(id),
       layout.cancelledOf(id),
+      layout.keptOf(id),
     ];
     // The claim is read in full, so that a progress report does not transfer the job's value again.
     const reads = [get(prefix(layout.claimsOf(id))), ...keys.map((key) => get(key, { keysOnly: true }))];

@@ -13,7 +13,9 @@ export async function readJobLinks(
 ): Promise<JobLink[]> {
   const reads = jobs.map(({ queue, id }) => {
     const layout = new QueueLayout(queue.namespace, queue.name);
-    const outcomes = [layout.result(id), layout.cancelledOf(id)].map((key) => get(key, { keysOnly: true }));
+    const outcomes = [layout.result(id), layout.cancelledOf(id), layout.keptOf(id)].map((key) =>
+      get(key, { keysOnly: true }),
+    );
     return [...knownStateReads(layout, id), ...outcomes];
   });
   const responses = await readInBatches(store, reads.flat());
