@@ -351,7 +351,7 @@ class Mover {
       if (running?.cancelRevision !== 0n) then.push(remove(layout.cancelOf(id)));
       // The copy of an earlier run's result must not pass for the outcome of this run.
       const { body = placeholderBody } = this.#job;
-      const mayHaveRunBefore = body.isNamed ?? body === placeholderBody;
+      const mayHaveRunBefore = body.isNamed ?? body.place === placeholderBody.place;
       if (mayHaveRunBefore && !('isKept' in to && to.isKept)) then.push(remove(layout.keptOf(id)));
     }
     then.push(...this.#freeSlotUnless(undefined), ...this.#outcome(to));

@@ -19,7 +19,7 @@ export const flows = {
         { id: 'child', value: 7 },
       ]);
       const read = async () => (await queue.get('child'))?.result;
-      void queue.work(({ id, value }) => (id === 'parent' ? read() : value));
+      await queue.work(({ id, value }) => (id === 'parent' ? read() : value), { untilEmpty: true });
       const { result } = await queue.waitFor('parent');
       await until(async () => !(await queue.get('child')));
       return { result, afterRemoval: await read() };

@@ -224,6 +224,7 @@ it('a poll does not fail a dependent for lack of an outcome that maintenance kno
   await using world = await World.open();
   const maintainer = await world.client();
   const queue = maintainer.queue('q');
+  await queue.enqueue(1, { id: 'a' }); // before its flow, so that its worker keeps no copy of the result
   await queue.enqueueFlow([
     { id: 'a', value: 1 },
     { id: 'b', value: 2, after: ['a'] },

@@ -18,7 +18,7 @@ const characters = ['', ...Array.from({ length: 94 }, (_, i) => String.fromCharC
 /** The keys of one kind in one queue. `bytes` is an estimate. */
 export interface QueueUsage {
   readonly queue: string;
-  readonly kind: 'results' | 'cancelled' | 'dead' | 'jobs' | 'recent';
+  readonly kind: 'results' | 'kept' | 'cancelled' | 'dead' | 'jobs' | 'recent';
   readonly count: number;
   readonly bytes: number;
 }
@@ -65,7 +65,7 @@ export async function estimateQueues(conclave: Conclave, inUseBytes: number): Pr
   const usages: QueueUsage[] = [];
   for await (const queue of conclave.queues()) {
     const layout = new QueueLayout(namespace, queue);
-    for (const kind of ['results', 'cancelled', 'dead', 'jobs'] as const) {
+    for (const kind of ['results', 'kept', 'cancelled', 'dead', 'jobs'] as const) {
       const usage = { queue, kind, count: 0, bytes: 0 };
       for await (const [keys, count] of slicesOf(layout[kind])) {
         usage.count += count;

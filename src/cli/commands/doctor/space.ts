@@ -13,6 +13,7 @@ const unknownBytes = 2 * 2 ** 30;
 /** What each kind of key is called, and the command that deletes it. */
 const kinds: Readonly<Record<QueueUsage['kind'], readonly [noun: string, command: string]>> = {
   results: ['retained result', 'clear-finished'],
+  kept: ['kept flow result', 'clear-finished'],
   cancelled: ['cancel outcome', 'clear-finished'],
   recent: ['recent record', 'clear-finished'],
   dead: ['dead letter', 'drop --all'],
