@@ -94,13 +94,10 @@ it('parses a CA only once, because every connection attempt checks it', () => {
   expect(parse).not.toHaveBeenCalled();
 });
 
-it('warns about an option that it ignores', () => {
-  const emit = vi.spyOn(process, 'emitWarning').mockReturnValue();
-  checkedTls({ servername: 'etcd.test' } as TlsOptions);
-  expect(emit.mock.calls.map(([message]) => message)).toEqual([
-    expect.stringMatching(mentioning('tls.servername', 'serverName')),
-  ]);
-  emit.mockRestore();
+it('rejects an option that it would ignore', () => {
+  expect(() => checkedTls({ servername: 'etcd.test' } as TlsOptions)).toThrow(
+    mentioning('servername', 'serverName'),
+  );
 });
 
 it('rejects a password that is not a string, without revealing it', () => {

@@ -38,20 +38,25 @@ describe('queue push', () => {
     expect(output).toMatch(expected);
   });
 
+  async function readerOf(...options: string[]): Promise<(line: string, what: string) => unknown> {
+    const request = await queuePush.prepare(['q', '-', ...options]);
+    return (request as { jobFor: { read: (line: string, what: string) => unknown } }).jobFor.read;
+  }
+
+  it.each(['{', '[', '[{', '{ "to": "ann",'])('rejects %j, which starts indented JSON', async (line) => {
+    const [read, readText] = [await readerOf(), await readerOf('--as', 'text')];
+    expect(() => read(line, 'line 1')).toThrow(mentioning('jq -c', '--as json', '--as text'));
+    expect(readText(line, 'line 1')).toBe(line);
+  });
+
   it.each([
-    ['{\n  "to": "ann"\n}', 1],
-    ['[\n  1,\n  2\n]', 1],
-    ['[{\n  "to": "ann"\n}]', 1],
-    ['{ "to": "ann",\n  "cents": 250 }', 1],
     ['["ann","bob"]\n["eve"]', 1],
     ['[1, 2]', 1],
     ['[info] started\n[1] done\n{name} joined', 0],
   ])('reads the lines of %j with %i warnings about JSON', async (input, count) => {
     using write = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
-    const { jobFor } = (await queuePush.prepare(['q', '-'])) as {
-      jobFor: { read(line: string, what: string): unknown };
-    };
-    for (const line of input.split('\n')) expect(jobFor.read(line, 'line 1')).toBe(line);
+    const read = await readerOf();
+    for (const line of input.split('\n')) expect(read(line, 'line 1')).toBe(line);
     expect(write.mock.calls).toEqual(Array(count).fill([expect.stringContaining('--as json')]));
   });
 

@@ -181,6 +181,7 @@ describe('a handler in a child process', () => {
       'await delivery.fail(new Error("no " + delivery.attempt))',
       'await delivery.retry({ delayMs: 0, error: "busy " + delivery.attempt })',
       'await delivery.retry({ delay: 0 })',
+      'await delivery.retry(new Error("busy"))',
       'await delivery.postpone({ delayMs: -Infinity })',
       'if (globalThis.postponed = !globalThis.postponed) await delivery.postpone({ delayMs: 1 }); return delivery.attempt',
       'if (globalThis.released = !globalThis.released) await delivery.release(); return delivery.attempt',
