@@ -431,7 +431,13 @@ it('a queue writes and leaves behind the keys in docs/reference/keys.md', async 
     v: 1,
     timing: { everyMs: 3_600_000 },
     catchUp: 'last',
-    job: { value: 'x', priority: 0, attempts: 3, backoff: { minMs: 1_000, maxMs: 3_600_000 } },
+    job: {
+      value: 'x',
+      priority: 0,
+      attempts: 3,
+      backoff: { minMs: 1_000, maxMs: 3_600_000 },
+      unset: ['attempts', 'backoff'],
+    },
     since: expect.any(Number) as number,
     upTo: expect.any(Number) as number,
   });

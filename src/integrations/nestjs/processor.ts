@@ -6,17 +6,14 @@ import { decoratorText, handlerDecorator } from './handler.js';
 
 export interface ProcessorOptions extends Pick<WorkOptions, 'concurrency' | 'prefetch' | 'rate'> {
   /**
-   * The options for `conclave.queue`, such as `schema` or `timeoutMs`. `attempts`, `backoff`, `maxSize` and
-   * `reuseId` apply when a job is enqueued, so they only cause a warning here.
+   * The options for `conclave.queue`, such as `schema` or `timeoutMs`. `maxSize` and `reuseId` apply when a job
+   * is enqueued, so they only cause a warning here.
    */
   readonly queue?: QueueOptions | TypedQueueOptions | undefined;
 }
 
-/**
- * The queue options that only `enqueue` reads. A worker cannot apply `attempts` and `backoff` as defaults,
- * because a stored job does not record whether its producer chose its values.
- */
-const producerOptions = ['attempts', 'backoff', 'maxSize', 'reuseId'] as const;
+/** The queue options that only `enqueue` reads. */
+const producerOptions = ['maxSize', 'reuseId'] as const;
 
 /**
  * Calls a method with the `Delivery` of each job in a queue, as `queue.work` does. The return value becomes

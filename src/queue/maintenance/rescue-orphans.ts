@@ -133,12 +133,12 @@ async function rescue(
   const moves: PlannedMove[] = [];
   for (const [i, job] of jobs.entries()) {
     const cancelRevision = cancels[i]?.createRevision ?? 0n;
-    const lease = cancelRevision > 0n ? await retention.leaseIfRetained() : undefined;
+    const lease = cancelRevision > 0n ? await retention.select(job.body).leaseIfRetained() : undefined;
     const recovery = recoveries.get(job.id);
     if (recovery) moves.push(moveOf(context, { ...job, cancelRevision }, recovery, lease));
   }
   const conflicts = await moveJobs(context, moves).catch((error: unknown) => {
-    if (isConclaveError(error, 'NOT_FOUND')) retention.forget();
+    if (isConclaveError(error, 'NOT_FOUND')) for (const { body } of jobs) retention.select(body).forget();
     // Without its record, the end of a canceled job may only delete.
     if (isSpaceExceeded(error) && context.recentWriter())
       return rescue({ ...context, recentWriter: () => undefined }, orphans, recoveries);

@@ -41,7 +41,8 @@ export async function cancel(
         if (!(isUnfinished(location) ? location.body : location.nextRun)) return undefined;
         const isDone = await cancelAt(context, location, wait.signal).catch((error: unknown) => {
           if (!isConclaveError(error, 'NOT_FOUND')) throw error;
-          retention.forget(); // either the retention lease or this session's lease is gone
+          // Either the retention lease or this session's lease is gone.
+          if (isWaiting(location)) retention.select(location.body).forget();
           return false;
         });
         if (!isDone) return conflict;
@@ -72,7 +73,7 @@ async function removeWaiting(
   const move = (lease?: bigint, stamp?: RecentStamp): Move =>
     transition(layout, { cause: 'cancel', from, to: { kind: 'cancelled', at, lease }, recent: stamp });
   try {
-    const lease = await retention.leaseIfRetained();
+    const lease = await retention.select(from.body).leaseIfRetained();
     const { isDone } = await commitExactlyOnceAcrossSessions(client, move(lease, recent?.next()), signal);
     if (isDone) recent?.trimSoon();
     return isDone;

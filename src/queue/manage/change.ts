@@ -3,6 +3,7 @@ import { checkOptions } from '../../base/wait.js';
 import { writeValidatedInOrder } from '../../core/commit/write-in-order.js';
 import type { QueueContext } from '../model/context.js';
 import { conflict, editJob } from '../model/edit.js';
+import { hasSchemaFor } from '../model/job-settings.js';
 import { isWaiting } from '../model/location.js';
 import { type CheckedQueueOptions, checkEnqueueOptions, type EnqueueOptions } from '../model/options.js';
 import { maxValueBytes, snapshotValue } from '../model/prepare-job.js';
@@ -36,7 +37,10 @@ export async function changeJob(
   const call = { key: layout.job(id), what, validate, signal: abort };
   return writeValidatedInOrder(client, call, async (snapshot, wait) => {
     const update = {
-      ...(snapshot && { value: snapshot.value }),
+      ...(snapshot && {
+        value: snapshot.value,
+        isValidated: hasSchemaFor(snapshot.value, options) || undefined,
+      }),
       ...(priority !== undefined && { priority }),
     };
     const rewrite = {

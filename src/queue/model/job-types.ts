@@ -105,6 +105,11 @@ export function hasUndeclaredType(value: unknown, types: JobTypes): boolean {
   return isRecord(value) && typeof value['type'] === 'string' && !Object.hasOwn(types, value['type']);
 }
 
+/** Checks whether a value names a type that is declared with a schema. */
+export function hasTypeSchema(value: unknown, types: JobTypes): boolean {
+  return isRecord(value) && typeof value['type'] === 'string' && types[value['type']]?.schema !== undefined;
+}
+
 function unknownType(type: unknown, names: readonly string[]): SchemaResult<unknown> {
   const expected = `${expectedJobTypes} ${names.join(', ')}`;
   const message =

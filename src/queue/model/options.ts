@@ -12,16 +12,20 @@ import { isKeepMs, maxKeepMs } from './retention.js';
 
 export interface QueueOptions<Schema extends StandardSchema = StandardSchema> {
   /**
-   * Validates values when they are enqueued, and again when they are received.
+   * Validates values when they are enqueued, and again when they are received. If a worker rejects a value that
+   * the producer's schema accepted, the job waits about an hour for another worker without using an attempt.
    *
    * @default any JSON-serializable value
    */
   readonly schema?: Schema | undefined;
   /**
-   * The number of failed attempts after which a job is dead-lettered. `enqueue` can override it. @default 3
+   * The number of failed attempts after which a job is dead-lettered. `enqueue` can override it. A worker's value
+   * applies to the jobs whose producer set none.
+   *
+   * @default 3
    */
   readonly attempts?: number | undefined;
-  /** The exponential backoff between attempts. `enqueue` can override it. */
+  /** The exponential backoff between attempts. `enqueue` can override it. A worker's applies if the producer set none. */
   readonly backoff?: Backoff | undefined;
   /**
    * The default of `EnqueueOptions.reuseId` for the jobs of `enqueue` and `enqueueAll` that have an id. Flows,
@@ -81,6 +85,7 @@ export interface QueueOptions<Schema extends StandardSchema = StandardSchema> {
   /**
    * How long to retain results and caller-supplied ids after a job finishes, in milliseconds. Enqueueing the
    * same id within this time does not create a new job. Must be 0 (retain nothing) or from 1000 to 100 years.
+   * A producer's value applies if the process that finishes the job set none.
    *
    * Both can stay up to 10% longer, so put the date in the id of a daily job instead of relying on its expiry.
    *
@@ -201,11 +206,16 @@ const enqueueOptionNames = [
 
 export type AnyQueueOptions = QueueOptions & { readonly types?: JobTypes | undefined };
 
-export type CheckedQueueOptions = WithDefaults<Omit<QueueOptions, 'schema' | 'backoff' | 'groupRate'>> & {
+export type CheckedQueueOptions = WithDefaults<
+  Omit<QueueOptions, 'schema' | 'attempts' | 'backoff' | 'keepMs' | 'groupRate'>
+> & {
   readonly groupRate: Rate | undefined;
   readonly schema: StandardSchema | undefined;
   readonly types: JobTypes | undefined;
-  readonly backoff: WithDefaults<Backoff>;
+  /** This option and the next two have no default here, because another process may set them. */
+  readonly attempts: number | undefined;
+  readonly backoff: WithDefaults<Backoff> | undefined;
+  readonly keepMs: number | undefined;
 };
 
 const queueOptionNames = [
@@ -227,13 +237,13 @@ const queueOptionNames = [
 ] satisfies (keyof AnyQueueOptions)[];
 
 const noBackoff: Backoff = {};
-const defaultBackoff: WithDefaults<Backoff> = { minMs: 1_000, maxMs: 3_600_000 };
+export const defaultBackoff: WithDefaults<Backoff> = { minMs: 1_000, maxMs: 3_600_000 };
 
 /** @throws TypeError, RangeError */
 export function checkQueueOptions(options: AnyQueueOptions, what: string): CheckedQueueOptions {
   checkOptions(options, queueOptionNames, what);
-  const { attempts = 3, maxCrashes = 3, groupConcurrency = 1, strictGroupOrder = false } = options;
-  const { timeoutMs = Infinity, maxSize = Infinity, maxRunning = Infinity, keepMs = 3_600_000 } = options;
+  const { attempts, maxCrashes = 3, groupConcurrency = 1, strictGroupOrder = false } = options;
+  const { timeoutMs = Infinity, maxSize = Infinity, maxRunning = Infinity, keepMs } = options;
   const { keepDeadMs = Infinity, keepRecent = 0 } = options;
   const schema = schemaIn(options, what);
   if (typeof strictGroupOrder !== 'boolean')
@@ -249,8 +259,8 @@ export function checkQueueOptions(options: AnyQueueOptions, what: string): Check
     types: options.types,
     reuseId,
     strictGroupOrder,
-    attempts: checkIntegerRange(attempts, `${what}: attempts`),
-    backoff: checkBackoff(options.backoff ?? {}, defaultBackoff, what),
+    attempts: checkAttempts(attempts, what),
+    backoff: checkBackoff(options.backoff ?? noBackoff, undefined, what),
     timeoutMs: checkTimeLimit(timeoutMs, what),
     maxCrashes: checkIntegerRange(maxCrashes, `${what}: maxCrashes`),
     maxSize: maxSize === Infinity ? maxSize : checkIntegerRange(maxSize, `${what}: maxSize`),
@@ -258,10 +268,14 @@ export function checkQueueOptions(options: AnyQueueOptions, what: string): Check
     groupConcurrency: checkIntegerRange(groupConcurrency, `${what}: groupConcurrency`),
     groupRate:
       options.groupRate === undefined ? undefined : checkRate(options.groupRate, `${what}: groupRate`),
-    keepMs: checkKeepMs(keepMs, `${what}: keepMs`),
+    keepMs: keepMs === undefined ? undefined : checkKeepMs(keepMs, `${what}: keepMs`),
     keepDeadMs: keepDeadMs === Infinity ? keepDeadMs : checkKeepMs(keepDeadMs, `${what}: keepDeadMs`),
     keepRecent: checkIntegerRange(keepRecent, `${what}: keepRecent`, { min: 0, max: 10_000 }),
   };
+}
+
+function checkAttempts(attempts: number | undefined, what: string): number | undefined {
+  return attempts === undefined ? undefined : checkIntegerRange(attempts, `${what}: attempts`);
 }
 
 function checkKeepMs(ms: number, what: string): number {
@@ -281,8 +295,8 @@ function schemaIn({ schema, types }: AnyQueueOptions, what: string): StandardSch
 export type CheckedEnqueueOptions = Pick<EnqueueOptions, 'group' | 'timeoutMs'> & {
   readonly id?: string;
   readonly priority: number;
-  readonly attempts: number;
-  readonly backoff: WithDefaults<Backoff>;
+  readonly attempts: number | undefined;
+  readonly backoff: WithDefaults<Backoff> | undefined;
   readonly runAt: number | undefined;
   readonly delayMs: number | undefined;
   readonly expiresAt: number | undefined;
@@ -316,7 +330,7 @@ export function checkEnqueueOptions(
   checkIntegerRange(priority, `${what}: priority`, { min: 0, max: 9 });
   return {
     priority,
-    attempts: checkIntegerRange(attempts, `${what}: attempts`),
+    attempts: checkAttempts(attempts, what),
     backoff: backoff === noBackoff ? defaults.backoff : checkBackoff(backoff, defaults.backoff, what),
     delayMs,
     maxWaitMs: checkMaxWait(options, what),
@@ -380,12 +394,15 @@ export function groupToChange(
   return group;
 }
 
+/** @returns `inherited` if the backoff sets nothing */
 function checkBackoff(
   backoff: Backoff,
-  defaults: WithDefaults<Backoff>,
+  inherited: WithDefaults<Backoff> | undefined,
   what: string,
-): WithDefaults<Backoff> {
+): WithDefaults<Backoff> | undefined {
   checkOptions(backoff, ['minMs', 'maxMs'], `${what}: backoff`);
+  if (backoff.minMs === undefined && backoff.maxMs === undefined) return inherited;
+  const defaults = inherited ?? defaultBackoff;
   const minMs = checkTimeout(
     backoff.minMs ?? Math.min(defaults.minMs, backoff.maxMs ?? Infinity),
     `${what}: backoff.minMs`,

@@ -30,7 +30,7 @@ export interface Transition {
   /** The new value and options. */
   readonly body?: NewBody;
   /** The parts of the value and options to update. */
-  readonly update?: Partial<Pick<NewBody, 'value' | 'trace' | 'priority'>>;
+  readonly update?: Partial<Pick<NewBody, 'value' | 'isValidated' | 'trace' | 'priority'>>;
   /** All completed steps, including the new one. */
   readonly steps?: NonNullable<JobBody['steps']>;
   /** The failure or crash to count. */
@@ -147,13 +147,14 @@ function history(
   failure: StoredFailure | undefined,
 ): JobRecord {
   if (effect === 'reset') return freshRecord;
-  const { failures, crashes, losses, error, errors, because } = record;
+  const { failures, crashes, losses, workerAttempts, error, errors, because } = record;
   const hasHistory = failures !== 0 || crashes !== 0 || (error ?? errors ?? because) !== undefined;
   if (effect === 'keep' && !hasHistory) return freshRecord;
   const kept = {
     failures,
     crashes,
     ...(losses && { losses }),
+    ...(workerAttempts !== undefined && { workerAttempts }),
     ...(error !== undefined && { error }),
     ...(errors && { errors }),
     ...(because && { because }),

@@ -3,6 +3,7 @@ import { isoTime, isTime, toDate } from '../../base/runtime.js';
 import { readContent } from '../../core/wait-queue/ticket-value.js';
 import { type Holder, isHolder } from '../../core/session/holder.js';
 import { type FailedAttempt, failedAttemptsIn } from '../model/attempts.js';
+import { maxAttemptsOf } from '../model/job-settings.js';
 import type { QueueContext } from '../model/context.js';
 import { locate } from '../model/locate.js';
 import {
@@ -42,7 +43,10 @@ export interface JobInfo<Value = unknown> {
   readonly after: readonly string[] | undefined;
   /** The value of `maxAttempts`. Prefer that field, because `attempts` of a finished job is `attemptsMade`. */
   readonly attempts: number;
-  /** The maximum number of failed attempts. Conclave always sets it on an unfinished job. */
+  /**
+   * The maximum number of failed attempts. If the producer set none, it is the limit of the job's latest worker, and 3
+   * before the first attempt. Conclave always sets it on an unfinished job.
+   */
   readonly maxAttempts?: number | undefined;
   /** The sum of `failures` and `crashes`, which excludes a running attempt. Conclave always sets it. */
   readonly attemptsMade?: number | undefined;
@@ -165,12 +169,12 @@ export function jobAt(
 function detailsOf(location: FinishedLocation): FinishedJobDetails {
   if (location.state === 'dead') {
     if (!location.letter) return {};
-    const { body } = location.letter;
+    const { body, record } = location.letter;
     const { attempts, enqueuedAt, diedAt, value } = letterAt(location);
     return {
       attempts,
       attemptsMade: attempts,
-      maxAttempts: body.attempts,
+      maxAttempts: maxAttemptsOf(body, record),
       enqueuedAt,
       ...(isTime(body.expiresAt) && { expiresAt: toDate(body.expiresAt) }),
       finishedAt: diedAt,
@@ -242,7 +246,7 @@ function attemptsOf(
   record: JobRecord,
 ): Pick<JobInfo, 'attempts' | 'maxAttempts' | 'attemptsMade' | 'failures' | 'crashes' | 'error' | 'errors'> {
   const { failures, crashes, error } = record;
-  const maxAttempts = body?.attempts ?? 1;
+  const maxAttempts = body ? maxAttemptsOf(body, record) : 1;
   return {
     attempts: maxAttempts,
     maxAttempts,

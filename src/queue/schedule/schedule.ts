@@ -3,7 +3,7 @@ import { stringifyDeep } from '../../base/json.js';
 import { decodeName } from '../../base/keys.js';
 import { isoTime, isTime, toDate } from '../../base/runtime.js';
 import type { KeyValue } from '../../store/model/results.js';
-import { decode, type JobBody } from '../model/records.js';
+import { decode, type JobBody, type JobSettings } from '../model/records.js';
 import type { Calendar, CheckedTiming } from './calendar.js';
 
 /**
@@ -41,7 +41,7 @@ export interface ScheduleDefinition {
   readonly overlap?: 'skip' | undefined;
   /** The set that the schedule belongs to. See `Queue.scheduleAll`. */
   readonly set?: string | undefined;
-  readonly job: Pick<JobBody, 'value' | 'priority' | 'attempts' | 'backoff' | 'group'>;
+  readonly job: Pick<JobBody, 'value' | 'priority' | 'group'> & JobSettings;
 }
 
 /** A stored schedule. All times are wall-clock times in milliseconds since the Unix epoch. */
@@ -68,6 +68,7 @@ export interface Schedule {
   /** The set name passed to `scheduleAll`, or `undefined` if the schedule was created with `schedule`. */
   readonly set: string | undefined;
   readonly priority: number;
+  /** If the schedule set no `attempts` or `backoff`, this is the default, which a worker's option replaces. */
   readonly attempts: number;
   readonly backoff: { readonly minMs: number; readonly maxMs: number };
   readonly group: string | undefined;

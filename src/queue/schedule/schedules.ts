@@ -13,6 +13,7 @@ import { calendarOf, type CheckedTiming, checkTiming, type Timing } from './cale
 import { checkCron, loadCronParser, withRanges } from './cron.js';
 import { snapshotValue } from '../model/prepare-job.js';
 import type { Backoff } from '../model/records.js';
+import { settingsFor } from '../model/job-settings.js';
 import { checkChoice, type CheckedQueueOptions, checkEnqueueOptions } from '../model/options.js';
 import {
   type CatchUp,
@@ -194,7 +195,7 @@ export class Schedules {
     checkChoice(catchUp, catchUps, `${label}: catchUp`);
     checkChoice(overlap, overlaps, `${label}: overlap`);
     const now = client.runtime.wallNow();
-    const { priority, attempts, backoff, group } = checkEnqueueOptions(jobOptions, this.#options, now, label);
+    const checked = checkEnqueueOptions(jobOptions, this.#options, now, label);
     const given = checkTiming(when, label);
     const call = `${this.#context.layout.title}: schedule`;
     warnOfTimeZoneInValue(value, when, call);
@@ -214,7 +215,9 @@ export class Schedules {
       await this.#rejectUnlessStored(name, { value: snapshot.value }, new TypeError(text));
     }
     client.closing.throwIfAborted();
-    const job = { value: snapshot.value, priority, attempts, backoff, ...(group !== undefined && { group }) };
+    const { priority, group } = checked;
+    const settings = settingsFor(snapshot.value, checked, this.#options);
+    const job = { value: snapshot.value, priority, ...settings, ...(group !== undefined && { group }) };
     return { timing, catchUp, overlap: overlap === 'skip' ? overlap : undefined, set: undefined, job };
   }
 

@@ -12,6 +12,7 @@ import { unthrottledStore } from '../../store/traffic-classes.js';
 import { backoffMs, retry } from '../../store/request/retry.js';
 import { withFailure } from '../model/attempts.js';
 import type { QueueContext } from '../model/context.js';
+import { backoffOf } from '../model/job-settings.js';
 import { hasUndeclaredType } from '../model/job-types.js';
 import type { CheckedQueueOptions } from '../model/options.js';
 import { bodyIn, type JobBody, type JobRecord, placeholderBody } from '../model/records.js';
@@ -20,7 +21,7 @@ import type { PendingReceives, ReceiveCall } from './receive-call.js';
 import { afterFailure, type JobVerdict, type OwnedJob, settle } from './settle.js';
 import { beginProcessing } from './tracing.js';
 
-/** How long a job may wait for a worker that knows its type, which is enough for a rolling deploy. */
+/** How long a job may wait for a worker that knows its type or schema, which is enough for a rolling deploy. */
 const unknownTypeMs = 3_600_000;
 /** Ends a canceled job, and has no effect on a lost one. */
 const returned: JobVerdict = { kind: 'returned' };
@@ -34,7 +35,7 @@ export interface ReadJob {
 
 export interface ReadContext extends QueueContext {
   readonly pending: PendingReceives;
-  readonly options: Pick<CheckedQueueOptions, 'schema' | 'types' | 'timeoutMs'>;
+  readonly options: Pick<CheckedQueueOptions, 'schema' | 'types' | 'timeoutMs' | 'attempts' | 'backoff'>;
   readonly bodies: BodyReader;
   /** Called with the group of a job that was settled instead of delivered. */
   readonly onGroup: (group: string | undefined) => void;
@@ -43,7 +44,7 @@ export interface ReadContext extends QueueContext {
 /**
  * Reads, decodes and validates a claimed job. An expired or unreadable job is dead-lettered. If the schema
  * rejects the value or times out, only this attempt fails, because the next worker may have a newer schema.
- * An unknown job type uses no attempt at first.
+ * An unknown job type, or a value that the producer's schema accepted, uses no attempt at first.
  *
  * @returns undefined if the job was settled instead
  * @throws ConflictError if a newer version of Conclave wrote the job. It is requeued for a newer worker.
@@ -60,18 +61,18 @@ export async function readJob(
     const read = await interruptible(context, { job: claimed, call }, (interrupted) =>
       bodies.read(claimed, interrupted),
     );
-    if (!read) return drop(context, withoutBody(claimed), returned);
+    if (!read) return drop(context, withoutBody(claimed, options), returned);
     kv = read.result;
   }
   let stored: JobBody | undefined;
   try {
     stored = bodyIn(kv);
   } catch (error) {
-    await settle(context, withoutBody(claimed), { kind: 'requeue', delayMs: 0 });
+    await settle(context, withoutBody(claimed, options), { kind: 'requeue', delayMs: 0 });
     throw error;
   }
   const body = stored ?? substituteBody(claimed, kv);
-  const job = withBody(claimed, body);
+  const job = withBody(claimed, body, options);
   if (!stored) {
     const error = "the job's data is missing or was written by another application";
     return drop(context, job, { kind: 'dead', reason: 'unreadable', error });
@@ -99,7 +100,9 @@ async function validateJob(
   } catch (error) {
     beginProcessing(context, job)?.fail(error).end();
     const reason = isConclaveError(error, 'WAIT_TIMEOUT') ? 'failed' : 'unreadable';
-    const isUnknown = options.types && hasUndeclaredType(body.value, options.types);
+    const isUnknown =
+      (body.isValidated === true && isConclaveError(error, 'INVALID_VALUE')) ||
+      (options.types && hasUndeclaredType(body.value, options.types));
     const deferral = isUnknown ? afterUnknownType(client.runtime, job.record, error) : undefined;
     const verdict = deferral ?? afterFailure(client.runtime, job, { error, reason });
     return drop(context, job, verdict).finally(() => call?.runner?.onError(error));
@@ -107,7 +110,7 @@ async function validateJob(
   return drop(context, job, returned);
 }
 
-/** Delays a job of an unknown type without using an attempt. @returns undefined if it has waited long enough */
+/** Delays a job of an unknown type or schema without using an attempt. @returns undefined if it has waited long enough */
 function afterUnknownType(runtime: Runtime, record: JobRecord, cause: unknown): JobVerdict | undefined {
   const at = runtime.wallNow();
   const first = record.errors?.find((each) => each.isUnknownType);
@@ -124,7 +127,9 @@ function afterUnknownType(runtime: Runtime, record: JobRecord, cause: unknown): 
 }
 
 async function drop(context: ReadContext, job: OwnedJob, verdict: JobVerdict): Promise<undefined> {
-  await settle(context, job, verdict);
+  await settle(context, job, verdict, ({ newGroup }) => {
+    if (newGroup !== undefined) context.onGroup(newGroup);
+  });
   context.onGroup(job.body.group);
 }
 
@@ -134,15 +139,20 @@ function substituteBody({ record: { admission } }: ClaimedJob, kv: KeyValue | un
 }
 
 /** Returning a job to the queue needs only its priority. */
-function withoutBody(claimed: ClaimedJob): OwnedJob {
-  return { ...withBody(claimed, { ...placeholderBody, priority: claimed.priority }), lacksBody: true };
+function withoutBody(claimed: ClaimedJob, options: ReadContext['options']): OwnedJob {
+  return {
+    ...withBody(claimed, { ...placeholderBody, priority: claimed.priority }, options),
+    lacksBody: true,
+  };
 }
 
 function withBody(
-  { id, record, ticket, readyKey, isUntouched, keepsSlot }: ClaimedJob,
+  { id, record: stored, ticket, readyKey, isUntouched, keepsSlot }: ClaimedJob,
   body: JobBody,
+  { attempts: workerAttempts, backoff }: ReadContext['options'],
 ): OwnedJob {
-  return { id, body, record, ticket, readyKey, isUntouched, keepsSlot };
+  const record = stored.workerAttempts === workerAttempts ? stored : { ...stored, workerAttempts };
+  return { id, body, record, backoff: backoffOf(body, backoff), ticket, readyKey, isUntouched, keepsSlot };
 }
 
 interface UndeliveredJob {

@@ -614,10 +614,9 @@ function handlers(): void {
     await start(Invoices, service([Processor('mails', { queue: { timeoutMs: 5_000 } })]));
     await start(Invoices);
     expect(warnings).toEqual([
-      expect.stringMatching(
-        mentioning('@Processor("invoices")', 'attempts: 7', 'minMs: 50', 'maxSize: 9', 'reuseId'),
-      ),
+      expect.stringMatching(mentioning('@Processor("invoices")', 'maxSize: 9', 'reuseId')),
     ]);
+    expect(warnings.join()).not.toMatch(/attempts|backoff/);
   });
 
   it.each([

@@ -696,13 +696,18 @@ describe.each(recordedSince('12a7474'))('with the features of %s, the current ve
     expect(await floor()).not.toBe(pinned);
   });
 
-  it('fires a cron step that starts at a value, and does not rewrite it when it is declared again', async () => {
+  it('fires a cron step that starts at a value, and keeps its timing when it is declared again', async () => {
     await using old = await OldStore.open(release);
     await old.endOldProcesses();
     const queue = old.client.queue('stepped');
+    const read = async (): Promise<object> => {
+      const [schedule] = (await old.world.store.get('conclave/queue/stepped/schedule/s')).kvs;
+      return JSON.parse(Buffer.from(schedule!.value).toString()) as object;
+    };
+    const stored = await read();
     await queue.schedule('s', { cron: '0/5 * * * *', timeZone: 'UTC' }, 'x');
-    const [schedule] = (await old.world.store.get('conclave/queue/stepped/schedule/s')).kvs;
-    expect(schedule!.modRevision).toBe(schedule!.createRevision);
+    expect(await read()).toMatchObject(stored);
+    expect(await read()).toMatchObject({ job: { unset: ['attempts', 'backoff'] } });
     expect(await drain(old, queue, ({ id }) => id)).toEqual(['s@2023-11-14T22:15:00.000Z']);
   });
 });

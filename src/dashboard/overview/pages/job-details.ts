@@ -4,6 +4,7 @@ import { locate } from '../../../queue/model/locate.js';
 import { isUnfinished, type JobLocation } from '../../../queue/model/location.js';
 import type { JobBody, Step } from '../../../queue/model/records.js';
 import { letterAt } from '../../../queue/read/dead-letter.js';
+import { maxAttemptsOf } from '../../../queue/model/job-settings.js';
 import { infoOf, nextRunInfo } from '../../../queue/read/job-info.js';
 import { get, prefix } from '../../../store/model/operations.js';
 import { readTogether } from '../../../store/read/read-together.js';
@@ -109,7 +110,7 @@ function storedOf(location: JobLocation): Stored | undefined {
   const { body, record } = location.letter ?? {};
   const job: JobView = {
     ...deadLetterView(letter, maxValueLength),
-    ...(body && { priority: body.priority, attempts: body.attempts }),
+    ...(body && record && { priority: body.priority, attempts: maxAttemptsOf(body, record) }),
     ...(record && { failures: record.failures, crashes: record.crashes }),
     ...(record?.after && { after: record.after.map(({ id }) => id) }),
   };

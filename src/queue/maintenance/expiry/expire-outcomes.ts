@@ -32,12 +32,15 @@ export async function expireOutcomes(context: MaintenanceContext): Promise<void>
   const { runtime } = client;
   const expiry = new Expiry(context);
   // A series of elections must not make a struggling etcd list the outcomes each time.
-  const shortestMs = Math.min(retention.keepMs || Infinity, keepDeadMs || Infinity);
+  const shortestMs = Math.min(retention.own.keepMs || Infinity, keepDeadMs || Infinity);
   const spacingMs = clamp(shortestMs / 10, 1_000, minIntervalMs);
   let dueAt = runtime.now() + (expiry.isLong ? 0 : observeMs);
+  let { longest } = retention;
   let quietUntil = -Infinity;
   while (!signal.aborted) {
     expiry.observe();
+    if (longest !== retention.longest) dueAt = -Infinity; // a job had a longer `keepMs` than this process
+    ({ longest } = retention);
     if (runtime.now() >= (expiry.hasNewTerm ? Math.min(dueAt, quietUntil) : dueAt)) {
       if (expiry.hasNewTerm) quietUntil = runtime.now() + spacingMs;
       const delayMs = await expiry.check().catch((error: unknown) => {
@@ -74,7 +77,7 @@ class Expiry {
 
   /** Whether outcomes are likely to outlive this process, so that their ages are stored even before an election. */
   get isLong(): boolean {
-    return this.#context.retention.keepMs > hourMs || this.#expiresDead;
+    return this.#context.retention.longest.keepMs > hourMs || this.#expiresDead;
   }
 
   get #expiresDead(): boolean {
@@ -196,7 +199,7 @@ class Expiry {
 
   /** The record lasts as long as the leases that it is needed for, which may come from another `keepMs`. */
   #ttlMsOf({ longestMs }: AgesRecord): number {
-    return Math.max(hourMs, this.#context.retention.ttlSeconds * 1_000, this.#keepDeadMs, longestMs);
+    return Math.max(hourMs, this.#context.retention.longest.ttlSeconds * 1_000, this.#keepDeadMs, longestMs);
   }
 
   #delayAfter(record: AgesRecord): number {
