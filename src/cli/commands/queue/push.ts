@@ -52,7 +52,11 @@ the ID of each job. On failure, reports on stderr how many jobs were enqueued.`,
       parse: parseLongDuration,
     },
     group: { value: 'G', description: 'job group, such as a tenant; by default, its jobs run one at a time' },
-    attempts: { value: 'N', description: 'maximum number of attempts (default 3)', parse: parseCount },
+    attempts: {
+      value: 'N',
+      description: 'maximum number of attempts (default: the limit of the worker, or 3)',
+      parse: parseCount,
+    },
   },
   prepare({ operands: [name, given], options: { as, delay, 'reuse-id': reuseId, ...others } }) {
     if (reuseId && others.id === undefined) throw usageError('--reuse-id requires --id');
