@@ -393,9 +393,9 @@ export const queueMutants: readonly Mutant[] = [
   },
   {
     name: 'simulated options: untilEmpty leaves the last job',
-    file: 'src/queue/worker/supervisor.ts',
-    find: 'remaining(state) > 0',
-    replace: 'remaining(state) > 1',
+    file: 'src/queue/read/exhausted.ts',
+    find: 'remaining(state) === 0',
+    replace: 'remaining(state) <= 1',
     simulation: { workload: 'bounded-queue', size: 'micro', rule: 'until-empty' },
   },
   {

@@ -25,7 +25,7 @@ export const flows = {
       return { result, afterRemoval: await read() };
     },
     same: { result: 7 },
-    differences: { 'The results expire after `keepMs`': { afterRemoval: [7, undefined] } },
+    differences: { 'After the flow, results expire with `keepMs`': { afterRemoval: [7, undefined] } },
   },
 
   'opts: { jobId, removeOnComplete: true }': {
