@@ -55,8 +55,8 @@ describe.each([
     const [semaphore, other] = [first, second].map((each) => clients[each].semaphore(first, { limit: 3 }));
     const hold = await semaphore!.acquire({ permits: 2 });
 
-    await using last = await other!.tryAcquire();
-    expect(last).toBeDefined();
+    await using last = await other!.acquire();
+    expect(last.isHeld()).toBe(true);
     expect(await other!.tryAcquire()).toBeUndefined();
     const differing = clients['the current source'].semaphore(first, { limit: 4 });
     await expect(differing.acquire()).rejects.toMatchObject({ code: 'CONFLICT' });
@@ -81,6 +81,16 @@ describe.each([
     expect((await waiting).fencingToken).toBeGreaterThan(leadership.fencingToken);
     expect(await election.leader()).toMatchObject({ value: 'second' });
   });
+});
+
+it('0.5 rejects a call that has no limit or cannot wait, beside a holder without a stored limit', async () => {
+  await using hold = await clients['the current source'].semaphore('unstored', { limit: 2 }).acquire();
+  const old = clients['0.5'].semaphore('unstored', { limit: 2 });
+
+  await expect(clients['0.5'].semaphore('unstored').acquire()).rejects.toMatchObject({ code: 'CONFLICT' });
+  await expect(old.tryAcquire()).rejects.toMatchObject({ code: 'CONFLICT' });
+  await expect(old.acquire({ timeoutMs: 0 })).rejects.toMatchObject({ code: 'CONFLICT' });
+  expect(await old.inspect()).toMatchObject({ holders: [], waiters: [{ key: hold.key }] });
 });
 
 it('a party of a double barrier that throws breaks the round for a party of 0.5', async () => {
