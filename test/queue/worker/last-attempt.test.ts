@@ -152,7 +152,11 @@ describe.each(['work', 'workBatches', 'receive'])('a last attempt under %s durin
       },
       returned,
     ],
-    ['reads the reason, and continues', (job, shutDown) => (shutDown(), job.stopping.reason && fail()), died],
+    [
+      'reads the reason, and continues',
+      (job, shutDown) => (shutDown(), void job.stopping.reason, fail()),
+      died,
+    ],
     [
       'passed stopping to a request that has finished',
       (job, shutDown) => (
