@@ -54,7 +54,7 @@ describe('a handler that returns', () => {
   ])('%s completes its job once, without a result, and onError is called', async (_, result) => {
     await using world = await World.open();
     const { calls, errors, end } = await workOn(world, () => result);
-    expect(end).toEqual({ state: 'completed', result: undefined });
+    expect(end).toEqual({ state: 'completed', result: undefined, isResultIncomplete: true });
     expect(calls).toBe(1);
     expect(errors).toEqual([expect.stringMatching(/^job: TypeError: .*"job"/)]);
   });
