@@ -45,7 +45,8 @@ export class PendingReplacement {
   /** @param kv the result of `read` @returns whether the run has changed */
   observe(kv: KeyValue | undefined): boolean {
     if (this.#isIgnored || kv?.modRevision === this.run?.modRevision) return false;
-    const isContended = ++this.#values > maxValues;
+    this.#values++;
+    const isContended = this.#values > maxValues;
     if (isContended) this.maxDelayMs = contendedDelayMs;
     this.run = isContended ? undefined : ifReadable(() => nextRunIn(kv));
     this.#isIgnored = kv !== undefined && !this.run;
