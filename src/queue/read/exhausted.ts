@@ -43,8 +43,8 @@ export async function isExhausted(
       else if (status.isUnfinished || status.outcome instanceof Error) return false;
       else if (dependency.ifFailed === 'run' || status.outcome.state === 'completed') continue;
       else if (status.outcome.state === 'absent') notes.push(layout.noteOf(id, dependency.id));
-      else if (status.outcome.state === 'dead' && holdsWhileDead(dependency, status.outcome.modRevision))
-        isBlocked = true;
+      else if (status.outcome.state !== 'dead' || status.outcome.modRevision > state.revision) return false;
+      else if (holdsWhileDead(dependency, status.outcome.modRevision)) isBlocked = true;
       else return false;
     }
     if (!isBlocked) return false;

@@ -40,7 +40,8 @@ export const rules: Readonly<Record<string, string>> = {
   cleared:
     'clearFinished deletes no outcome that is newer than its start or olderThanMs, or that a held or dead job then needed',
   'max-size': 'an enqueue never takes a queue beyond its maxSize, and is rejected as full only without room',
-  'until-empty': 'a worker with untilEmpty stops only if the queue was empty during its call',
+  'until-empty':
+    'a worker with untilEmpty stops only if, during its call, all jobs were finished or held behind dead letters',
   bulk: 'clear, retryAll and dropAll change the jobs of their group and age, no others, and count them',
   'dead-kept': 'a dead letter that no call removes stays for keepDeadMs, and then expires',
   timeout: 'a handler is aborted at the timeoutMs of its job or queue, and no sooner',

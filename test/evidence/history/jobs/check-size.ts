@@ -2,7 +2,7 @@ import { textOf } from '../facts.js';
 import type { Violation } from '../record.js';
 import { statesDuring } from '../states.js';
 import { describe, type JobHistory } from './job-history.js';
-import { isUnfinished } from './snapshot.js';
+import { isUnfinished, type Snapshot } from './snapshot.js';
 import type { Transition } from './timeline.js';
 
 /** The number of waiting and running jobs after a revision. */
@@ -61,14 +61,38 @@ export function checkFull(history: JobHistory, maxSize: number): Violation[] {
     });
 }
 
-/** Checks that the queue was empty at some time during each call that `untilEmpty` ended. */
+/** Checks that no job could run without an operator at some time during each call that `untilEmpty` ended. */
 export function checkUntilEmpty(history: JobHistory): Violation[] {
-  const sizes = sizesOf(history);
+  const sizes = unblockedSizesOf(history);
   return history
     .calls('work')
     .filter(({ output }) => output['isEmpty'] === true)
     .filter((call) => statesDuring(sizes, history.faults.backdate(call)).every(({ jobs }) => jobs > 0))
-    .map(({ id }) => ({ rule: 'until-empty', what: `${id} resolved although the queue was never empty` }));
+    .map(({ id }) => ({ rule: 'until-empty', what: `${id} resolved although a job could still run` }));
+}
+
+/** Like `sizesOf`, without the held jobs that depend on a dead letter, directly or through other held jobs. */
+function unblockedSizesOf({ timeline }: JobHistory): Size[] {
+  const sizes = new Map<number, Size>([[0, { at: -Infinity, revision: 0, jobs: 0 }]]);
+  const unfinished = new Map<string, Snapshot>();
+  const dead = new Set<string>();
+  const isBlocked = ({ state, record }: Snapshot): boolean =>
+    state === 'held' &&
+    (record.after ?? []).some(
+      ({ id, ifFailed }) => (dead.has(id) && ifFailed !== 'run') || unfinished.get(id)?.state === 'held',
+    );
+  for (const { id, at, revision, after } of timeline.transitions) {
+    if (isUnfinished(after)) unfinished.set(id, after);
+    else unfinished.delete(id);
+    if (after.state === 'dead') dead.add(id);
+    else dead.delete(id);
+    sizes.set(revision, {
+      at,
+      revision,
+      jobs: [...unfinished.values()].filter((job) => !isBlocked(job)).length,
+    });
+  }
+  return [...sizes.values()];
 }
 
 function sizesOf({ timeline }: JobHistory): Size[] {
