@@ -154,7 +154,7 @@ describe.each(['work', 'workBatches', 'receive'])('a last attempt under %s durin
     ],
     [
       'reads the reason, and continues',
-      (job, shutDown) => (shutDown(), void job.stopping.reason, fail()),
+      (job, shutDown) => (shutDown(), job.stopping.reason !== undefined && fail()),
       died,
     ],
     [
