@@ -43,7 +43,10 @@ export function rangeToRead(key: string, options: RangeValues, { namespace }: Co
 export function checkInNamespace(key: string, { namespace }: CommonValues, options?: RangeValues): void {
   if (namespace === undefined) return;
   const isInside = (each: string): boolean => each.startsWith(`${namespace}/`);
-  if (!isInside(key)) throw usageError(`${describeOutside(key, namespace)}. Otherwise, omit --namespace`);
+  if (!isInside(key))
+    throw usageError(
+      `${describeOutside(key, namespace)}. Otherwise, omit --namespace, or set CONCLAVE_NAMESPACE instead`,
+    );
   if (options?.['from-key'] || !isInside(options?.end ?? key))
     throw usageError(
       'the range does not end in --namespace. Use --prefix or an --end in it, or omit --namespace',
