@@ -15,7 +15,7 @@ const entries = [...publicEntries, 'cli/main', 'client/thread/main', 'client/thr
 
 /** Each chunk has the matching modules and their imports, except the modules of an earlier chunk. */
 const chunks = {
-  errors: /^(base\/errors|queue\/worker\/fail-job)\.js$/, // lets a user's bundler include only these
+  errors: /^base\/(errors|fail-job)\.js$/, // lets a user's bundler include only these
   store: /^(transport\/etcd\/transport|core\/session\/renewer|base\/clock-offset)\.js$/, // all that the keep-alive thread loads
   primitives: /^client\/connect\.js$/,
   'dev-server': /^dev-server\//,

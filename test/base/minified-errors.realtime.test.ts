@@ -29,6 +29,8 @@ it('errors keep their names in a minified bundle, and so do subclasses', async (
   class SoldOutError extends module.exports['ConflictError']! {}
 
   expect(names).toContain('WaitTimeoutError');
-  expect(names.map((name) => new module.exports[name]!('failed', {}).name)).toEqual(names);
+  const create = (name: string): Error =>
+    Reflect.construct(module.exports[name]!, ['failed', {}, {}]) as Error;
+  expect(names.map((name) => create(name).name)).toEqual(names);
   expect(new SoldOutError('failed').name).toBe('SoldOutError');
 });

@@ -2,7 +2,7 @@ import { parseArgs } from 'node:util';
 import { didYouMean } from '../../base/did-you-mean.js';
 import type { NameOrPath } from '../../index.js';
 import { commonOptions, type CommonValues, variables } from './connection.js';
-import { type Failure, oneLine, usageError } from '../failure.js';
+import { oneLine, usageError } from '../failure.js';
 import { warn } from '../io/printing.js';
 import type { Option, Options, OptionValues } from './option.js';
 import { checkLists, checkNames, type Input } from './script-mistakes.js';
@@ -122,7 +122,7 @@ function scan(syntax: Syntax, known: Options, args: readonly string[]): Scanned 
   const followers = new Map<string, string>();
   for (const [i, token] of tokens.entries()) {
     if (token.kind !== 'option' || token.value === undefined) continue;
-    if (token.value !== values[token.name]) throw repetitionError(token.name, known[token.name]);
+    if (token.value !== values[token.name]) checkRepetition(token.name, known[token.name]);
     const next = tokens[i + 1];
     if (next?.kind === 'positional') followers.set(`--${token.name}`, next.value);
   }
@@ -146,10 +146,15 @@ function tokenize(syntax: Syntax, known: Options, args: readonly string[]): Toke
   }
 }
 
-/** Omits the values, because an endpoint can contain a password. */
-function repetitionError(name: string, option: Option | undefined): Failure {
-  const advice = option?.value?.endsWith(',...') ? 'Separate several values with commas' : 'Pass only one';
-  return usageError(`--${name} is given more than once, with different values. ${advice}`);
+/**
+ * Only a global option with a single value may be overridden, as the caller of a wrapper script does. Omits the
+ * values, because an endpoint can contain a password.
+ */
+function checkRepetition(name: string, option: Option | undefined): void {
+  const problem = `--${name} is given more than once, with different values`;
+  if (option?.value?.endsWith(',...')) throw usageError(`${problem}. Separate several values with commas`);
+  if (!(name in commonOptions)) throw usageError(`${problem}. Pass only one`);
+  warn(`${problem}, and only the last is used`);
 }
 
 /** Converts option definitions to the format that `parseArgs` expects. */

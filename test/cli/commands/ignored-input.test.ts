@@ -15,6 +15,7 @@ async function warningsOf(line: string): Promise<string[]> {
 
 it.each([
   ['kv get a --prefix --count-only --limit 5', ['--limit', '--count-only']],
+  ['ls --holder a --holder b', ['--holder', 'last']],
   ['kv get color --namespace shop', ['--namespace', '"color"', '"shop/color"']],
   ['kv watch a --end b --namespace shop', ['--namespace', '"shop/a"']],
 ])('conclave %s warns once about what it ignores', async (line, parts) => {

@@ -17,6 +17,7 @@ export const rules: Readonly<Record<string, string>> = {
   S4: 'a loss is reported before the lease expires',
   T1: 'with a keep-alive thread, a stall shorter than maxStallMs loses nothing',
   T2: 'no lease is renewed for a process that stalls for longer than maxStallMs',
+  'holder-limit': 'without a stored limit, no grant of a semaphore exceeds the limit of any holder',
   table: 'a row of the transition table explains every change of a job: its edge, its cause and its columns',
   layout: 'at every revision a job has one state, and only the keys of that state',
   slot: 'a job occupies a slot of its group exactly while its state requires one',

@@ -22,6 +22,8 @@ it('the fixture of the latest release has every kind of key that keys.md lists',
   // kinds. Also list here a kind that is newer than the fixture.
   const unrecorded = [
     'conclave:compaction',
+    '<ns>/queue/<name>/flow/kept/<id>',
+    '<ns>/queue/<name>/flow/needs/<id>',
     '<ns>/queue/<name>/awaiting/<group>/<ticket>',
     '<ns>/doctor/probe-<pid>',
     '<ns>/queue/<name>/workers/alert',
