@@ -121,5 +121,6 @@ function framesOf({ stack = '', message }: Error): string {
 /** Removes the credentials and the query of each URL, and limits the length. */
 function sanitize(text: string): string {
   const redact = (url: string): string => url.replace(/^:\/\/.*@/, '://...@').replace(/\?.*/, '?...');
-  return text.replace(/:\/\/\S+/g, redact).slice(0, maxLength);
+  const withoutSpacedPasswords = text.replace(/:\/\/[^\s/@:]*:[^\n/@]*@/g, '://...@');
+  return withoutSpacedPasswords.replace(/:\/\/\S+/g, redact).slice(0, maxLength);
 }

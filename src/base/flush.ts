@@ -1,6 +1,7 @@
 import { channel } from 'node:diagnostics_channel';
 import { type Runtime, sleep } from './runtime.js';
 import { Wait } from './wait.js';
+import { summarizeError } from './error-summary.js';
 import { emitWarning } from './warnings.js';
 
 /** The message of `flushChannel`. Each subscriber adds the exports that it has started. */
@@ -22,7 +23,7 @@ export async function flushTelemetry(runtime: Runtime): Promise<void> {
     await Promise.all(flushes);
   } catch (error) {
     emitWarning(
-      `shutdown: could not export the last spans or metrics (${String(error)}). Check that the OpenTelemetry collector is reachable.`,
+      `shutdown: could not export the last spans or metrics (${summarizeError(error).message}). Check that the OpenTelemetry collector is reachable.`,
     );
     await sleep(runtime, 0); // warnings are printed asynchronously
   }

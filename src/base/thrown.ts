@@ -36,12 +36,13 @@ const maxDisposalErrors = 3;
  * name, because it loses its class between processes.
  */
 export function errorsInOrder(thrown: unknown): readonly [unknown, ...unknown[]] {
-  const later: unknown[] = [];
-  let first = thrown;
-  while (fieldOf(first, 'name') === 'SuppressedError' && later.length < maxSuppressions) {
-    later.unshift(fieldOf(first, 'error'));
-    first = fieldOf(first, 'suppressed');
+  const errors = [thrown];
+  for (let i = 0, steps = 0; i < errors.length && steps < maxSuppressions; steps++) {
+    const error = errors[i];
+    if (fieldOf(error, 'name') !== 'SuppressedError') i++;
+    else errors.splice(i, 1, fieldOf(error, 'suppressed'), fieldOf(error, 'error'));
   }
+  const [first, ...later] = errors;
   return [first, ...later.slice(0, maxDisposalErrors)];
 }
 

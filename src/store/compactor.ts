@@ -11,8 +11,10 @@
  * 3. If that frees too little, because the older revisions were small, further growth repeats it. Reaching the
  *    checkpoint starts a new plan, and so does a size that has fallen.
  *
- * Live data alone therefore causes no further compaction. The plan names a compaction before it runs, so a history
- * that starts anywhere else proves that someone else compacts.
+ * If live data fills etcd, a compaction frees nothing, and none follows until half of the remaining space is used. It
+ * cannot stop for good, because a backlog that was deleted looks the same until the next compaction.
+ *
+ * The plan names a compaction before it runs, so a history that starts anywhere else proves that someone else compacts.
  */
 import { toText } from '../base/bytes.js';
 import { isConclaveError } from '../base/errors.js';
@@ -44,8 +46,6 @@ export type CompactionStep = 'waiting' | 'foreign' | bigint;
 
 /** Keeps the fluctuations of the size from rewriting the plan. */
 const minFall = 0.05;
-/** A limit this high after a compaction means that live data fills nine tenths of the quota. */
-const maxLimit = 0.95;
 
 export class Compactor {
   readonly #caller: Caller;
@@ -103,7 +103,6 @@ function nextPlan(plan: Plan | undefined, space: Space, revision: bigint): Plan 
   const hasRoom = inUseBytes <= quotaBytes / 2 || restart.limitBytes < plan.limitBytes;
   if (hasFallen && hasRoom) return { ...plan, ...restart };
   if (inUseBytes <= Math.max(plan.limitBytes, quotaBytes / 2)) return undefined;
-  if (plan.to > 1n && plan.limitBytes > maxLimit * quotaBytes) return undefined;
   const middle = (plan.to + revision) / 2n;
   if (middle >= plan.checkpoint) return { from: plan.to, to: plan.checkpoint, ...restart };
   // etcd frees the space gradually. Without the margin, other clients would halve the history again meanwhile.
@@ -115,12 +114,17 @@ function encodePlan(plan: Plan): string {
   return JSON.stringify(plan, (_, value: unknown) => (typeof value === 'bigint' ? String(value) : value));
 }
 
-function decodePlan(value: Uint8Array): Plan {
-  const plan = JSON.parse(toText(value)) as Plan;
-  return { ...plan, from: BigInt(plan.from), to: BigInt(plan.to), checkpoint: BigInt(plan.checkpoint) };
+/** Returns undefined for a value that another application wrote. */
+function decodePlan(value: Uint8Array): Plan | undefined {
+  try {
+    const plan = JSON.parse(toText(value)) as Plan;
+    return { ...plan, from: BigInt(plan.from), to: BigInt(plan.to), checkpoint: BigInt(plan.checkpoint) };
+  } catch {
+    return undefined;
+  }
 }
 
 /** Returns the revision up to which Conclave last compacted, given the value of `compactionKey`. */
-export function lastCompactionIn(value: Uint8Array): bigint {
-  return decodePlan(value).to;
+export function lastCompactionIn(value: Uint8Array): bigint | undefined {
+  return decodePlan(value)?.to;
 }

@@ -21,6 +21,7 @@ describe.each([
   ['an error with fields', () => Object.assign(new Error('status 503'), { request }), 'status 503'],
   ['a cause with fields', () => new Error('no payout', { cause: request }), 'no payout'],
   ['a URL', () => new TypeError('bad URL http://ann:SECRET@example.org/hook?key=SECRET'), 'example.org/hook'],
+  ['a password with a space', () => new TypeError('bad URL http://ann:my SECRET@example.org'), 'example.org'],
   ['an object', () => request, 'may contain a value'],
   ['a parse error', () => new SyntaxError('"SECRET" is not valid JSON'), 'may contain a value'],
   ['a FailJob', () => new FailJob(request), 'may contain a value'],
@@ -127,6 +128,11 @@ describe('if a handler throws, and so does the disposal of its resources', () =>
 
     expect(handler).toHaveBeenCalledOnce();
     expect(await world.run(queue.get('a'))).toMatchObject({ state: 'dead' });
+  });
+
+  it('the errors of a stack of resources are separated too', () => {
+    const ofStack = new SuppressedError(new Error('cannot close'), new Error('cannot roll back'));
+    expect(summarizeError(new SuppressedError(ofStack, original)).message).toMatch(inOrder);
   });
 
   it('all errors survive the transfer from a handler process', async () => {

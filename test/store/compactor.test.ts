@@ -152,13 +152,20 @@ describe('an etcd that nobody compacts', () => {
     expect(etcd.peak).toBeLessThan(0.85);
   });
 
-  it('is compacted again after a backlog that filled most of it has drained', async () => {
+  it.each([0.7, 0.87, 0.92])('is compacted after a backlog of %d of the quota has drained', async (share) => {
     etcd.client();
-    await etcd.write(0.7, { isLive: true });
+    await etcd.write(share, { isLive: true });
     etcd.live = 0;
-    await etcd.write(0.7, { writes: 1, minutes: 1 });
-    await etcd.write(2);
-    expect(etcd.peak).toBeLessThan(0.95);
+    await etcd.write(share, { writes: 1, minutes: 1 });
+    await etcd.write(1, { writes: 400, minutes: 400 });
+    expect(etcd.peak).toBeLessThan(1);
+    expect(etcd.used).toBeLessThan(0.8);
+  });
+
+  it('is compacted although the key of the plan has a foreign value', async () => {
+    await etcd.client().store.put('conclave:compaction', 'not JSON');
+    await etcd.write(1);
+    expectGentleCompactions();
   });
 
   it.each([2, 4])('assumes a quota before etcd 3.6, which fits one of %i GiB', async (quota) => {
@@ -209,12 +216,12 @@ describe('a client does not compact', () => {
     expect(etcd.compactions).toEqual([]);
   });
 
-  it('any more once live data fills nine tenths of the quota', async () => {
+  it('again after a compaction that live data made useless', async () => {
     etcd.client();
-    await etcd.write(0.93, { isLive: true });
-    etcd.compactions.length = 0;
-    await etcd.write(0.069, { isLive: true });
-    expect(etcd.compactions).toEqual([]);
+    await etcd.write(0.7, { isLive: true });
+    expect(etcd.compactions).toHaveLength(1);
+    await etcd.write(0.05, { minutes: 600 });
+    expect(etcd.compactions).toHaveLength(1);
   });
 
   it.each(['txn', 'compact'])(

@@ -8,7 +8,7 @@ import { World } from '../../../src/testing/index.js';
 import { collectWarnings } from '../../support/warnings.js';
 
 it.each([
-  ['fails', () => Promise.reject(new Error('refused')), 1_000, 'refused'],
+  ['fails', () => Promise.reject(new Error('http://ann:secret@otel refused')), 1_000, '//...@otel refused'],
   ['hangs', () => new Promise<void>(() => {}), 5_000, '5000'],
 ])('warns, and still exports the metrics, if the export of spans %s', async (_, flush, ms, cause) => {
   await using world = await World.open();
