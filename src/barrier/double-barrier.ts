@@ -81,8 +81,9 @@ export class DoubleBarrier {
   }
 
   /**
-   * Enters, runs `work`, leaves, and waits for the other parties to leave. If `work` throws, the call rejects
-   * without waiting for them, and they get `BrokenBarrierError` when they leave.
+   * Enters, runs `work`, leaves, and waits for the other parties to leave. If `work` throws, all parties
+   * still wait until none is inside. This call then rejects with that error, and the others with
+   * `BrokenBarrierError`.
    *
    * Always waits for `work` to finish. `timeoutMs` limits only the wait to enter. `signal` also aborts the
    * wait for the others to leave, but it ends only those two waits: it does not stop `work` or abort

@@ -75,12 +75,17 @@ class DepartureDecision implements Decision<Outcome | 'gone'> {
 
   resultIn(state: BarrierState, ticket: TicketId): Outcome | 'gone' | undefined {
     const { tickets, outcome } = state.departure(this.#entered.round);
-    return outcome ?? (tickets.find(ticket) ? undefined : 'gone');
+    if (!tickets.find(ticket)) return outcome ?? 'gone';
+    // A party that arrived again while another is still inside would be refused, and miss the next round.
+    const isEarly = outcome?.kind === 'broken' && outcome.hasThrown && state.hasPartyInside(this.#entered);
+    return isEarly ? undefined : outcome;
   }
 
   proposalFor(state: BarrierState): OutcomeProposal | undefined {
     const { round, parties } = this.#entered;
-    const { all: tickets } = state.departure(round).tickets;
+    const departure = state.departure(round);
+    if (departure.outcome) return undefined;
+    const { all: tickets } = departure.tickets;
     if (tickets.length >= parties.length) {
       return this.#propose({ kind: 'tripped', parties }, tickets.at(-1));
     }

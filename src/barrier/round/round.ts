@@ -396,7 +396,10 @@ export function leaveTogether(barrier: Barrier, party: TrippedParty, wait: Wait)
   return startDeparture(barrier, { ...party, ops: [] }, wait);
 }
 
-/** Like `leaveTogether`, for a party whose function threw. It breaks the round, so it always rejects. */
+/**
+ * Like `leaveTogether`, for a party whose function threw. It breaks the round, so it always rejects. All parties
+ * still wait until none is inside.
+ */
 export function leaveAndBreak(barrier: Barrier, party: TrippedParty, wait: Wait): Promise<void> {
   return startDeparture(barrier, { ...party, ops: [opToBreak(barrier.keys, party.result)] }, wait);
 }

@@ -60,13 +60,43 @@ describe('a party of a double barrier whose function throws', () => {
     await party.expectClean();
   });
 
-  it('rejects while the others are still inside', async () => {
+  it.each([
+    ['before', 10],
+    ['after', 200],
+  ])('keeps retrying parties in step if it leaves %s a party that succeeds', async (_, ms) => {
     await using party = await open();
     const [a, b, c] = party.clients;
-    const others = Promise.all([party.succeeds(b, 5_000), party.succeeds(c, 5_000)]);
+    const retried = async (client: Conclave, first: Promise<unknown>) => [
+      await first,
+      await party.run(client, () => 1, { timeoutMs: 1_000 }),
+    ];
+    const calls = [
+      retried(a, party.throws(a, ms)),
+      retried(b, party.succeeds(b, 100)),
+      retried(c, party.succeeds(c, 5_000)),
+    ];
 
-    expect(await party.world.run(party.throws(a, 10), { limitMs: 1_000 })).toBe(oops);
-    expect(await party.world.run(others)).toMatchObject([broken, broken]);
+    expect(await party.world.run(Promise.all(calls))).toMatchObject([
+      [oops, 1],
+      [broken, 1],
+      [broken, 1],
+    ]);
+    await party.expectClean();
+  });
+
+  it('stops waiting for a party inside when its signal aborts, or when that party crashes', async () => {
+    await using party = await open();
+    const { world, clients } = party;
+    const [a, b, c] = clients;
+    const stop = new AbortController();
+    const calls = [party.throws(a, 10, { signal: stop.signal }), party.succeeds(b, 100)] as const;
+    void party.run(c, () => new Promise(() => {}));
+    await world.advance(1_000);
+
+    stop.abort();
+    expect(await world.run(calls[0], { limitMs: 1_000 })).toBe(oops);
+    world.crash(c);
+    expect(await world.run(calls[1], { limitMs: 120_000 })).toMatchObject(broken);
   });
 
   it('gets its own error and leaves no key if all parties throw', async () => {
