@@ -319,8 +319,8 @@ export class Conclave extends Primitives implements AsyncDisposable {
    * signal, at least a second after the first, exits immediately. Closing the client removes the signal listeners.
    *
    * The exit code is 1 if `onDrain` or `afterClose` fails. The process exits by the signal if the shutdown aborted a
-   * callback of `run` or `once` or a hold from `acquire`, or if an uncaught `ClosedError` ended a wait for a lock or
-   * a result. Otherwise the code is 0.
+   * callback of `run` or `once` or a hold from `acquire`, or if an uncaught `ClosedError` ended such work or a wait
+   * for a lock or a result. Otherwise the code is 0, also for locks inside a job or a leader.
    *
    * If other code listens to the same signal, the process exits when its event loop is empty, or when
    * `drainTimeoutMs` has elapsed and the client has closed.

@@ -5,16 +5,23 @@ import { enclosingCallbacks } from '../session/tasks.js';
 import type { ClientContext } from './client-context.js';
 
 const cutOffErrors = new WeakSet<object>();
+const cutOffReasons = new WeakSet<object>();
 
-/** Checks whether closing or a shutdown ended a wait for a lock or result, or a `run` callback, with this error. */
+/** Checks whether a shutdown or `close` ended a wait for a lock or result, or work under a lock, with this error. */
 export function isCutOffError(error: unknown): boolean {
-  return error instanceof Error && cutOffErrors.has(error);
+  const reason = reasonOf(error);
+  return reason instanceof Error && (cutOffErrors.has(error as Error) || cutOffReasons.has(reason));
+}
+
+/** Records every error that this abort reason causes. It serves a hold from `acquire`, which never sees the error. */
+export function markCutOffReason(reason: unknown): void {
+  if (reason instanceof Error) cutOffReasons.add(reason);
 }
 
 /** Records an error for `isCutOffError`, unless an enclosing callback, such as a job's handler, will get it. */
 export function markCutOff(error: unknown): void {
-  const cause = error instanceof Error && error.name === 'AbortError' ? error.cause : error;
-  if (isConclaveError(cause, 'CLOSED') && enclosingCallbacks().length === 0) cutOffErrors.add(error as Error);
+  if (isConclaveError(reasonOf(error), 'CLOSED') && enclosingCallbacks().length === 0)
+    cutOffErrors.add(error as Error);
 }
 
 /** Returns the error with which a wait for a lock or result rejects, given the error that ended it. */
@@ -24,4 +31,8 @@ export function waitError({ closing }: ClientContext, error: unknown): unknown {
   const own = isShared ? new ClosedError((error as Error).message) : error;
   markCutOff(own);
   return own;
+}
+
+function reasonOf(error: unknown): unknown {
+  return error instanceof Error && error.name === 'AbortError' ? error.cause : error;
 }

@@ -70,6 +70,7 @@ export class CallbackDrain implements StopSignals {
   run<T>(start: (task: Task) => Promise<T>, title: string | undefined): Promise<T> {
     return this.#client.runCallback((task) => {
       task.signal = this.ending;
+      task.isResumable = true;
       return start(task);
     }, title);
   }
@@ -118,9 +119,10 @@ export function runAwaited<T>(
   start: (task: Task) => Promise<T>,
   title: string,
 ): Promise<T> {
-  const outer = enclosingCallbacks().at(-1)?.givenUp;
+  const enclosing = enclosingCallbacks();
+  const outer = enclosing.at(-1)?.givenUp;
   const running = client.runCallback((task) => {
-    task.isAwaited = true;
+    task.isAwaited = !enclosing.some(({ isResumable }) => isResumable);
     if (outer?.aborted === false) task.ended.whenAborted(outer.whenAborted(() => giveUp(task)));
     return start(task);
   }, title);

@@ -19,7 +19,9 @@ export interface Task {
   isReprieved: boolean;
   /** The signal that aborts the callback, at step 2 of a `StopSequence`. */
   signal: Signal | undefined;
-  /** Set for the callback of a call such as `run`, whose caller needs it to finish. */
+  /** Set for the callback of a job or a leader, which another process takes over if it is aborted. */
+  isResumable: boolean;
+  /** Set for the callback of a call such as `run`, whose caller needs it to finish, outside any resumable one. */
   isAwaited: boolean;
   readonly isListener?: boolean;
 }
@@ -30,8 +32,8 @@ export interface Task {
  */
 export interface OpenHold {
   readonly title: string;
-  /** False for a job. */
-  readonly isLock: boolean;
+  /** False for a job, and for a lock that was acquired in a resumable callback. */
+  readonly isAwaited: boolean;
   /** The key prefixes of its wait queues. */
   readonly prefixes: () => readonly string[];
   /** The callbacks in which it was acquired. */
@@ -141,6 +143,7 @@ export class Tasks {
       givenUp,
       isReprieved: false,
       signal: undefined,
+      isResumable: false,
       isAwaited: false,
     };
   }
@@ -229,8 +232,8 @@ export class Tasks {
 
   /** Checks for running work that, unlike a job or a leader, no other process takes over if it is aborted. */
   hasAwaitedWork(): boolean {
-    const isInUse = ({ isLock, isReleasing, owners }: OpenHold): boolean =>
-      isLock && !isReleasing && !isLeftToExpire(owners);
+    const isInUse = ({ isAwaited, isReleasing, owners }: OpenHold): boolean =>
+      isAwaited && !isReleasing && !isLeftToExpire(owners);
     return (
       this.#callbacks().some(({ isAwaited }) => isAwaited) ||
       this.#tree().some((tasks) => tasks.#openHolds.links().some(({ value }) => isInUse(value)))

@@ -308,6 +308,7 @@ describe.concurrent('the exit status after SIGTERM', { timeout: 60_000 }, () => 
     "await conclave.doubleBarrier('b', { parties: 1 }).run(untilAborted).catch(() => {})",
     "await using hold = await conclave.mutex('m').acquire(); await untilAborted(hold)",
     "await conclave.mutex('m').run(({ stopping }) => (ready(), sleep(600_000, 0, { signal: stopping })))",
+    "await using hold = await conclave.mutex('m').acquire(); ready(); await sleep(600_000, 0, { signal: hold.stopping })",
     "ready(); await conclave.mutex('held').acquire({ signal: conclave.stopping })",
     "ready(); await conclave.once('started', () => {})",
     "ready(); await conclave.queue('q').waitFor('later')",
@@ -321,6 +322,9 @@ describe.concurrent('the exit status after SIGTERM', { timeout: 60_000 }, () => 
     "await conclave.queue('jobs').enqueue(1); await using claim = await conclave.queue('jobs').receive(); await untilAborted(claim)",
     "await other.election('e').campaign(''); ready(); await conclave.election('e').campaign('')",
     "await conclave.election('e').lead(({ signal }) => (ready(), conclave.mutex('held').acquire({ signal })))",
+    "await conclave.queue('jobs').enqueue(1); await conclave.queue('jobs').work(() => conclave.mutex('m').run(untilAborted))",
+    "await conclave.election('e').lead(async () => { await using hold = await conclave.mutex('m').acquire(); await untilAborted(hold) })",
+    "await using hold = await conclave.mutex('m').acquire(); ready(); await sleep(600_000, 0, { signal: hold.stopping }).catch(() => {})",
     "conclave.mutex('held').acquire().catch(() => {}); ready(); for await (const _ of conclave.store.watch('k'));",
   ])('is 0 for %s', async (code, { expect }) => {
     expect(await runAndTerminate(setup + code)).toMatchObject({ exit: 0, stdout });
