@@ -48,7 +48,7 @@ describe.each(
     const client = await world.client();
     for (const [options, text] of [
       [signal, 'Pass { signal }'],
-      ['text', 'must be an object, got text'],
+      ['text', 'must be an object, got a string;'],
       [0, 'must be an object, got 0'],
       [null, 'must be an object, got null'],
       [{ timeoutMs: 1 }, '"timeoutMs"; valid options are signal'],
@@ -73,7 +73,7 @@ describe.each(
     const client = await world.client();
     for (const [options, text] of [
       [signal, 'got an AbortSignal'],
-      ['text', 'got text'],
+      ['text', 'got a string'],
       [{ ttlSeconds: 5, signal }, 'unknown option'],
     ] as const)
       await expectRejected(world, client, () => call(client, options as never), [name, text]);

@@ -1,6 +1,6 @@
 import { createSecureContext } from 'node:tls';
 
-import { checkOptions } from '../../base/wait.js';
+import { checkDefinedOptions } from '../../base/wait.js';
 import { warnOnce } from '../../base/warnings.js';
 import { certificatesIn, keyProblem, type PemKind, pemProblem, tidyPem } from './pem.js';
 import { connectionErrorText } from './transport-error.js';
@@ -38,7 +38,7 @@ const readableBlocks = new Set<string>();
  * @throws TypeError for an unknown option, an invalid certificate or key, or if only one of `cert` and `key` is set
  */
 export function checkedTls(tls: TlsOptions, nameOf: NameOf = (option) => `tls.${option}`): TlsOptions {
-  checkOptions(tls, knownOptions, 'connect: tls');
+  checkDefinedOptions(tls, knownOptions, 'connect: tls');
   const { ca, cert, key, serverName } = tls;
   if ((cert === undefined) !== (key === undefined))
     throw new TypeError(`${nameOf('cert')} and ${nameOf('key')} must be specified together`);

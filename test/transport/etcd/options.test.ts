@@ -76,6 +76,18 @@ describe('the options', () => {
     );
   });
 
+  it('reject a string as TLS settings without quoting it', () => {
+    const tls = '-----BEGIN PRIVATE KEY-----hunter2' as never;
+    expect(() => open({ endpoints: ['https://127.0.0.1:2379'], tls })).toThrow(
+      /^(?!.*hunter2).*got a string/,
+    );
+  });
+
+  it('accept an unknown TLS setting that is undefined', () => {
+    const tls = { passphrase: undefined } as never;
+    expect(() => open({ endpoints: ['https://127.0.0.1:2379'], tls })).not.toThrow();
+  });
+
   it('reject certificates that cannot be parsed', () => {
     const endpoints = ['https://127.0.0.1:2379'];
     expect(() => open({ endpoints, tls: { ca: 'no certificate' } })).toThrow(
