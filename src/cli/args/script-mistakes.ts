@@ -19,20 +19,23 @@ const notNames = new Set<string | undefined>(['VALUE', 'JSON', 'TEXT', 'CURSOR',
 const strictCommands =
   /^(lock|rwlock|semaphore|elect|barrier (?!reset|open).*|queue (push|pause)|config set)$/;
 const strictSources = new Set(['NAME', '--group', '--id']);
+/** The stray characters that cannot be intended. A space or an unpaired quote can, as in `Dunkin'` or `27"`. */
+const unintended = /[\p{Cc}\uFEFF]|^(["']).*\1$/su;
 
 /**
- * Rejects a name with stray characters where it does harm. Other commands only warn, so that they can read, drain
- * and delete the data that is stored under such a name.
+ * Warns of a name with stray characters, and rejects it where it does harm and cannot be intended. Other commands
+ * only warn, so that they can read, drain and delete the data that is stored under such a name.
  */
 export function checkNames(command: string, inputs: readonly Input[]): void {
   for (const { source, placeholder, value } of inputs) {
     if (notNames.has(placeholder)) continue;
     for (const name of new Set([value].flat())) {
-      const problem =
-        typeof name === 'string' && !containsPem(name) ? describeStrayCharacters(name) : undefined;
+      if (typeof name !== 'string' || containsPem(name)) continue;
+      const problem = describeStrayCharacters(name);
       if (problem === undefined) continue;
       const message = `${source} ${problem}, so it differs from the name without them. Check the line endings and quotes of your script or env file`;
-      if (strictCommands.test(command) && strictSources.has(source)) throw usageError(message);
+      if (strictCommands.test(command) && strictSources.has(source) && unintended.test(name))
+        throw usageError(message);
       warn(message);
     }
   }

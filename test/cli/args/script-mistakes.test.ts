@@ -79,6 +79,20 @@ describe('a name with stray characters', () => {
     expect(messagesOf(parse)).toEqual([warning('NAME', shown)]);
   });
 
+  it.each([
+    ["Dunkin'", ''],
+    ['monitor 27"', ''],
+    [`'90s "hits"`, ''],
+    ['a ', ''],
+    ['"a"', '64: '],
+    ["'a'", '64: '],
+    ['\ufeffa', '64: '],
+  ])('is rejected only if it cannot be intended: %j', (name, status) => {
+    expect(messagesOfLine('queue', 'push', 'q', 'v', '--group', name)).toEqual([
+      expect.stringMatching(new RegExp(`^${status}--group `)),
+    ]);
+  });
+
   it('is not shown if it is a private key', () => {
     expect(messagesOfLine('ls', '--key=-----BEGIN PRIVATE KEY-----\nsecret')).toEqual([]);
   });

@@ -75,7 +75,7 @@ the ID of each job. On failure, reports on stderr how many jobs were enqueued.`,
         throw usageError(
           `${what} contains a NUL byte. If part of the input is UTF-16, as Windows PowerShell's >> writes it, convert that part to UTF-8. If NUL separates the values, use newlines instead`,
         );
-      if (as === undefined && what === 'line 1' && looksLikeJson(line) && !/[\]}]\s*$/.test(line))
+      if (as === undefined && what === 'line 1' && /^\s*[[{][\s[{]*$/.test(line))
         throw usageError(
           `${what} starts indented JSON, but each line becomes a job. Pipe it through jq -c . and use --as json, or use --as text`,
         );

@@ -43,7 +43,7 @@ describe('queue push', () => {
     return (request as { jobFor: { read: (line: string, what: string) => unknown } }).jobFor.read;
   }
 
-  it.each(['{', '[', '[{', '{ "to": "ann",'])('rejects %j, which starts indented JSON', async (line) => {
+  it.each(['{', '[', '[{', ' [ [\r'])('rejects %j, which starts indented JSON', async (line) => {
     const [read, readText] = [await readerOf(), await readerOf('--as', 'text')];
     expect(() => read(line, 'line 1')).toThrow(mentioning('jq -c', '--as json', '--as text'));
     expect(readText(line, 'line 1')).toBe(line);
@@ -52,6 +52,8 @@ describe('queue push', () => {
   it.each([
     ['["ann","bob"]\n["eve"]', 1],
     ['[1, 2]', 1],
+    ['["a"] was seen', 1],
+    [' ', 0],
     ['[info] started\n[1] done\n{name} joined', 0],
   ])('reads the lines of %j with %i warnings about JSON', async (input, count) => {
     using write = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
