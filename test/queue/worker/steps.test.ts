@@ -105,12 +105,30 @@ describe('a step of a job', () => {
     await queue.deadLetters.retry('job');
     await using second = await queue.receive();
 
-    for (let call = 0; call < 2; call++) {
-      const error = await outcome(second.step('load', load));
-      expect(error).toBeInstanceOf(UnstorableResultError);
-      expect(String(error)).toMatch(/"load".*catch.*rename/);
-    }
+    const error = await outcome(second.step('load', load));
+    expect(error).toBeInstanceOf(UnstorableResultError);
+    expect(String(error)).toMatch(/"load".*catch.*rename/);
+    // A loop that catches that error must not skip its other iterations.
+    expect(String(await outcome(second.step('load', load)))).toMatch(/^TypeError.*called twice/);
     expect(load).toHaveBeenCalledOnce();
+  });
+
+  it('does not quote a value from the error of a toJSON', async () => {
+    using warn = vi.spyOn(process, 'emitWarning').mockReturnValue();
+    await using world = await World.open();
+    const queue = (await world.client()).queue('q');
+    await queue.enqueue('x');
+    const load = () => ({ toJSON: (): unknown => JSON.parse('hunter2') });
+    const first = await queue.receive();
+
+    await first.step('load', load);
+    await first.release();
+    await using second = await queue.receive();
+
+    for (const text of [String(warn.mock.calls[0]?.[0]), String(await outcome(second.step('load', load)))]) {
+      expect(text).toContain('"load"');
+      expect(text).not.toContain('hunter2');
+    }
   });
 
   it('stores a result that JSON only re-encodes', async () => {
