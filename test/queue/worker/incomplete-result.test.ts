@@ -1,5 +1,5 @@
 import { beforeEach, expect, it, vi } from 'vitest';
-import type { Queue } from '../../../src/index.js';
+import type { Delivery, Queue } from '../../../src/index.js';
 import { World } from '../../../src/testing/index.js';
 import { collectEventsUntil } from '../pair.js';
 
@@ -47,6 +47,43 @@ it.each<[string, (queue: Queue) => Promise<unknown>]>([
   await world.run(complete(queue));
 
   expect(await queue.waitFor('a')).toEqual({ state: 'completed', result: {}, isResultIncomplete: true });
+});
+
+it.each<[string, (job: Delivery, queue: Queue) => Promise<unknown>, string]>([
+  ['lets the error escape', (job) => job.ack({ row: 7n }), 'completed'],
+  ['lets the error about its size escape', (job) => job.ack('x'.repeat(900_000)), 'completed'],
+  [
+    'throws another error',
+    (job) => job.ack(7n).catch((cause: unknown) => Promise.reject(new Error('no', { cause }))),
+    'dead',
+  ],
+  ['passed a next job', (job, queue) => job.ack(7n, { next: queue.nextJob(2) }), 'dead'],
+])(
+  'a rejected ack completes the job only through its own error: the handler %s',
+  async (_, handler, state) => {
+    await using world = await World.open({ trace: false });
+    const queue = (await world.client()).queue('q', { attempts: 1 });
+    await queue.enqueue(1, { id: 'a' });
+    const onError = vi.fn();
+
+    await world.run(queue.work((job) => handler(job, queue), { untilEmpty: true, onError }));
+
+    expect(await queue.waitFor('a')).toMatchObject(
+      state === 'dead' ? { state } : { state, isResultIncomplete: true },
+    );
+    expect(onError).toHaveBeenCalledOnce();
+  },
+);
+
+it('the error of an ack that escapes from a batch completes only that job', async () => {
+  await using world = await World.open();
+  const queue = (await world.client()).queue('q', { attempts: 1 });
+  await queue.enqueueAll(['a', 'b'].map((id) => ({ id, value: 1 })));
+
+  await world.run(queue.workBatches(([job]) => job!.ack(7n), { untilEmpty: true, onError() {} }));
+
+  expect(await queue.waitFor('a')).toEqual({ state: 'completed', isResultIncomplete: true });
+  expect(await queue.waitFor('b')).toMatchObject({ state: 'dead' });
 });
 
 it('progress stores what JSON keeps of a value, and does not flag the result', async () => {

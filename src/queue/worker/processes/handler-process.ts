@@ -143,6 +143,7 @@ export class HandlerProcess {
     try {
       const outcome = await running;
       if (outcome === 'stopped') throw stopping.reason;
+      if (outcome === 'result rejected') throw delivery.resultError;
       return unpackJson(outcome, `${this.#options.queue}: work`);
     } catch (error) {
       this.#hasFailed = true;

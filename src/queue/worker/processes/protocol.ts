@@ -16,14 +16,19 @@ export type JobFields = Pick<
   'id' | 'value' | 'group' | 'attempt' | 'isLastAttempt' | 'enqueuedAt' | 'key' | 'fencingToken'
 >;
 
+/**
+ * What a handler returned, or which of the parent's errors it threw: `'stopped'` if it reacted to `stopping`, and
+ * `'result rejected'` for the error with which `ack` rejected its result.
+ */
+export type RunOutcome = PackedJson | 'stopped' | 'result rejected';
+
 /** The calls from the parent to the child, which runs one job at a time. */
 export interface ChildCalls {
   startWatchdog(program: string): void;
   /** Returns the watchdog's `sharedClockMs`. */
   readClock(): number;
   load(url: string, tsNode: TsNodeSetup | undefined): void;
-  /** Returns `'stopped'` if the handler threw because it reacted to `stopping`. */
-  run(job: JobFields, guard: readonly Compare[]): PackedJson | 'stopped';
+  run(job: JobFields, guard: readonly Compare[]): RunOutcome;
   /** @param call the number that the child passed to `step` */
   runStep(call: number): PackedJson;
   /** Aborts the delivery's `stopping`. */

@@ -171,6 +171,9 @@ describe('a handler in a child process', () => {
     for (const code of [
       'return { at: new Date(0), url: new URL("file:///a"), f() {} }',
       'return 1n',
+      'await delivery.ack(1n)',
+      'await delivery.ack("x".repeat(1e6))',
+      'await delivery.ack(1n).catch(() => { throw new TypeError("other"); })',
       'return () => {}',
       'return "x".repeat(1e6)',
       'throw new RangeError("too " + delivery.attempt)',

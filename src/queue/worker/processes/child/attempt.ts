@@ -12,7 +12,7 @@ import type { IpcChannel } from '../channel.js';
 import { packError } from '../packed-error.js';
 import { type PackedJson, packJson } from '../packed-json.js';
 import type { ProcessDelivery, ProcessHandler } from '../process-handler.js';
-import type { ChildCalls, JobFields, ParentCalls } from '../protocol.js';
+import type { ChildCalls, JobFields, ParentCalls, RunOutcome } from '../protocol.js';
 import { ProgressReporter } from './progress-reporter.js';
 
 export type Parent = IpcChannel<ParentCalls, ChildCalls>;
@@ -35,6 +35,8 @@ export class Attempt {
   /** False once the handler has settled the job without failing the attempt, or `stopping.throwIfAborted()` has thrown. */
   #mayFail = true;
   #isFinished = false;
+  /** The copy of the parent's `Delivery.resultError`. */
+  #resultError: Error | undefined;
 
   constructor(parent: Parent, job: JobFields, guard: readonly Compare[]) {
     this.#parent = parent;
@@ -42,7 +44,7 @@ export class Attempt {
     this.#guard = guard;
   }
 
-  async run(handler: ProcessHandler): Promise<PackedJson | 'stopped'> {
+  async run(handler: ProcessHandler): Promise<RunOutcome> {
     const { id, attempt, key, fencingToken } = this.#job;
     const delivery = this.#delivery();
     serializable(delivery);
@@ -50,7 +52,8 @@ export class Attempt {
     try {
       return packJson(await inOwnContext(() => handler(delivery)));
     } catch (error) {
-      // The parent cannot check this, because it receives only a copy of the error.
+      // The parent cannot check these cases, because it receives only a copy of the error.
+      if (error !== undefined && error === this.#resultError) return 'result rejected';
       if (!this.#stopped.aborted && isCausedByDrain(error, this.#stopping)) return 'stopped';
       throw error;
     } finally {
@@ -99,7 +102,10 @@ export class Attempt {
           throw new TypeError(
             'ack does not accept options in a child process. Use enqueueFlow for follow-up jobs.',
           );
-        return this.#call('ack', packJson(result)).then(ruleOutFailure);
+        return this.#call('ack', packJson(result)).then(ruleOutFailure, (error: unknown) => {
+          if (error instanceof TypeError || error instanceof RangeError) this.#resultError = error;
+          throw error;
+        });
       },
       retry: async (options = {}) => {
         checkOptions(options, ['delayMs', 'error'], 'retry'); // a copy would hide the kind of object
