@@ -13,10 +13,12 @@ import {
   deletionReads,
   finishedAt,
   finishedWithin,
+  type PastRun,
   readHistory,
 } from '../model/history.js';
 import { type FinishedLookup, locateFinished } from '../model/locate.js';
 import { revisionOfEnqueue } from '../model/own-enqueues.js';
+import { bodyIn } from '../model/records.js';
 import { detectGroupDeadlock } from '../worker/own-group-wait.js';
 import { type JobEnd, jobEndOf } from './job-info.js';
 
@@ -84,7 +86,7 @@ export async function waitFor(context: QueueContext, id: string, options: WaitOp
  * Finds in etcd's history how a job that this client enqueued has finished without storing an outcome.
  *
  * @param goneAt a revision at which the job has no keys
- * @returns undefined if the enqueue is forgotten or compacted, or if a stored outcome has expired or was deleted
+ * @returns undefined if the enqueue is forgotten or compacted, or if an outcome was dropped, has expired or was deleted
  */
 async function outcomeSinceEnqueue(
   context: QueueContext,
@@ -97,12 +99,36 @@ async function outcomeSinceEnqueue(
   while (from !== undefined && from < goneAt) {
     const run = await finishedWithin(context, id, { from, to: goneAt }, signal);
     if (!run) return undefined;
-    if (!run.nextRun && run.state !== 'dead') return run.finishedAt === undefined ? jobEndOf(run) : undefined;
+    if (!run.nextRun && run.state !== 'dead') {
+      const isLost = run.finishedAt !== undefined || (await mayHaveDroppedResult(context, run, signal));
+      return isLost ? undefined : jobEndOf(run);
+    }
     // The transaction that deletes a pending next run or a dead letter may enqueue the job again.
     const key = run.nextRun ? layout.heldOf(id) : layout.deadOf(id);
     from = await deletionOf(context, key, { from: run.deleteRevision, to: goneAt }, signal);
   }
   return undefined;
+}
+
+/**
+ * Checks whether a run that stored no outcome may have had a result. A worker stores the outcome of a job that has a
+ * chosen id or was canceled, unless `keepMs` is 0 or etcd is over quota.
+ */
+async function mayHaveDroppedResult(
+  context: QueueContext,
+  { id, state, deleteRevision }: PastRun,
+  signal: AbortSignal,
+): Promise<boolean> {
+  const { layout } = context;
+  const revision = deleteRevision - 1n;
+  const reads = [
+    get(layout.activeOf(id), { revision, keysOnly: true }),
+    get(layout.job(id), { revision }),
+  ] as const;
+  const past = await readHistory(context, reads, signal);
+  if (past?.[0].count === 0) return false; // it was canceled while it was waiting
+  const body = bodyIn(past?.[1].kvs[0]);
+  return !body || state === 'cancelled' || body.isNamed === true || body.keepMs === 0;
 }
 
 /** Checks whether etcd's history lacks the creation of a key, which only a restore can cause. False if it is unreadable. */

@@ -44,7 +44,7 @@ describe('a job that is canceled while it waits', () => {
     await queue.enqueue('x', { id: 'job' });
     await (await queue.receive()).ack();
     expect(await queue.get('job')).toBeUndefined();
-    expect(await queue.waitFor('job')).toEqual({ state: 'completed' });
+    await expect(queue.waitFor('job')).rejects.toMatchObject({ code: 'NOT_FOUND' });
   });
 
   it('needs no lease of its own, even if each call creates a new queue object', async () => {

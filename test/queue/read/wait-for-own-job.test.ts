@@ -38,6 +38,22 @@ describe('waitFor, for a job that finished without storing an outcome', () => {
     await expect(queue.waitFor(id)).rejects.toMatchObject(notFound);
   });
 
+  it.each<[string, QueueOptions, { id?: string }]>([
+    ['keepMs is 0', { keepMs: 0 }, {}],
+    ['it has an id, and etcd was over quota', {}, { id: 'a' }],
+  ])('rejects if its result was dropped because %s', async (_, options, jobOptions) => {
+    await using world = await World.open();
+    const { client, other } = await open(world);
+    const queue = client.queue('q', options);
+    const { id } = await queue.enqueue(1, jobOptions);
+    const job = await other.receive();
+    world.engine.noSpace = options.keepMs === undefined;
+    await world.run(job.ack({ findings: 3 }));
+    world.engine.noSpace = false;
+
+    await expect(queue.waitFor(id)).rejects.toMatchObject(notFound);
+  });
+
   it('reports a retried dead letter by its last run, and a dropped one not at all', async () => {
     await using world = await World.open();
     const { queue, other } = await open(world);
