@@ -139,7 +139,8 @@ export interface EnqueueOptions {
    * - If a job with this id is waiting, it gets the new value and options, and starts over without steps,
    *   failures or backoff. It keeps its dependencies, and also its due time unless you pass `delayMs` or
    *   `runAt`. Combine `replace` with `delayMs` to debounce.
-   * - If the job is running, the new value runs after that attempt, in place of any retry or postponement.
+   * - If the job is running, the new value runs after that attempt, in place of any retry or postponement. If
+   *   the attempt ends in a crash or `release()`, the old value runs again first.
    * - Otherwise, this behaves like `reuseId`.
    *
    * @default false
