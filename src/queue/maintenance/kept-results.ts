@@ -38,6 +38,32 @@ export async function keepResults(context: MaintenanceContext, ids: Iterable<str
   }
 }
 
+/**
+ * Deletes the copies and the lists of dependencies that no unfinished or dead job needs.
+ *
+ * @param knownAt a revision up to which the graph has all held and dead dependents
+ */
+export async function removeUnneeded(
+  context: MaintenanceContext,
+  graph: DependencyGraph,
+  knownAt: bigint,
+): Promise<{ readonly removed: number; readonly isComplete: boolean }> {
+  const { client, layout, signal } = context;
+  const needs = await readNeeds(context, graph.snapshot(), signal);
+  const unneeded: KeyValue[] = [];
+  for await (const page of scan(client.store, prefix(layout.kept), {
+    pageSize: 1_000,
+    keysOnly: true,
+    signal,
+  }))
+    unneeded.push(...page.filter(({ key }) => !needs.ids.has(idIn(toText(key)))));
+  // The dependents of a newer copy may not be in the graph yet.
+  const copies = unneeded.filter(({ modRevision }) => modRevision <= knownAt);
+  const removals = [...copies, ...needs.obsolete].map(removeUnchanged);
+  const conflicts = await moveJobs(context, removals);
+  return { removed: removals.length, isComplete: conflicts.size === 0 && copies.length === unneeded.length };
+}
+
 const sweepers = new WeakMap<TaskLoop, ResultSweeper>();
 
 /** Deletes the copies that no unfinished or dead job needs. It sends no request until it knows of a flow. */
@@ -57,6 +83,12 @@ export class ResultSweeper {
     this.#loop = loop;
     this.#graph = graph;
     sweepers.set(loop, this);
+  }
+
+  /** Checks whether the queue of this loop is known to have had a flow. */
+  static hasFlows(loop: TaskLoop): boolean {
+    const sweeper = sweepers.get(loop);
+    return sweeper !== undefined && sweeper.#graph.hasFlows;
   }
 
   /** Requests a sweep, because the process may exit soon. @returns false if the queue has no flows */
@@ -89,20 +121,8 @@ export class ResultSweeper {
     const jobs = await readJobCounts(context);
     if (this.#counts === `${count};${jobs}`) return;
 
-    const needs = await readNeeds(context, this.#graph.snapshot(), signal);
-    const unneeded: KeyValue[] = [];
-    for await (const page of scan(client.store, prefix(layout.kept), {
-      pageSize: 1_000,
-      keysOnly: true,
-      signal,
-    }))
-      unneeded.push(...page.filter(({ key }) => !needs.ids.has(idIn(toText(key)))));
-    // The dependents of a newer copy may not be in the graph yet.
-    const copies = unneeded.filter(({ modRevision }) => modRevision <= this.#sweptAt);
-    const removals = [...copies, ...needs.obsolete].map(removeUnchanged);
-    const conflicts = await moveJobs(context, removals);
-    const isComplete = conflicts.size === 0 && copies.length === unneeded.length;
-    const remaining = count - removals.length;
+    const { removed, isComplete } = await removeUnneeded(context, this.#graph, this.#sweptAt);
+    const remaining = count - removed;
     this.#remaining = isComplete ? remaining : count;
     this.#counts = isComplete && remaining > 0 ? `${remaining};${jobs}` : undefined;
     this.#dueAt = client.runtime.now() + remaining * msPerRemainingKey;

@@ -1,7 +1,9 @@
 import { detached } from '../../base/callback-context.js';
+import { untilAborted, whenAborted } from '../../base/cancellation.js';
 import { weakMemo } from '../../base/collections.js';
 import { isConclaveError } from '../../base/errors.js';
 import { sleep } from '../../base/runtime.js';
+import { Wait } from '../../base/wait.js';
 import { backgroundClient } from '../../core/context/background-client.js';
 import type { ClientContext } from '../../core/context/client-context.js';
 import type { Rate } from '../../core/rate-tokens/rate.js';
@@ -16,10 +18,11 @@ import { expireOutcomes } from './expiry/expire-outcomes.js';
 import { fireSchedules } from './fire-schedules.js';
 import { readById } from './read-by-id.js';
 import { keepLimits } from './keep-limits.js';
+import { ResultSweeper } from './kept-results.js';
 import { promoteDelayed } from './promote-delayed.js';
 import { type MaintenanceContext, type MaintenanceTask, reconcile, type TaskLoop } from './reconcile.js';
 import { rescueOrphans } from './rescue-orphans.js';
-import { resolveDependencies } from './resolve-dependencies.js';
+import { resolveDependencies, sweepOnce } from './resolve-dependencies.js';
 
 const tasks: readonly MaintenanceTask[] = [
   rescueOrphans,
@@ -32,6 +35,8 @@ const tasks: readonly MaintenanceTask[] = [
 /** The first and the longest interval at which a process checks whether an unused queue is empty. */
 const unusedMs = 60_000;
 const maxUnusedMs = 600_000;
+/** The longest that the last sweep of kept results delays the stop of a worker, or `close`. */
+const lastSweepMs = 1_000;
 
 /** A client's participation in the maintenance of one queue. */
 interface Candidacy {
@@ -110,6 +115,8 @@ export class QueueMaintenance {
           ]);
         },
       });
+      const forgetClose = whenAborted(client.closing, () => this.#sweepAfterCallbacks());
+      whenAborted(candidacy.stop.signal, forgetClose);
       void detached(() => this.#stopWhenUnused(candidacy, () => candidacies.delete(layout.prefix)));
     }
     candidacy.uses++;
@@ -136,6 +143,36 @@ export class QueueMaintenance {
       spec: rate ? withSpecFields(exclusive, { rate }) : exclusive,
       work: (signal) => keepLimits(this.#termContext(signal), loops),
     });
+  }
+
+  /**
+   * Deletes the results that finished flows have kept, because the process may exit next and no lease removes them.
+   * Sends no request unless this process runs the maintenance of a queue with flows. Never rejects.
+   */
+  async sweepBeforeExit(): Promise<void> {
+    if (this.#context.client.stopping.aborted) return; // `close` sweeps
+    if (this.#maintainsFlows) await this.#sweep();
+  }
+
+  get #maintainsFlows(): boolean {
+    const loop = this.catchUp?.loops.get(resolveDependencies);
+    return loop !== undefined && ResultSweeper.hasFlows(loop);
+  }
+
+  /** `close` ends the tasks immediately, but a handler may still finish a flow. */
+  #sweepAfterCallbacks(): void {
+    const { client } = this.#context;
+    if (!this.#maintainsFlows) return;
+    void detached(() => client.track(untilAborted(client.tasks.waitEnded).then(() => this.#sweep())));
+  }
+
+  /** Never rejects: the next process that runs maintenance deletes what remains. */
+  async #sweep(): Promise<void> {
+    const { client, layout } = this.#context;
+    const wait = Wait.start(client.runtime, { timeoutMs: lastSweepMs }, `${layout.title}: maintenance`);
+    wait.abortOn(client.closed);
+    await wait.race(sweepOnce({ ...this.#context, signal: wait.signal })).catch(() => {});
+    wait.end();
   }
 
   /** All workers depend on the work of a role. A catch-up serves only its caller, and waits like any other call. */

@@ -19,7 +19,7 @@ import { whenDue } from '../model/target.js';
 import { transition } from '../model/transition.js';
 import { DependencyCheck, type DependencyFailure, type Evidence } from './check-dependencies.js';
 import { deadPerPass, DependencyGraph, type DependentJob, type Pending } from './dependency-graph.js';
-import { keepResults, ResultSweeper } from './kept-results.js';
+import { keepResults, removeUnneeded, ResultSweeper } from './kept-results.js';
 import { readJobCounts } from './read-by-id.js';
 import {
   bodiesPerRead,
@@ -137,10 +137,8 @@ export async function resolveDependencies(loop: TaskLoop): Promise<TaskPass> {
 
 /** Resolves the held jobs from their stored state, without watches. */
 export async function resolveOnce(context: MaintenanceContext): Promise<void> {
-  const { client, layout, signal } = context;
-  const graph = new DependencyGraph(layout);
-  for await (const page of scan(client.store, prefix(layout.held), { pageSize: 500, signal }))
-    await mapInTurns(client.runtime, page, (kv) => graph.apply({ key: toText(kv.key), kv }));
+  const { client } = context;
+  const graph = await readHeld(context);
   if (graph.isEmpty) return;
   await readNotes(context, graph);
   graph.skipHeldDependencies();
@@ -152,6 +150,24 @@ export async function resolveOnce(context: MaintenanceContext): Promise<void> {
       graph.checkDependentsOf(id);
     });
   }
+}
+
+/** Deletes the kept results that no job needs, from the stored state, without watches. */
+export async function sweepOnce(context: MaintenanceContext): Promise<void> {
+  const { client, layout, signal } = context;
+  const { header, count } = await client.store.get(prefix(layout.flows), { countOnly: true, signal });
+  if (count === 0) return;
+  const graph = await readHeld(context);
+  await readNotes(context, graph);
+  while (graph.leftovers.size > 0) await resolveLeftovers(context, graph);
+  await removeUnneeded(context, graph, header.revision);
+}
+
+async function readHeld({ client, layout, signal }: MaintenanceContext): Promise<DependencyGraph> {
+  const graph = new DependencyGraph(layout);
+  for await (const page of scan(client.store, prefix(layout.held), { pageSize: 500, signal }))
+    await mapInTurns(client.runtime, page, (kv) => graph.apply({ key: toText(kv.key), kv }));
+  return graph;
 }
 
 async function readNotes(

@@ -112,12 +112,10 @@ function finishedReads(layout: QueueLayout, id: string): readonly GetOp[] {
 function finishedIn(id: string, results: readonly GetResult[]): FinishedLocation | AbsentLocation {
   const [held, dead, retained, cancelled, kept] = results.map(({ kvs }) => kvs[0]);
   const nextRun = nextRunIn(held);
-  const result = retained ?? kept;
   if (dead) return { ...deadAt(dead), nextRun };
-  if (result) return { ...outcomeAt(result), nextRun };
-  return cancelled
-    ? { ...outcomeAt(cancelled), state: 'cancelled', nextRun }
-    : { id, state: 'absent', nextRun };
+  if (retained) return { ...outcomeAt(retained), nextRun };
+  if (cancelled) return { ...outcomeAt(cancelled), state: 'cancelled', nextRun };
+  return kept ? { ...outcomeAt(kept), nextRun } : { id, state: 'absent', nextRun };
 }
 
 /**

@@ -239,7 +239,9 @@ function leave(
   if (!isUnfinished(from)) {
     if (!isNamed) return from.state === 'dead' ? [remove(layout.deadOf(id))] : [];
     const keys = [layout.cancelledOf(id), ...(reusesId(rule) ? outcomeKeys(layout, id) : [])];
-    return keys.map((key) => remove(key));
+    // Maintenance also deletes the marker and the notes of a dead dependent, but may never run again after a drop.
+    const hasNotes = rule === transitions.dropDead && from.state === 'dead' && from.letter?.record.after;
+    return [...keys, ...(hasNotes ? [prefix(layout.endedFor(id))] : [])].map((key) => remove(key));
   }
   if (from.key === nextKey) return [];
   // The same transaction may write the prefix itself as a key. Encoded ids are printable ASCII.

@@ -105,7 +105,7 @@ export class WorkerSupervisor {
   }
 
   async #run(concurrency: number, start: () => readonly Promise<void>[]): Promise<void> {
-    const { client } = this.#context;
+    const { client, maintenance } = this.#context;
     const { signal, untilEmpty } = this.#options;
     client.closing.throwIfAborted();
     if (signal?.aborted || client.stopping.aborted) return;
@@ -122,6 +122,7 @@ export class WorkerSupervisor {
     } catch (error) {
       // A handler that outlasts this wait still settles its job. `close` may cut the wait short.
       await this.drain.wait(Promise.allSettled(loops));
+      await maintenance.sweepBeforeExit();
       const isStoppedByCaller = signal?.aborted && error === signal.reason;
       if (!client.isShutdown(error) && !isStoppedByCaller) throw error;
     } finally {

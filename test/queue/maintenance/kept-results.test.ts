@@ -220,12 +220,96 @@ describe('the copies of results', () => {
     expect([await keys(world), await resultOf((await open(world))[0], 'a')]).toEqual([[], 'done']);
   });
 
+  it.each(['shutdown', 'close', 'signal'] as const)(
+    'are deleted by a worker that stops through %s, unless they are needed',
+    async (how) => {
+      await using world = await World.open();
+      const [queue, client] = await open(world);
+      await queue.enqueueFlow([
+        ...jobsOf(['x', 'y']),
+        { id: 'later', value: 0, delayMs: minute },
+        { id: 'held', value: 0, after: ['x', 'later'] },
+        { id: 'delayed', value: 0, after: ['y'], delayMs: minute },
+        ...pair,
+      ]);
+      const stop = new AbortController();
+      const working = queue.work(() => 'done', { signal: stop.signal }).catch(() => {});
+      await world.run(queue.waitFor('b'));
+
+      if (how === 'signal') stop.abort();
+      await world.run(how === 'signal' ? working : client[how]());
+
+      expect(await keys(world)).toEqual(['kept/x', 'kept/y', 'needs/delayed']);
+    },
+  );
+
+  it('are deleted if the last job finishes during close', async () => {
+    await using world = await World.open();
+    const [queue, client] = await open(world);
+    await queue.enqueueFlow(pair);
+    queue.work(({ id }) => (id === 'b' ? world.sleep(client, 3_000) : undefined)).catch(() => {});
+    await world.advance(1_000);
+
+    await world.run(client.close());
+
+    expect(await keys(world)).toEqual([]);
+  });
+
+  it('delay the stop of a worker by at most a second if etcd does not respond', async () => {
+    await using world = await World.open();
+    const [queue, client] = await open(world);
+    await queue.enqueueFlow(pair);
+    const stop = new AbortController();
+    const working = queue.work(() => 'done', { signal: stop.signal });
+    await world.run(queue.waitFor('b'));
+    const sweep = world.delayRequest(client, {
+      method: 'get',
+      where: ({ range }) => toText(range.key) === start,
+      ms: minute,
+      isSilent: true,
+    });
+
+    stop.abort();
+    await world.run(working, { limitMs: 1_100 });
+
+    expect(sweep.hasFired).toBe(true);
+  });
+
+  it('cost no request when a queue without flows stops', async () => {
+    await using world = await World.open();
+    const [queue, client] = await open(world);
+    const stop = new AbortController();
+    const working = queue.work(() => 'done', { signal: stop.signal });
+    await world.advance(1_000);
+    const where = ({ range }: { range: { key: Uint8Array } }): boolean => toText(range.key) === start;
+    const sweep = world.delayRequest(client, { method: 'get', where, ms: 1 });
+
+    stop.abort();
+    await world.run(working.then(() => client.close()));
+
+    expect(sweep.hasFired).toBe(false);
+  });
+
+  it('do not hide a later cancellation', async () => {
+    await using world = await World.open();
+    const [queue] = await open(world);
+    await queue.enqueue(0, { id: 'a' });
+    await queue.cancel('a');
+    await world.store.put(`${start}kept/a`, '{"state":"completed","at":1}');
+
+    expect([await resultOf(queue, 'a'), await queue.waitFor('a')]).toEqual([
+      'cancelled',
+      { state: 'cancelled' },
+    ]);
+  });
+
   it('are deleted by the next process that runs maintenance', async () => {
     await using world = await World.open();
     const [before, client] = await open(world);
     await before.enqueueFlow(pair);
     for (const _ of pair) await settle(world, before, 'ack');
-    await world.run(client.close());
+    world.crash(client);
+    await world.advance(11 * minute);
     expect(await keys(world)).toEqual(['kept/a', 'needs/b']);
 
     const [queue] = await open(world);
@@ -258,4 +342,19 @@ describe('the copies of results', () => {
 
     expect(await requestsWith(200)).toBe(await requestsWith(1));
   });
+});
+
+it.each(['drop', 'dropAll'])('%s deletes the marker of a dead dependent without maintenance', async (how) => {
+  await using world = await World.open();
+  const [before, client] = await open(world);
+  await before.enqueueFlow([{ id: 'a', value: 0, dependentsIfFailed: 'fail' }, pair[1]!]);
+  await settle(world, before, 'fail');
+  await world.run(client.close());
+  const markers = async () => (await world.store.get(prefix('conclave/queue/q/ended/'))).count;
+  expect(await markers()).toBe(1);
+
+  const [{ deadLetters }] = await open(world);
+  await (how === 'drop' ? deadLetters.drop('b') : deadLetters.dropAll());
+
+  expect(await markers()).toBe(0);
 });
