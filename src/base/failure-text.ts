@@ -16,15 +16,16 @@ export function failureText(thrown: unknown): string {
 
 function textOf(error: unknown): string {
   try {
-    if (isError(error)) return `${error.name}: ${error.message}`;
-    return typeof error === 'object' ? objectText(error) : String(error);
+    return objectText(error) ?? String(error);
   } catch {
     return `the thrown value cannot be converted to a string: ${typeof error}`;
   }
 }
 
-/** Formats an object as JSON, or with `inspect` if it is not JSON-serializable. */
-function objectText(error: object | null): string {
+/** Formats an object that is not an error as JSON, or with `inspect` if it is not JSON-serializable. */
+function objectText(error: unknown): string | undefined {
+  if (isError(error)) return `${error.name}: ${error.message}`;
+  if (typeof error !== 'object') return undefined;
   try {
     const json = JSON.stringify(error) as string | undefined;
     if (json !== undefined) return json;

@@ -36,6 +36,8 @@ interface Plan {
   readonly limitBytes: number;
 }
 
+type Revisions = 'from' | 'to' | 'checkpoint';
+
 export interface Space {
   readonly inUseBytes: number;
   readonly quotaBytes: number;
@@ -117,7 +119,7 @@ function encodePlan(plan: Plan): string {
 /** Returns undefined for a value that another application wrote. */
 function decodePlan(value: Uint8Array): Plan | undefined {
   try {
-    const plan = JSON.parse(toText(value)) as Plan;
+    const plan = JSON.parse(toText(value)) as Omit<Plan, Revisions> & Record<Revisions, string>;
     return { ...plan, from: BigInt(plan.from), to: BigInt(plan.to), checkpoint: BigInt(plan.checkpoint) };
   } catch {
     return undefined;

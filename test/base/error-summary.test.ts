@@ -96,7 +96,8 @@ describe('if a handler throws, and so does the disposal of its resources', () =>
 
     await world.run(queue.work(throwing(original), { untilEmpty: true }));
 
-    const [error, stack] = [expect.stringMatching(inOrder), expect.stringContaining('error-summary.test')];
+    const error: unknown = expect.stringMatching(inOrder);
+    const stack: unknown = expect.stringContaining('error-summary.test');
     expect(await world.run(queue.get('a'))).toMatchObject({
       error,
       errors: [{ error, stack, code: 'E_QUERY', causes: [{ code: 'ECONNRESET' }] }],
@@ -110,7 +111,7 @@ describe('if a handler throws, and so does the disposal of its resources', () =>
     await world.run(queue.enqueue(1, { id: 'a' }));
     await world.run(queue.work(throwing(new Error('x'.repeat(5_000))), { untilEmpty: true }));
     expect(await world.run(queue.get('a'))).toMatchObject({
-      error: expect.stringMatching(mentioning('cannot roll back', 'cannot close')),
+      error: expect.stringMatching(mentioning('cannot roll back', 'cannot close')) as string,
     });
   });
 

@@ -18,7 +18,9 @@ it('jobs that write twice the quota of an etcd without compaction all run, and d
   await using worker = await connect({ endpoints, logger });
   const total = Math.ceil((2 * quotaBytes) / jobBytes);
   let done = 0;
-  const working = worker.queue('mails').work(() => void done++);
+  const working = worker.queue('mails').work(() => {
+    done++;
+  });
 
   for (let i = 0; i < total; i++) {
     await producer.queue('mails').enqueue('x'.repeat(jobBytes));
@@ -29,7 +31,7 @@ it('jobs that write twice the quota of an etcd without compaction all run, and d
   await Promise.all([worker.shutdown(), working]);
   expect(await producer.mutex('orders/42').run(() => 'acquired')).toBe('acquired');
   expect(logger.lines).toContainEqual(
-    expect.objectContaining({ message: expect.stringContaining('autoCompact') }),
+    expect.objectContaining({ message: expect.stringContaining('autoCompact') as string }),
   );
   const { stdout } = await cli(['doctor', '--json', '--endpoints', endpoints.join()]);
   expect(jsonLines(stdout)).toContainEqual(expect.objectContaining({ check: 'history', verdict: 'warning' }));
