@@ -17,8 +17,11 @@ const { countSteps } = (await import(load.resolve('../../bench/size/counted.js')
 
 // Full pages of several readers can arrive in one turn, which takes more than 1,000 items.
 const [smallSize, largeSize] = isFullSize ? [3_000, 10_000] : [1_000, 3_000];
-/** A turn of up to this many steps may grow with the size, as one that copies a list does. */
-const shortTurnSteps = 50_000;
+/**
+ * A turn of up to this many steps may grow with the size, as one that copies a list does. `enqueueAll` needs five per
+ * job to copy and check its values before the caller can change them.
+ */
+const shortTurnSteps = 55_000;
 
 it.each(scenarioNames)(
   '%s: the total work is linear, and the work per event loop turn is bounded',
