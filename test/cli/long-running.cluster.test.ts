@@ -121,7 +121,7 @@ async function countWatchStreams(): Promise<number> {
 
 /** Returns what a command has printed, or the metrics of the dashboard. */
 async function outputOf({ stdout }: ConclaveProgram): Promise<string> {
-  const [url] = /(?<=^Open )\S+/.exec(stdout) ?? [];
+  const [url] = /(?<=^Open )[^#\s]+/.exec(stdout) ?? [];
   return url === undefined ? stdout : (await fetch(`${url}metrics`)).text();
 }
 

@@ -39,7 +39,13 @@ export class Service implements AsyncDisposable {
   /** Shuts the replicas down gracefully. */
   async stop(): Promise<void> {
     for (const { child } of this.#programs) child.kill('SIGTERM');
-    for (const { ended } of this.#programs) expect((await ended).status).toBe(0);
+    for (const program of this.#programs) {
+      await program.ended;
+      // While etcd rejects writes, a request can still hold its lock when the drain times out.
+      const hasCutOffRequest = /aborting work.*mutex "orders/.test(program.stdout + program.stderr);
+      const { exitCode, signalCode } = program.child;
+      expect(exitCode ?? signalCode).toBe(hasCutOffRequest ? 'SIGTERM' : 0);
+    }
   }
 
   /** Waits until every replica has confirmed ten more orders. */
