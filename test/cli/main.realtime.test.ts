@@ -71,6 +71,7 @@ it('prints its version', async () => {
 });
 
 it.each([
+  [{ CONCLAVE_NAMESPACE: '' }, ['CONCLAVE_NAMESPACE', 'empty']],
   [{ CONCLAVE_NAMESPACE: '/shop' }, ['CONCLAVE_NAMESPACE', '"/shop"']],
   [{ CONCLAVE_ENDPOINTS: env.CONCLAVE_ENDPOINTS.replace('http', 'ftp') }, ['CONCLAVE_ENDPOINTS']],
   [{ CONCLAVE_CA_FILE: './missing' }, ['CONCLAVE_CA_FILE', 'ENOENT']],

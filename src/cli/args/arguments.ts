@@ -1,11 +1,11 @@
 import { parseArgs } from 'node:util';
-import { didYouMean } from '../../base/did-you-mean.js';
 import type { NameOrPath } from '../../index.js';
 import { commonOptions, type CommonValues, variables } from './connection.js';
 import { oneLine, usageError } from '../failure.js';
 import { warn } from '../io/printing.js';
 import type { Option, Options, OptionValues } from './option.js';
 import { checkLists, checkNames, type Input } from './script-mistakes.js';
+import { suggestOption } from './unknown-option.js';
 
 /** The syntax of a command: its name, operands and options. */
 export interface Syntax<
@@ -139,9 +139,9 @@ function tokenize(syntax: Syntax, known: Options, args: readonly string[]): Toke
   } catch (error) {
     // Drop the rest of Node's message, whose advice does not apply here.
     const what = oneLine(error).replace(/(\. To specify .*|\.)$/, '');
-    const [, unknown = ''] = /^Unknown option '(--[^']+)'/.exec(what) ?? [];
+    const [, unknown = ''] = /^Unknown option '(-[^']+)'/.exec(what) ?? [];
     const names = Object.keys(known).map((name) => `--${name}`);
-    const advice = `See conclave ${syntax.name} --help${didYouMean(unknown, names)}`;
+    const advice = `See conclave ${syntax.name} --help${suggestOption(unknown, names)}`;
     throw usageError(`${what}. ${advice}`, { cause: error });
   }
 }

@@ -47,13 +47,30 @@ export const variables = {
 
 type Setting = keyof typeof variables;
 
-/** Fills in omitted options from the environment. An empty variable counts as unset. */
+/**
+ * Fills in omitted options from the environment. An empty variable counts as unset, unless it selects the data: a script
+ * that fell back to the default would acquire a lock that excludes none of its peers.
+ *
+ * @throws Failure if the endpoints or the namespace are empty
+ */
 export function withEnvironment(given: CommonValues): CommonValues {
+  for (const name of ['endpoints', 'namespace'] as const)
+    if ((given[name] ?? process.env[variables[name]]) === '') throw emptySetting(sourceOf(given, name));
   const named = Object.entries(variables).map(([name, variable]) => {
     const text = process.env[variable];
     return [name, given[name as Setting] ?? (text === '' ? undefined : text)];
   });
   return { ...given, ...(Object.fromEntries(named) as Pick<CommonValues, Setting>) };
+}
+
+/** Returns the option or the variable that supplies a setting. */
+function sourceOf(given: CommonValues, name: Setting): string {
+  return given[name] === undefined ? variables[name] : `--${name}`;
+}
+
+/** Creates the failure for an option or a variable whose default is not safe to fall back to. */
+export function emptySetting(source: string): Failure {
+  return usageError(`${source} is set, but empty. Give it a value, or remove it to use the default`);
 }
 
 /** Describes an etcd that was unreachable when a command started. */
@@ -89,9 +106,7 @@ export async function withConclave<T>(
   let conclave: Conclave | undefined;
   let login: LoginArguments | undefined;
   try {
-    login = await loginOf(withEnvironment(given), (name) =>
-      given[name] === undefined ? variables[name] : `--${name}`,
-    );
+    login = await loginOf(withEnvironment(given), (name) => sourceOf(given, name));
     conclave = await open(given, login, settings);
     return await use(conclave, signals, login);
   } catch (error) {
@@ -165,10 +180,10 @@ async function connectIfReachable(
 }
 
 /** Returns the endpoints in the format that `connect` accepts. */
-export function endpointsOf({ endpoints = '' }: CommonValues): string {
+export function endpointsOf({ endpoints = '127.0.0.1:2379' }: CommonValues): string {
   if (/^[\s"']*memory:/i.test(endpoints))
     throw usageError(
       'memory: endpoints exist only inside one process. Use an etcd endpoint, or start one with conclave dev',
     );
-  return endpoints === '' ? '127.0.0.1:2379' : endpoints;
+  return endpoints;
 }
