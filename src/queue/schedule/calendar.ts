@@ -10,8 +10,9 @@ export type Timing = CronTiming | IntervalTiming;
 export interface CronTiming {
   /**
    * A cron expression with five fields: minute, hour, day of the month, month, and day of the week. With six
-   * fields, the first is the second. Aliases such as `@daily` also work. If both the day of the month and the
-   * day of the week are set, the schedule fires on days that match either field.
+   * fields, the first is the second. Aliases such as `@daily`, names such as `MON` or `January`, and ranges that
+   * wrap, such as `22-6`, also work. If both the day of the month and the day of the week are set, the schedule
+   * fires on days that match either field.
    */
   readonly cron: string;
   /**

@@ -9,11 +9,38 @@ export interface ParsedCron {
   readonly nextLocal: (after: number) => number | undefined;
 }
 
+interface Field {
+  readonly min: number;
+  readonly max: number;
+  /** The abbreviations of the values, from `min` up. */
+  readonly names?: readonly string[];
+  readonly fullNames?: RegExp;
+  /** The highest value that may be written, if it is not `max`. */
+  readonly last?: number;
+}
+
 const syntax =
   'Use five fields: minute (0-59), hour (0-23), day (1-31), month (1-12) and weekday (SUN-SAT), or six with seconds first, or an alias such as "@daily".';
 const weekdays = ['SUN', 'MON', 'TUE', 'WED', 'THU', 'FRI', 'SAT'];
-/** The last value of each field. The week ends with Sunday, as in BullMQ and Nest. */
-const lastValues = [59, 59, 23, 31, 12, 7];
+const fields: readonly Field[] = [
+  { min: 0, max: 59 },
+  { min: 0, max: 59 },
+  { min: 0, max: 23 },
+  { min: 1, max: 31 },
+  {
+    min: 1,
+    max: 12,
+    names: ['JAN', 'FEB', 'MAR', 'APR', 'MAY', 'JUN', 'JUL', 'AUG', 'SEP', 'OCT', 'NOV', 'DEC'],
+    fullNames: /\b(?:january|february|march|april|june|july|august|september|october|november|december)\b/gi,
+  },
+  {
+    min: 0,
+    max: 6,
+    names: weekdays,
+    fullNames: /\b(?:sun|mon|tues|wednes|thurs|fri|satur)day(?=L?\b)/gi,
+    last: 7, // the week also ends with Sunday, as in BullMQ and Nest
+  },
+];
 /**
  * The parser gives up after 400 years, which can take 0.4 s, or after the year 9999. The last 30 years
  * have every date on every weekday.
@@ -68,12 +95,52 @@ function patternOf(CronPattern: typeof Croner.CronPattern, cron: string): Croner
   return pattern;
 }
 
-/** Rewrites steps such as `5/15` as `5-59/15`, which is the form that is parsed and stored. */
+/**
+ * Returns the form that is parsed and stored: `Monday` becomes `Mon`, `5/15` becomes `5-59/15`, and `22-6` becomes
+ * `22-23,0-6`. The parser lacks full names, and wraps only weekdays, and only if they are numbered as in Quartz.
+ */
 export function withRanges(cron: string): string {
+  return mapFields(cron, (text, field) => splitWrappedRanges(expandSteps(text, field), field));
+}
+
+function mapFields(cron: string, rewrite: (text: string, field: Field) => string): string {
   if (awsAdvice(cron) !== undefined) return cron; // stays invalid, or its minutes would be read as seconds
-  const start = /(?<=^|[,+])(\d+|[a-z]{3})(?=\/)/gi;
-  const fields = cron.split(' ');
-  return fields.map((field, i) => field.replace(start, `$1-${lastValues.at(i - fields.length)}`)).join(' ');
+  const texts = cron.split(' ');
+  return texts
+    .map((text, i) => {
+      const field = fields.at(i - texts.length);
+      return field ? rewrite(abbreviate(text, field), field) : text;
+    })
+    .join(' ');
+}
+
+function abbreviate(text: string, { fullNames }: Field): string {
+  return fullNames ? text.replace(fullNames, (name) => name.slice(0, 3)) : text;
+}
+
+function expandSteps(text: string, { max, last = max }: Field): string {
+  return text.replace(/(?<=^|[,+])(\d+|[a-z]{3})(?=\/)/gi, `$1-${last}`);
+}
+
+/** Splits each range that ends before it starts. A step keeps counting across the split: `22-6/3` is 22, 1 and 4. */
+function splitWrappedRanges(text: string, { min, max, names = [], last = max }: Field): string {
+  const range = /(?<=^|[,+])(\d+|[a-z]{3})-(\d+|[a-z]{3})(\/\d+)?(#\d|#?L)?(?=,|$)/gi;
+  const valueOf = (word: string): number =>
+    names.includes(word.toUpperCase()) ? min + names.indexOf(word.toUpperCase()) : Number(word);
+  return text.replace(range, (whole, start: string, end: string, stepText: string = '', nth: string = '') => {
+    const from = valueOf(start);
+    const to = /^sun$/i.test(end) ? NaN : valueOf(end); // as an end, SUN is 7 and never wraps
+    if (!(from > to)) return whole;
+    const size = max - min + 1;
+    const step = stepText ? Number(stepText.slice(1)) : 1;
+    // In ascending order, the parser reports the invalid value or step instead of the order.
+    if (from > last || to < min || step < 1 || step > size) return `${end}-${start}${stepText}`;
+    const write = (value: number): string => (/^\d/.test(start) ? `${value}` : (names[value - min] ?? ''));
+    const part = (low: number, high: number): readonly string[] =>
+      low > high ? [] : [low === high ? write(low) + nth : `${write(low)}-${write(high)}${stepText}${nth}`];
+    const resumesAt = from + Math.ceil((max + 1 - from) / step) * step - size;
+    return [...part(from, max), ...part(resumesAt, to)].join(',');
+  });
 }
 
 /**
@@ -96,7 +163,7 @@ export function checkCron(parser: typeof Croner, cron: string, label: string): s
 }
 
 function warnOfMisreading(cron: string, what: string): void {
-  const misreading = misreadingOf(withRanges(cron));
+  const misreading = misreadingOf(mapFields(cron, expandSteps));
   if (misreading === undefined || warned.has(cron) || warned.size >= maxWarnings) return;
   warned.add(cron);
   emitWarning(`${what} is read ${misreading}`);
@@ -120,6 +187,8 @@ function misreadingOf(cron: string): string | undefined {
     !/^[*?]$|^\+/.test(weekday)
   )
     return `as matching its day or its weekday, but in crontab it must match both. For both, write the weekday as ${quoted(`+${weekday}`)}. For either, replace the "*" of the step with a range.`;
+  if (/\b(sun|0)-sun/i.test(weekday))
+    return 'with a range from Sunday to the next Sunday, but in node-cron that range is only Sunday. Write "SUN-SAT" or "SUN".';
   return undefined;
 }
 
@@ -127,8 +196,8 @@ function misreadingOf(cron: string): string | undefined {
 function awsAdvice(cron: string): string | undefined {
   const [minute, hour, day, month, weekday = '', ...year] = cron.replace(/^cron\(/, '').split(' ');
   if (year.length !== 1 || (day === '?') === (weekday === '?')) return undefined;
-  const fields = `${minute} ${hour} ${day} ${month} ${withNames(weekday, 1)}`.replaceAll('?', '*');
-  return `If it comes from AWS, whose sixth field is the year, write ${quoted(fields.replace(/(?<=^| )0\//g, '*/'))}.`;
+  const five = `${minute} ${hour} ${day} ${month} ${withNames(weekday, 1)}`.replaceAll('?', '*');
+  return `If it comes from AWS, whose sixth field is the year, write ${quoted(five.replace(/(?<=^| )0\//g, '*/'))}.`;
 }
 
 /** Replaces the numbers of weekdays, but not those of steps or of `#`. */

@@ -57,7 +57,7 @@ export interface ScheduleRecord extends ScheduleDefinition {
 /** A schedule, as returned by `Queue.schedules`. */
 export interface Schedule {
   readonly name: string;
-  /** The stored expression, in which a step such as `5/15` is a range: `5-59/15`. */
+  /** The stored expression, in which `5/15` is `5-59/15`, `22-6` is `22-23,0-6`, and `Monday` is `Mon`. */
   readonly cron: string | undefined;
   /** The time zone of `cron`, or `undefined` for an interval schedule. */
   readonly timeZone: string | undefined;

@@ -28,6 +28,7 @@ describe('an expression in another dialect', () => {
     ['0 0 12 ? * 6#3,7L', '"SAT#3,SUNL"', '"FRI#3,SATL"'],
     ['0 0 */2 * MON', 'day or its weekday', '"+MON"'],
     ['0 0 1-7 * */7', 'day or its weekday', '"+*/7"'],
+    ['0 0 * * 0-SUN', 'only Sunday', '"SUN-SAT"'],
     ['? 3 * * *', 'minute ?', '"*"'],
   ])('%s is stored unchanged, with one warning', async (cron, reading, advice) => {
     const warnings = collectWarnings();
@@ -43,6 +44,13 @@ describe('an expression in another dialect', () => {
     const warnings = collectWarnings();
     await queue.schedule('s', '0 0 12 ? * MON/2');
     expect(warnings).toEqual([expect.stringContaining('"MON-SAT/2"')]);
+  });
+
+  it('is suspected in a wrapped range of numbered weekdays', async () => {
+    const warnings = collectWarnings();
+    await queue.schedule('s', '0 0 12 ? * FRI-MON');
+    await queue.schedule('s', '0 0 12 ? * 6-2');
+    expect(warnings).toEqual([expect.stringMatching(/"SAT-TUE".*"FRI-MON"/)]);
   });
 
   it('is not suspected in an unambiguous expression', async () => {
@@ -72,6 +80,16 @@ it.each([
   ['0/15 * * * ? *', '"*/15 * * * *"'],
   ['60/5 * * * *', 'minute (0-59)'],
   ['5/0 * * * *', 'stepping: 0'],
+  ['0 25-6 * * *', 'for hour. '],
+  ['0 0 1 5-0 *', 'for month. '],
+  ['0 0 * * 8-1', 'for dayOfWeek. '],
+  ['0 23-6/0 * * *', 'stepping: 0'],
+  ['0 23-6/25 * * *', 'steps cannot be greater'],
+  ['0 22-6L * * *', 'illegal characters'],
+  ['0 0 1 Monday *', '(Monday)'],
+  ['0 0 * * Mondays', 'name'],
+  ['0 0 31-30/30 2 *', 'never fires'],
+  ['0 22-6 ? * MON-FRI *', '"0 22-6 * * MON-FRI"'],
   ['0/5 0 30 2 *', 'never fires'],
   ['0/5 0 0 1 1 * 2030', 'number of fields'],
   ['cron(0/15 * * * ? *)', '"*/15 * * * *"'],
@@ -159,7 +177,20 @@ describe.each([
   ['0 0 * * MON/6', '0 0 * * MON-7/6', '2023-11-19T00:00Z'],
   ['0 0 * * SUN/4', '0 0 * * SUN-7/4', '2023-11-16T00:00Z'],
   ['0 0 1 * +1/3', '0 0 1 * +1-7/3', '2024-01-01T00:00Z'],
-])('the step %s', (cron, stored, next) => {
+  ['0 22-6 * * *', '0 22-23,0-6 * * *', '2023-11-14T23:00Z'],
+  ['0 12,22-6/3 * * *', '0 12,22-23/3,1-6/3 * * *', '2023-11-15T01:00Z'],
+  ['59-0 50-5 * * * *', '59,0 50-59,0-5 * * * *', '2023-11-14T22:50:00Z'],
+  ['0 0 31-2,L * *', '0 0 31,1-2,L * *', '2023-11-30T00:00Z'],
+  ['0 0 1 NOV-FEB *', '0 0 1 NOV-DEC,JAN-FEB *', '2023-12-01T00:00Z'],
+  ['0 9 * * FRI-MON', '0 9 * * FRI-SAT,SUN-MON', '2023-11-17T09:00Z'],
+  ['0 9 * * 6-0', '0 9 * * 6,0', '2023-11-18T09:00Z'],
+  ['0 9 * * 7-1', '0 9 * * 0-1', '2023-11-19T09:00Z'],
+  ['0 9 * * SAT-0/1', '0 9 * * SAT,SUN', '2023-11-18T09:00Z'],
+  ['0 9 * * SAT-MON#1', '0 9 * * SAT#1,SUN-MON#1', '2023-12-02T09:00Z'],
+  ['0 9 1 * +Saturday-monday', '0 9 1 * +SAT,SUN-MON', '2024-01-01T09:00Z'],
+  ['0 0 1 January,APRIL/3 *', '0 0 1 Jan,APR-12/3 *', '2024-01-01T00:00Z'],
+  ['0 9 * * FridayL,monday#3', '0 9 * * FriL,mon#3', '2023-11-20T09:00Z'],
+])('the expression %s', (cron, stored, next) => {
   it(`is stored as ${stored}, and fires next at ${next}`, async () => {
     const expected = [{ cron: stored, next: new Date(next) }];
     expect(await queue.scheduleAll('set', [{ name: 's', when: cron }])).toMatchObject(expected);
