@@ -84,7 +84,7 @@ const rows: Readonly<Record<string, Row>> = {
   },
   rwLock: {
     start: each(({ client, work }, serial) => client.rwLock('x')[serial % 2 ? 'read' : 'write'].run(work)),
-    slowGrowth: 1,
+    slowGrowth: 2, // 1 for a writer, and at most 3 for a reader: two comparisons and a read
   },
   semaphore: {
     start: each(({ client, work }) => client.semaphore('x', { limit: 2 }).run(work)),

@@ -59,6 +59,29 @@ export function rwLockContract(start: () => Promise<Backend>): void {
       await writer.release();
     });
 
+    it.each([
+      ['', 'WAIT_TIMEOUT'],
+      ['{"mode":"read"}', 'WAIT_TIMEOUT'],
+      ['{"v":1,"mode":"write"}', 'WAIT_TIMEOUT'],
+      ['{"mode":"write","v":1,"since":1}', 'WAIT_TIMEOUT'],
+      ['{"mode":"read","v":2,"since":1}', 'CONFLICT'],
+      ['{"mode":"read","v":10,"since":1}', 'CONFLICT'],
+      ['{"v":1,"since":1,"mode":"read"}', undefined],
+    ])('evaluates a ticket with the value "%s" among readers', async (value, code) => {
+      const { one, other } = at();
+      await using first = await other.read.acquire();
+      const key = `${first.key}-stored`;
+      await harness.other.store.put(key, value);
+
+      for (const timeoutMs of [0, code === 'WAIT_TIMEOUT' ? 20 : 10_000]) {
+        const result = await one.read
+          .run(() => ({ code: undefined }), { timeoutMs })
+          .catch((error: unknown) => error);
+        expect(result).toMatchObject({ code });
+      }
+      await harness.other.store.remove(key);
+    });
+
     it('does not let a reader overtake a waiting writer', async () => {
       const { one, other, untilTickets } = at();
       const reader = await one.read.acquire();

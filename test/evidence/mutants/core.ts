@@ -228,6 +228,13 @@ export const coreMutants: readonly Mutant[] = [
     simulation: { workload: 'rw-lock', size: 'micro', rule: 'I1' },
   },
   {
+    name: 'etcd takes a writer for a reader',
+    file: 'src/core/wait-queue/wait-queue.ts',
+    find: "compare.value(this.#tickets, '<', readerValues.before),",
+    replace: '',
+    simulation: { workload: 'rw-lock', size: 'micro', rule: 'I1' },
+  },
+  {
     name: 'every ticket counts as one permit',
     file: 'src/core/wait-queue/rules.ts',
     find: 'total += weight;',

@@ -51,6 +51,23 @@ describe.each([
     expect(await mutex.tryAcquire()).toBeUndefined();
   });
 
+  it('on a read/write lock, whose readers share it in order of arrival', async () => {
+    const [lock, other] = [clients[first].rwLock(first), clients[second].rwLock(first)];
+    const writer = await lock.write.acquire();
+    expect(await other.read.tryAcquire()).toBeUndefined();
+    const readers = [await writer.downgrade(), await other.read.acquire(), await lock.read.acquire()];
+    expect(await other.write.tryAcquire()).toBeUndefined();
+
+    const waiting = other.write.acquire();
+    await expect.poll(async () => (await lock.inspect()).waiters).toHaveLength(1);
+    await expect(lock.read.acquire({ timeoutMs: 500 })).rejects.toMatchObject({ code: 'WAIT_TIMEOUT' });
+    expect(await Promise.race([waiting, Promise.resolve('waiting')])).toBe('waiting');
+
+    for (const reader of readers) await reader.release();
+    await waiting;
+    expect(await lock.read.tryAcquire()).toBeUndefined();
+  });
+
   it('on a semaphore, under the limit that 0.5 stores', async () => {
     const [semaphore, other] = [first, second].map((each) => clients[each].semaphore(first, { limit: 3 }));
     const hold = await semaphore!.acquire({ permits: 2 });
