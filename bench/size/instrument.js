@@ -8,10 +8,10 @@ import { parseAst } from 'rolldown/parseAst';
 
 const modules = join(import.meta.dirname, '../../.modules');
 /**
- * The simulated etcd and network, and loops over the bytes of one key, which would count a comparison of two
- * keys as dozens of calls.
+ * The simulated etcd and network, and loops over the bytes of one key or the parts of one value, which would count a
+ * comparison of two keys, or the work of `JSON.stringify`, as dozens of calls.
  */
-const uncounted = /^(testing\/|transport\/|base\/bytes)/;
+const uncounted = /^(testing\/|transport\/|base\/(bytes|json-writer))/;
 
 /**
  * @param {(file: number, steps?: number) => void} count

@@ -1,7 +1,8 @@
 import { isConclaveError } from './errors.js';
 import { isFailJob } from './fail-job.js';
 import { failureText, serializedObjects } from './failure-text.js';
-import { errorCode, errorsInOrder, isError, thenDisposalFailed } from './thrown.js';
+import { readable } from './format.js';
+import { errorCode, errorMessage, errorsInOrder, isError, thenDisposalFailed } from './thrown.js';
 
 /**
  * The parts of an error that warnings, logs and spans contain. Its other fields and its causes often carry values
@@ -79,7 +80,8 @@ function quotesValue(error: Error): boolean {
 
 /** Recognizes a message that may contain the object that is its cause, as when one crashes a handler process. */
 function quotesCause(error: Error): boolean {
-  const { message, cause } = error;
+  const { cause } = error;
+  const message = errorMessage(error);
   const isObject =
     typeof cause === 'string' ? isSerialized(cause) : typeof cause === 'object' && cause !== null;
   if (!isObject || isError(cause)) return false;
@@ -89,7 +91,8 @@ function quotesCause(error: Error): boolean {
 }
 
 /** Conclave marks what it serializes. The application's own `JSON.stringify` or `inspect` leaves only its syntax. */
-function isSerialized(text: string): boolean {
+function isSerialized(original: string): boolean {
+  const text = readable(original);
   return serializedObjects.has(text) || (/^"|^\[(?![\w-]+\] )|\{[\s"]/.test(text) && !isProse(text));
 }
 
@@ -113,14 +116,17 @@ function codeOf(error: Error): string | undefined {
   return typeof code === 'string' || typeof code === 'number' ? sanitize(String(code)) : undefined;
 }
 
-function framesOf({ stack = '', message }: Error): string {
-  const frames = stack.replace(message, '').match(/(?<=^ {4})at .*/gm) ?? [];
+function framesOf(error: Error): string {
+  const frames =
+    readable(error.stack ?? '')
+      .replace(errorMessage(error), '')
+      .match(/(?<=^ {4})at .*/gm) ?? [];
   return frames.join('\n').slice(0, maxLength);
 }
 
 /** Removes the credentials and the query of each URL, and limits the length. */
 function sanitize(text: string): string {
   const redact = (url: string): string => url.replace(/^:\/\/.*@/, '://...@').replace(/\?.*/, '?...');
-  const withoutSpacedPasswords = text.replace(/:\/\/[^\s/@:]*:[^\n/@]*@/g, '://...@');
+  const withoutSpacedPasswords = readable(text).replace(/:\/\/[^\s/@:]*:[^\n/@]*@/g, '://...@');
   return withoutSpacedPasswords.replace(/:\/\/\S+/g, redact).slice(0, maxLength);
 }

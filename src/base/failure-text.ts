@@ -1,8 +1,11 @@
 import { inspect } from 'node:util';
 import { truncate } from './format.js';
-import { errorsInOrder, isError, thenDisposalFailed } from './thrown.js';
+import { JsonOverflow, writeJson } from './json-writer.js';
+import { errorMessage, errorsInOrder, isError, thenDisposalFailed } from './thrown.js';
 
 const maxLength = 1_000;
+/** How much of a thrown object is serialized. Its text ends before a string or Buffer that is longer. */
+const maxJsonLength = 1_000_000;
 
 /** The latest strings that replaced objects that a handler process could not clone. They must not be logged. */
 export const serializedObjects: Set<string> = new Set();
@@ -24,13 +27,14 @@ function textOf(error: unknown): string {
 
 /** Formats an object that is not an error as JSON, or with `inspect` if it is not JSON-serializable. */
 function objectText(error: unknown): string | undefined {
-  if (isError(error)) return `${error.name}: ${error.message}`;
+  if (isError(error)) return `${error.name}: ${errorMessage(error)}`;
   if (typeof error !== 'object') return undefined;
   try {
-    const json = JSON.stringify(error) as string | undefined;
+    const json = writeJson(error, maxJsonLength);
     if (json !== undefined) return json;
-  } catch {
-    // It has a cycle or a bigint.
+  } catch (problem) {
+    if (problem instanceof JsonOverflow && problem.text !== '') return `${problem.text}...`;
+    // It has a cycle or a bigint, or is a large Buffer.
   }
   return inspect(error, { customInspect: false, breakLength: Infinity });
 }

@@ -90,7 +90,16 @@ export function shellWord(word: string): string {
   return /^[\w./:@-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`;
 }
 
+/**
+ * Replaces a huge string with its length. Reading even one character of a concatenated string, such as the stack of
+ * an error, copies all of it.
+ */
+export function readable(text: string): string {
+  return text.length > 10_000_000 ? `(a string of ${numberText(text.length)} characters)` : text;
+}
+
 /** Cuts a string after `length` UTF-16 code units, but never within a surrogate pair, and marks the cut. */
-export function truncate(text: string, length: number, mark = '…'): string {
+export function truncate(original: string, length: number, mark = '…'): string {
+  const text = readable(original);
   return text.length > length ? text.slice(0, length).replace(/[\uD800-\uDBFF]$/, '') + mark : text;
 }

@@ -191,11 +191,12 @@ function pathOf(place: NameOrPath): string {
 export function encodeName(name: string, what = 'name'): string {
   if (typeof name !== 'string' || name === '') throw new TypeError(`${what} must be a non-empty string`);
   if (name.length <= maxNameBytes && needsNoEscaping.test(name)) return name;
-  if (!name.isWellFormed()) throw new TypeError(`${what} contains a lone surrogate`);
-  const encoded = encodeURIComponent(name);
-  if (encoded.length > maxNameBytes)
-    throw new RangeError(`${what} is longer than ${maxNameBytes} bytes after escaping`);
-  return encoded;
+  if (name.length <= maxNameBytes) {
+    if (!name.isWellFormed()) throw new TypeError(`${what} contains a lone surrogate`);
+    const encoded = encodeURIComponent(name);
+    if (encoded.length <= maxNameBytes) return encoded;
+  }
+  throw new RangeError(`${what} is longer than ${maxNameBytes} bytes after escaping`);
 }
 
 /**

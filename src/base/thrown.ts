@@ -1,8 +1,9 @@
 import { isObject } from './collections.js';
+import { readable } from './format.js';
 
 /** Returns the message of any thrown value. */
 export function errorMessage(error: unknown): string {
-  return error instanceof Error ? error.message : String(error);
+  return readable(String(isError(error) ? error.message : error));
 }
 
 /** Returns the `code` of any thrown value, such as `ENOENT`. Under Jest, Node's errors fail `instanceof Error`. */

@@ -1,5 +1,10 @@
 import { createHash } from 'node:crypto';
+import { maxJsonBytes } from '../../base/json.js';
+import { writeJson } from '../../base/json-writer.js';
 import type { OutboxRow } from './options.js';
+
+/** Covers every row that can be enqueued. The digest of a larger row is never stored. */
+const maxLength = 2 * maxJsonBytes;
 
 /**
  * Returns a digest of the fields that identify a row and its job. Digests are stored, so this format must not
@@ -16,10 +21,8 @@ export function digestOf({ id, value, options }: OutboxRow): string {
 /** Returns undefined if the value is not serializable. The queue's schema may still accept such a value. */
 function canonicalJson(value: unknown): string | undefined {
   try {
-    const json = JSON.stringify(value, (_, part: unknown) =>
-      typeof part === 'bigint' ? String(part) : part,
-    );
-    return JSON.stringify(JSON.parse(json, (_, part: unknown) => withSortedKeys(part)));
+    const json = writeJson(value, maxLength, (_, part) => (typeof part === 'bigint' ? String(part) : part));
+    return json && JSON.stringify(JSON.parse(json, (_, part: unknown) => withSortedKeys(part)));
   } catch {
     return undefined;
   }

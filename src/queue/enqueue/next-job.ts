@@ -1,5 +1,6 @@
 import { TracedActivity } from '../../base/activity.js';
 import { chunks } from '../../base/collections.js';
+import { stringifyDeep } from '../../base/json.js';
 import { txn } from '../../store/model/operations.js';
 import { unthrottled } from '../../store/request/caller.js';
 import { Footprint } from '../../store/request/footprint.js';
@@ -76,7 +77,7 @@ export async function prepareNext(
   const bytes =
     requestBytes(jobs) +
     overheadBytes(layout, acked.id, undefined) +
-    Buffer.byteLength(JSON.stringify([acked.result]));
+    Buffer.byteLength(stringifyDeep([acked.result]));
   if (bytes > maxRequestBytes)
     throw new RangeError(
       `the result and the next jobs need up to ${bytes} bytes with their keys, and do not fit in one transaction ` +

@@ -1,6 +1,6 @@
 import { without } from '../../base/collections.js';
 import { failureText } from '../../base/failure-text.js';
-import { truncate } from '../../base/format.js';
+import { readable, truncate } from '../../base/format.js';
 import { type Runtime, toDate } from '../../base/runtime.js';
 import { fieldOf, firstError } from '../../base/thrown.js';
 import { attemptOf, type JobRecord, type StoredError } from './records.js';
@@ -104,6 +104,6 @@ function codeOf(error: unknown): { readonly code?: string } {
 
 function framesOf(error: unknown): string {
   const stack = fieldOf(error, 'stack');
-  const start = typeof stack === 'string' ? stack.indexOf('\n    at ') : -1;
+  const start = typeof stack === 'string' ? readable(stack).indexOf('\n    at ') : -1;
   return start < 0 ? '' : truncate(String(stack).slice(start + 1), maxLength.stack, '...');
 }

@@ -1,7 +1,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import { toText } from '../../base/bytes.js';
 import { InvalidValueError, isConclaveError, type StoredAt } from '../../base/errors.js';
-import { asJson, checkJsonSize, maxJsonBytes } from '../../base/json.js';
+import { asJson, maxJsonBytes } from '../../base/json.js';
 import { checkLoss, jsonLossOf } from '../../base/json-loss.js';
 import { type StandardSchema, validate, validateMaybeSync } from '../../base/schema.js';
 import type { KeyValue } from '../../store/model/results.js';
@@ -79,8 +79,7 @@ export function isSameValue(one: ValidValue<unknown>, other: ValidValue<unknown>
 }
 
 function serialize(value: unknown, call: string): string {
-  const text = asJson(value);
-  checkJsonSize(text, maxJsonBytes, `${call}: the value`);
+  const text = asJson(value, maxJsonBytes, `${call}: the value`);
   checkLoss(jsonLossOf(value), call);
   return text;
 }

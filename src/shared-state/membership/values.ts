@@ -1,5 +1,5 @@
 import { InvalidValueError } from '../../base/errors.js';
-import { checkTextSize } from '../../base/json.js';
+import { asJson, checkStoredText, maxTextBytes } from '../../base/json.js';
 import { checkLoss, jsonLossOf } from '../../base/json-loss.js';
 import { type StandardSchema, validate } from '../../base/schema.js';
 
@@ -21,12 +21,11 @@ export class MemberCodec {
    */
   async write(value: unknown, what: string): Promise<string> {
     if (!this.#schema) return checkText(value, what);
-    const text: unknown = JSON.stringify(value);
-    if (typeof text !== 'string')
+    if (['undefined', 'function', 'symbol'].includes(typeof value))
       throw new InvalidValueError(`${what} is not valid: JSON cannot represent it`, [
         { message: 'JSON cannot represent it' },
       ]);
-    checkTextSize(text, what);
+    const text = checkStoredText(asJson(value, maxTextBytes, what), what);
     checkLoss(jsonLossOf(value), 'group.join or membership.update');
     // Validate the value as readers will see it. For example, a Date is a string by then. Readers would not
     // see a member whose value they cannot read.
@@ -45,9 +44,7 @@ export class MemberCodec {
 function checkText(value: unknown, what: string): string {
   if (typeof value !== 'string')
     throw new TypeError(`${what} must be a string, unless the group has a schema`);
-  if (!value.isWellFormed()) throw new TypeError(`${what} contains a lone surrogate`);
-  checkTextSize(value, what);
-  return value;
+  return checkStoredText(value, what);
 }
 
 function parse(text: string, what: string): unknown {

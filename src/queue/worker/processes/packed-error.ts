@@ -3,6 +3,7 @@ import { weakMemo } from '../../../base/collections.js';
 import * as errors from '../../../base/errors.js';
 import { FailJob, isFailJob } from '../../../base/fail-job.js';
 import { failureText, serializedObjects } from '../../../base/failure-text.js';
+import { CloneBudget } from './clone-budget.js';
 
 /** A thrown value in transit to another process. A structured clone would lose an error's name and fields. */
 export type PackedError =
@@ -26,16 +27,17 @@ const builtIn = [TypeError, RangeError, SyntaxError, ReferenceError, URIError, E
 /** Deeper errors and arrays are cloned whole. A packed error has three levels, and V8 reads about 1,300 on Windows. */
 const maxDepth = 300;
 
-/** Never throws: a value that cannot be cloned is sent as text. */
+/** Never throws: a value that cannot be cloned, or that is too large, is sent as text. */
 export function packError(error: unknown): PackedError {
   // Causes can form a cycle. They are also shared, as by `cause` and `errors`, which doubles the paths per level.
   const seen = new Map<unknown, PackedError>();
+  const budget = new CloneBudget();
   const pack = (value: unknown, depth: number): PackedError => {
-    if (typeof value !== 'object' || depth > maxDepth) return packWhole(value, depth);
+    if (typeof value !== 'object' || depth > maxDepth) return packWhole(value, depth, budget);
     let packed = seen.get(value);
     if (packed) return packed;
     seen.set(value, { kind: 'value', value: '[Circular]' });
-    packed = packParts(value, (part) => pack(part, depth + 1)) ?? packWhole(value, depth);
+    packed = packParts(value, (part) => pack(part, depth + 1), budget) ?? packWhole(value, depth, budget);
     seen.set(value, packed);
     return packed;
   };
@@ -43,8 +45,9 @@ export function packError(error: unknown): PackedError {
 }
 
 /** Tests that the receiver can read the value at its depth in the message, so that the rest of the error arrives. */
-function packWhole(value: unknown, depth: number): PackedError {
+function packWhole(value: unknown, depth: number, budget: CloneBudget): PackedError {
   try {
+    budget.spendOn(value);
     let nested = value;
     const levels = typeof value === 'object' ? 3 * depth + 20 : 0;
     for (let level = 0; level < levels; level++) nested = { nested };
@@ -56,9 +59,16 @@ function packWhole(value: unknown, depth: number): PackedError {
 }
 
 /** Packs an array or an error, and returns undefined for any other value. */
-function packParts(error: unknown, packPart: (part: unknown) => PackedError): PackedError | undefined {
+function packParts(
+  error: unknown,
+  packPart: (part: unknown) => PackedError,
+  budget: CloneBudget,
+): PackedError | undefined {
   try {
-    if (Array.isArray(error)) return { kind: 'list', items: error.map(packPart) };
+    if (Array.isArray(error)) {
+      budget.spendOnItems(error.length);
+      return { kind: 'list', items: error.map(packPart) };
+    }
     if (!(error instanceof Error || Error.isError(error))) return undefined;
     const inherited = ['name', 'message', 'stack', 'code', 'cause', 'errors'].filter((name) => name in error);
     const fields = [...new Set([...inherited, ...Object.getOwnPropertyNames(error)])].flatMap((name) => {

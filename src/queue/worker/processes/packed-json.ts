@@ -1,4 +1,6 @@
 import { jsonLossOf, type Loss, warnOfLoss } from '../../../base/json-loss.js';
+import { JsonOverflow, writeJson } from '../../../base/json-writer.js';
+import { maxJsonBytes } from '../../../base/json.js';
 import { ChildValue } from '../result-copy.js';
 import { type PackedError, packError, unpackError } from './packed-error.js';
 
@@ -8,13 +10,14 @@ import { type PackedError, packError, unpackError } from './packed-error.js';
  */
 export type PackedJson =
   | { readonly text: string | undefined; readonly type: string; readonly loss: Loss | undefined }
+  | { readonly minLength: number }
   | { readonly error: PackedError };
 
 export function packJson(value: unknown): PackedJson {
   try {
-    return { text: JSON.stringify(value), type: typeof value, loss: jsonLossOf(value) };
+    return { text: writeJson(value, maxJsonBytes), type: typeof value, loss: jsonLossOf(value) };
   } catch (error) {
-    return { error: packError(error) };
+    return error instanceof JsonOverflow ? { minLength: error.minLength } : { error: packError(error) };
   }
 }
 
@@ -25,9 +28,9 @@ export function packJson(value: unknown): PackedJson {
  * @param call names the call in the warning about a part that JSON lost
  */
 export function unpackJson(packed: PackedJson, call: string): unknown {
-  if ('error' in packed)
+  if (!('text' in packed))
     return new ChildValue(() => {
-      throw unpackError(packed.error);
+      throw 'error' in packed ? unpackError(packed.error) : new JsonOverflow(packed.minLength);
     });
   if (packed.text !== undefined) {
     if (packed.loss) warnOfLoss(packed.loss, call);
