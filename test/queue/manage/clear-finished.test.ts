@@ -160,6 +160,27 @@ it('keeps the outcome that a job needs which became held during the call', async
   expect(await results(world)).toEqual(['first']);
 });
 
+// guarantees.md: clear-finished
+it('keeps the outcome that a job needs which became held while a compaction ended its watch', async () => {
+  await using world = await World.open();
+  const [queue, operator] = [(await world.client()).queue('q'), await world.client()];
+  await complete(world, queue, ['0', 'first']);
+  const { count } = await slowClear(world, operator);
+
+  world.breakStreams(operator, 'watch');
+  await queue.enqueueFlow([
+    { id: 'first', value: 0 },
+    { id: 'second', value: 0, delayMs: hourMs },
+    { id: 'last', value: 0, after: ['first', 'second'] },
+  ]);
+  await world.store.put('other', '');
+  await world.store.remove('other');
+  world.compact();
+
+  expect(await world.run(count)).toBe(1);
+  expect(await results(world)).toEqual(['first']);
+});
+
 it('concurrent calls count each outcome once, even if a response is lost', async () => {
   await using world = await World.open({ trace: false });
   const clients = [await world.client(), await world.client(), await world.client()];
@@ -219,7 +240,7 @@ it('an abort reports whether anything was deleted', async () => {
   stop.abort('stop');
 
   await expect(world.run(clearing)).rejects.toMatchObject({ code: 'OUTCOME_UNKNOWN' });
-  expect(await results(world)).toHaveLength(60);
+  expect(await results(world)).toHaveLength(100 - 16); // the first page
 });
 
 it('rejects bad options before any I/O', async () => {

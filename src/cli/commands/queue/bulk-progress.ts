@@ -1,5 +1,5 @@
 import { counted } from '../../../base/format.js';
-import { onCount } from '../../../queue/manage/bulk-scan.js';
+import { onCount } from '../../../queue/manage/bulk-writer.js';
 import type { Context } from '../../command.js';
 import { StatusLine } from '../../io/status-line.js';
 

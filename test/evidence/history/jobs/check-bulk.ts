@@ -73,10 +73,13 @@ function checkCount(history: JobHistory, { change, call }: BulkCall): Violation[
     (each) => !mayBeExpiry(each) && causesOf(history, change, each).length === 1,
   );
   const count = numberOf(call.output, 'count');
-  // `clear` works over quota, so it writes no receipt. Without a response, it counts the jobs that no longer wait.
+  const period = { from: call.invokedAt, to: call.returnedAt };
+  const isResentWithoutReceipt =
+    history.faults.mayBeOverQuota(period) && history.faults.mayHaveResent(period);
+  // Without a receipt or a response, a deletion counts the jobs that have left their state.
   const isInDoubt =
-    change === clear &&
-    history.faults.mayHaveLostResponse({ from: call.invokedAt, to: call.returnedAt }, call.client);
+    (change !== retryAll && history.faults.mayHaveLostResponse(period, call.client)) ||
+    (change === dropAll && isResentWithoutReceipt);
   const departures = history.timeline.transitions.filter(
     ({ at, before, after }) =>
       isInProgress(call, at) &&
@@ -84,10 +87,8 @@ function checkCount(history: JobHistory, { change, call }: BulkCall): Violation[
       !change.appliesTo(after) &&
       !change.isResult(after),
   );
-  // Over quota it has no receipt, so it sees only the response to a proxy's duplicate (failures.md).
-  const period = { from: call.invokedAt, to: call.returnedAt };
-  const mayMiss =
-    change === clear && history.faults.mayBeOverQuota(period) && history.faults.mayHaveResent(period);
+  // Over quota, `clear` sees only the response to a proxy's duplicate (failures.md).
+  const mayMiss = change === clear && isResentWithoutReceipt;
   if ((mayMiss || certain.length <= count) && count <= possible.length + (isInDoubt ? departures.length : 0))
     return [];
   const what = `${call.id} (${change.name}) returned ${count}, but changed ${certain.length} to ${possible.length} jobs`;

@@ -55,8 +55,14 @@ export function checkClearFinished(history: JobHistory): Violation[] {
         (each) =>
           !isRevoked(each) && !clearings.some((other) => other !== clearing && mayHaveCleared(other, each)),
       );
+      // Without a receipt or a response, the call also counts outcomes that a new job with their id has deleted.
+      const period = { from: clearing.invokedAt, to: clearing.returnedAt };
+      const isInDoubt =
+        faults.mayHaveLostResponse(period, clearing.client) ||
+        (faults.mayBeOverQuota(period) && faults.mayHaveResent(period));
+      const possible = isInDoubt ? outcomes.filter((each) => mayHaveCleared(clearing, each)) : deleted;
       return [
-        ...(count < own.length || count > deleted.length
+        ...(count < own.length || count > possible.length
           ? [`counted ${count} of ${own.length} outcomes`]
           : []),
         ...keys.filter((each) => isMissed(history, clearing, each)).map(({ key }) => `left ${key}`),
