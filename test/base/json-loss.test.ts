@@ -35,6 +35,8 @@ it('does not warn of values that are serialized as expected', () => {
   const bare: unknown = Object.create(null);
 
   toJsonText([new Order(), new Date(0), new URL('http://a'), custom, bare, { omitted: undefined }], 'plain');
+  const now = Temporal.Now.zonedDateTimeISO();
+  toJsonText([now, now.toInstant(), now.toPlainDate(), Temporal.Duration.from('PT1H')], 'temporal');
 
   expect(warnings).toEqual([]);
 });

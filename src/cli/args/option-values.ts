@@ -78,11 +78,25 @@ export function parseRate(text: string, option: string): Rate {
 
 /** Parses an ISO 8601 time. It needs a zone, because a server's zone is often not the operator's. */
 export function parseTime(text: string, option: string): Date {
+  if (text.endsWith(']')) return parseZonedTime(text, option);
   const [, day] = /^(\d{4}-\d\d-\d\d)T\d\d:\d\d(?::\d\d(?:\.\d+)?)?(?:Z|[+-]\d\d:?\d\d)$/.exec(text) ?? [];
   const time = new Date(text);
   // Date turns February 30 into a day in March. Temporal does not, but it rejects the valid time 24:00.
   if (day && !Number.isNaN(time.getTime()) && new Date(day).toISOString().startsWith(day)) return time;
   throw unexpected(option, 'a time with a zone, such as 2030-01-31T09:00Z or 2030-01-31T10:00+01:00', text);
+}
+
+/** Parses what a `Temporal.ZonedDateTime` prints. An offset must agree with the zone. */
+function parseZonedTime(text: string, option: string): Date {
+  try {
+    return new Date(Temporal.ZonedDateTime.from(text, { disambiguation: 'reject' }).epochMilliseconds);
+  } catch {
+    throw unexpected(
+      option,
+      'a valid and unambiguous time in its zone, such as 2030-01-31T10:00[Europe/Berlin]',
+      text,
+    );
+  }
 }
 
 /** Parses a positive integer. */

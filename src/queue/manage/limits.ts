@@ -5,6 +5,7 @@ import { isConclaveError } from '../../base/errors.js';
 import { mapInTurns } from '../../base/in-turns.js';
 import { namedCall } from '../../base/name-call.js';
 import { checkDelay, checkIntegerRange } from '../../base/numbers.js';
+import type { PointInTime } from '../../base/runtime.js';
 import { checkOptions, checkSignal } from '../../base/wait.js';
 import {
   commitExactlyOnceAcrossSessions,
@@ -40,8 +41,11 @@ export interface GroupScope extends AbortOptions {
 export interface PauseOptions extends GroupScope {
   /** The duration of the pause, in milliseconds. A negative one counts as 0. @default until `resume` */
   readonly forMs?: number | undefined;
-  /** The end of the pause, as a Date or in milliseconds since the Unix epoch. Cannot be combined with `forMs`. */
-  readonly until?: Date | number | undefined;
+  /**
+   * The end of the pause, as a Date, a Temporal.Instant or ZonedDateTime, or in milliseconds since the Unix epoch.
+   * Cannot be combined with `forMs`.
+   */
+  readonly until?: PointInTime | undefined;
 }
 
 /** Changes to the stored limits. An omitted limit stays as it is, and `null` restores the default from the code. */

@@ -1,6 +1,8 @@
+import { inspect } from 'node:util';
 import { encodeName } from '../../base/keys.js';
 import { checkDelay, checkDuration, checkIntegerRange } from '../../base/numbers.js';
-import { isoTime, toWallMs } from '../../base/runtime.js';
+import { isoTime, type PointInTime, toWallMs } from '../../base/runtime.js';
+import { tagOf } from '../../base/tag.js';
 import { checkSchema, type StandardSchema } from '../../base/schema.js';
 import { checkOptions, checkTimeout } from '../../base/wait.js';
 import type { WithDefaults } from '../../base/with-defaults.js';
@@ -157,10 +159,11 @@ export interface EnqueueOptions {
   /** The priority, from 0 to 9. Jobs with a higher number are claimed first. @default 0 */
   readonly priority?: number | undefined;
   /**
-   * The earliest time the job can run, as a Date or in milliseconds since the Unix epoch.
+   * The earliest time the job can run, as a Date, a Temporal.Instant or ZonedDateTime, or in milliseconds since
+   * the Unix epoch.
    * @default immediately
    */
-  readonly runAt?: Date | number | undefined;
+  readonly runAt?: PointInTime | undefined;
   /**
    * The delay before the job can run, in milliseconds. A negative delay counts as 0. Cannot be combined with `runAt`.
    * @default 0
@@ -172,7 +175,7 @@ export interface EnqueueOptions {
    *
    * @default never
    */
-  readonly expiresAt?: Date | number | undefined;
+  readonly expiresAt?: PointInTime | undefined;
   /** The number of failed attempts after which the job is dead-lettered. @default the queue's `attempts` */
   readonly attempts?: number | undefined;
   /** The exponential backoff between attempts. @default the queue's `backoff` */
@@ -415,17 +418,23 @@ function checkBackoff(
 }
 
 /** @returns milliseconds since the Unix epoch */
-export function checkTime(time: Date | number | undefined, now: number, what: string): number | undefined {
+export function checkTime(time: PointInTime | undefined, now: number, what: string): number | undefined {
   if (time === undefined) return undefined;
   const ms = toWallMs(time);
-  if (ms === undefined)
-    throw new TypeError(`${what} must be a Date or a number of milliseconds since the Unix epoch`);
+  if (ms === undefined) throw new TypeError(`${what} ${timeMistake(time)}`);
   if (!Number.isFinite(ms) || Math.abs(ms) > 8.64e15)
-    throw new RangeError(`${what} is not a valid time: ${String(time)}`);
+    throw new RangeError(`${what} is not a valid time: ${inspect(time)}`);
   // Seconds and durations both end up in the first months of 1970. 0 is a common way to say "long ago".
   if (ms > 0 && ms < now / 100)
     throw new RangeError(
       `${what} is ${ms}, which is ${isoTime(ms)}. It must be a point in time, in milliseconds since the Unix epoch. Multiply seconds by 1000, or add a duration to Date.now().`,
     );
   return ms;
+}
+
+function timeMistake(given: unknown): string {
+  const tag = tagOf(Object(given) as object);
+  return tag.startsWith('Temporal.PlainDate')
+    ? `is a ${tag}, which is not a point in time. Add a time zone, as in .toZonedDateTime('Europe/Berlin').`
+    : 'must be a Date, a Temporal.Instant or ZonedDateTime, or a number of milliseconds since the Unix epoch';
 }

@@ -47,6 +47,26 @@ it.each([
   ['2030-01-31T10:00:30+0100', '2030-01-31T09:00:30.000Z'],
   ['2030-01-31T24:00Z', '2030-02-01T00:00:00.000Z'],
   ['2030-01-31T09:00:00.1234567891-01:00', '2030-01-31T10:00:00.123Z'],
+  ['2030-01-31T10:00[Europe/Berlin]', '2030-01-31T09:00:00.000Z'],
 ])('reads the time %s', (text, expected) => {
   expect(parseTime(text, '--until').toISOString()).toBe(expected);
+});
+
+it('reads what an Instant or a ZonedDateTime prints', () => {
+  const instant = Temporal.Instant.from('2030-10-27T01:30:00.123456789Z'); // the second 02:30 in Berlin
+  const zoned = instant.toZonedDateTimeISO('Europe/Berlin');
+
+  for (const time of [instant, zoned, zoned.withTimeZone('UTC'), zoned.withTimeZone('-03:30')])
+    expect(parseTime(String(time), '--until').getTime()).toBe(instant.epochMilliseconds);
+});
+
+it.each([
+  '2030-01-31T10:00:00',
+  '2030-01-31T10:00:00[u-ca=hebrew]',
+  '2030-01-31T10:00+02:00[Europe/Berlin]',
+  '2030-01-31T10:00+01:00[Europe/Atlantis]',
+  '2030-10-27T02:30[Europe/Berlin]',
+  '2030-02-30T10:00[Europe/Berlin]',
+])('rejects the time %s', (text) => {
+  expect(() => parseTime(text, '--until')).toThrow(mentioning('--until', 'zone', text));
 });

@@ -23,6 +23,15 @@ describe('exactly-once relay', () => {
     expect([shop.rows, shop.errors]).toEqual([[], []]);
   });
 
+  it('delays a row whose runAt is a Temporal value', async () => {
+    await using shop = await Shop.open();
+    const runAt = Temporal.Instant.fromEpochMilliseconds(shop.world.wallNow() + 5_000);
+    shop.rows = [{ id: 1, value: 1, options: { id: 'a', runAt } }];
+    const client = await shop.relay();
+    expect(await shop.sentAfter(1)).toEqual([]);
+    expect(await client.queue('mails').get('a')).toMatchObject({ runAt: new Date(runAt.epochMilliseconds) });
+  });
+
   it('removes the rows that a crashed leader enqueued, long after the queue has forgotten their jobs', async () => {
     await using shop = await Shop.open();
     const { world } = shop;
