@@ -67,8 +67,8 @@ const knownOptions = [
 const memoryScheme = 'memory:';
 const defaultDialTimeoutMs = 5_000;
 /**
- * How many revisions the in-memory engine retains. They take a few megabytes. Acquiring and releasing a lock
- * creates two revisions.
+ * How many revisions the in-memory engine retains, unless they exceed its limit in bytes. Acquiring and releasing
+ * a lock creates two revisions.
  */
 const keptRevisions = 10_000;
 

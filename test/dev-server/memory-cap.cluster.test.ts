@@ -1,4 +1,7 @@
-import { afterAll, beforeAll, expect, it } from 'vitest';
+import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
+import { systemRuntime } from '../../src/base/runtime.js';
+import { get, put } from '../../src/store/model/operations.js';
+import { EtcdTransport } from '../../src/transport/etcd/transport.js';
 import { ConclaveProgram } from '../cli/conclave-program.js';
 
 const largest = String(2n ** 63n - 1n);
@@ -37,4 +40,18 @@ it.each([
 ])('conclave dev with a 96 MB heap rejects %s and keeps serving', async (_, path, body, rejection) => {
   expect(await post(path, body)).toContain(rejection);
   expect(await post('kv/range', json({ key, limit: largest }))).toContain('"revision":"1"');
+});
+
+it('conclave dev with a 96 MB heap rejects a gRPC request of 200 MB and keeps serving its connection', async () => {
+  const transport = new EtcdTransport({ endpoints: [address], runtime: systemRuntime, dialTimeoutMs: 5_000 });
+  onTestFinished(() => transport.close());
+  const options = { signal: new AbortController().signal, requireLeader: true };
+
+  const [large, small] = await Promise.allSettled([
+    transport.unary(address, 'put', put('key', Buffer.alloc(200_000_000)), options),
+    transport.unary(address, 'get', get('key'), options),
+  ]);
+
+  expect(large).toMatchObject({ reason: { status: 'resource-exhausted' } });
+  expect(small).toMatchObject({ value: { header: { revision: 1n } } });
 });

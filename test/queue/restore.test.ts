@@ -7,12 +7,12 @@ import { Search } from '../../src/queue/model/search.js';
 import { Queue } from '../../src/queue/queue.js';
 import { put } from '../../src/store/model/operations.js';
 import { type Transport, TransportError } from '../../src/store/transport.js';
-import { Engine, type EngineOptions } from '../../src/transport/memory/engine.js';
+import { Engine } from '../../src/transport/memory/engine.js';
+import type { JournalEntry } from '../../src/transport/memory/journal.js';
 import { MemoryTransport } from '../../src/transport/memory/transport.js';
 import { ManualRuntime } from '../store/manual-runtime.js';
 import { type RestoreKind, restoreKinds } from '../support/rig/restore.js';
 
-type Journal = NonNullable<EngineOptions['past']>[number][];
 const gap = 200n;
 const { signal } = new AbortController();
 const restored =
@@ -24,8 +24,8 @@ const maybeRestored =
   'outcomes, give jobs an id, and set keepMs longer than the longest etcd outage you expect.';
 
 let runtime: ManualRuntime;
-let journal: Journal;
-let snapshot: Journal;
+let journal: JournalEntry[];
+let snapshot: JournalEntry[];
 let engine: Engine;
 let present: MemoryTransport;
 let clients: Conclave[];

@@ -1,11 +1,10 @@
 import type { Runtime } from '../../src/base/runtime.js';
 import { Conclave, type ConclaveOptions, get, put } from '../../src/index.js';
 import type { Transport } from '../../src/store/transport.js';
-import { Engine, type EngineOptions } from '../../src/transport/memory/engine.js';
+import { Engine } from '../../src/transport/memory/engine.js';
+import type { JournalEntry } from '../../src/transport/memory/journal.js';
 import { MemoryTransport } from '../../src/transport/memory/transport.js';
 import type { RestoreKind } from './rig/restore.js';
-
-type Journal = NonNullable<EngineOptions['past']>[number][];
 
 const gap = 1_000n;
 
@@ -15,9 +14,9 @@ export class RestorableEngine implements AsyncDisposable {
   /** Keeps watch events from the clients, as if etcd had failed before it sent them. */
   dropsEvents = false;
   readonly #runtime: Runtime;
-  readonly #journal: Journal = [];
+  readonly #journal: JournalEntry[] = [];
   readonly #connections: { current: MemoryTransport }[] = [];
-  #snapshot: Journal = [];
+  #snapshot: JournalEntry[] = [];
 
   constructor(runtime: Runtime) {
     this.#runtime = runtime;

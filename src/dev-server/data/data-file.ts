@@ -16,8 +16,8 @@ import { errorCode, errorMessage } from '../../base/thrown.js';
 import type { Engine } from '../../transport/memory/engine.js';
 import type { JournalEntry } from '../../transport/memory/journal.js';
 import { TransportError } from '../../store/transport.js';
-import { toEntryText } from './entry-text.js';
-import { toLine, type WrittenLines } from './lines.js';
+import { entriesToJson } from './entry-text.js';
+import { fileStart, type LineEnd, maxBytesPerCall, toLine } from './lines.js';
 import type { FileHeader } from './read-data.js';
 
 /** Files smaller than this are not worth rewriting. */
@@ -37,14 +37,13 @@ export class DataFile {
   readonly #header: FileHeader;
   readonly #engine: Engine;
   #file: number | undefined;
-  #size: number;
-  #checksum: string;
+  #end: LineEnd;
   /**
    * The size at which the file is rewritten. It starts low, because the initial contents may be mostly
    * history.
    */
   #rewriteAtSize = minRewriteBytes;
-  /** Whether the file may contain a partial write after `#size`. */
+  /** Whether the file may contain a partial write after `#end`. */
   #isTorn = false;
   #isFull = false;
   /** The entries that are not on disk yet. */
@@ -54,17 +53,12 @@ export class DataFile {
   #written = 0;
   #writing: Promise<void> | undefined;
 
-  /** @param written the existing contents of the file */
-  constructor(
-    path: string,
-    header: FileHeader,
-    { engine, written }: { engine: Engine; written: WrittenLines },
-  ) {
+  /** @param end the end of the existing contents of the file */
+  constructor(path: string, header: FileHeader, { engine, end }: { engine: Engine; end: LineEnd }) {
     this.#path = path;
     this.#header = header;
     this.#engine = engine;
-    this.#size = written.size;
-    this.#checksum = written.checksum;
+    this.#end = end;
   }
 
   add(entry: JournalEntry): void {
@@ -102,32 +96,31 @@ export class DataFile {
     await Promise.resolve(); // include the entries added later in this turn
     const [entries = []] = inLines(this.#entries);
     try {
-      if (this.#size === 0) await this.#append(this.#header);
-      await this.#append(entries.map(toEntryText));
+      if (this.#end.size === 0) await this.#append([JSON.stringify(this.#header)]);
+      await this.#append(entriesToJson(entries));
     } catch (error) {
       this.#setFull(errorCode(error) === 'ENOSPC');
       throw writeError(this.#path, error);
     }
     this.#setFull(false);
     this.#markWritten(entries.length);
-    if (this.#size >= this.#rewriteAtSize) await this.#rewrite();
+    if (this.#end.size >= this.#rewriteAtSize) await this.#rewrite();
   }
 
   /**
    * Appends one line. Only the disk sync is asynchronous, because on a busy machine each asynchronous step
    * takes longer than all the synchronous work combined.
    */
-  async #append(value: unknown): Promise<void> {
-    const { bytes, checksum } = toLine(value, this.#checksum);
+  async #append(json: Iterable<string>): Promise<void> {
+    const { bytes, end } = toLine(json, this.#end);
     this.#file ??= openSync(this.#path, 'r+');
-    if (this.#isTorn) ftruncateSync(this.#file, this.#size);
-    else if (statSync(this.#path).size !== this.#size) throw externalChangeError(this.#path);
+    if (this.#isTorn) ftruncateSync(this.#file, this.#end.size);
+    else if (statSync(this.#path).size !== this.#end.size) throw externalChangeError(this.#path);
     this.#isTorn = true;
-    writeAt(this.#file, this.#size, bytes);
+    writeAt(this.#file, this.#end.size, bytes);
     await syncData(this.#file);
     this.#isTorn = false;
-    this.#size += bytes.length;
-    this.#checksum = checksum;
+    this.#end = end;
   }
 
   /**
@@ -140,38 +133,32 @@ export class DataFile {
     const included = this.#entries.length;
     const entries = this.#engine.image();
     try {
-      const { size, checksum } = await this.#writeImage(newPath, entries);
+      const end = await this.#writeImage(newPath, entries);
       this.#closeFile(); // Windows cannot rename over an open file
       renameSync(newPath, this.#path);
-      this.#size = size;
-      this.#checksum = checksum;
+      this.#end = end;
       this.#markWritten(included);
       await syncFolder(dirname(this.#path));
     } catch {
       rmSync(newPath, { force: true });
     }
-    this.#rewriteAtSize = Math.max(minRewriteBytes, 2 * this.#size);
+    this.#rewriteAtSize = Math.max(minRewriteBytes, 2 * this.#end.size);
   }
 
-  async #writeImage(
-    path: string,
-    entries: readonly JournalEntry[],
-  ): Promise<{ size: number; checksum: string }> {
-    let size = 0;
-    let checksum = '';
+  async #writeImage(path: string, entries: readonly JournalEntry[]): Promise<LineEnd> {
+    let end = fileStart;
     const file = openSync(path, 'w', statSync(this.#path).mode);
     try {
-      for (const value of [this.#header, ...inLines(entries)]) {
-        const line = toLine(Array.isArray(value) ? value.map(toEntryText) : value, checksum);
-        writeAt(file, size, line.bytes);
-        size += line.bytes.length;
-        checksum = line.checksum;
+      for (const json of [[JSON.stringify(this.#header)], ...inLines(entries).map(entriesToJson)]) {
+        const line = toLine(json, end);
+        writeAt(file, end.size, line.bytes);
+        end = line.end;
         await syncData(file); // also yields to the event loop
       }
     } finally {
       closeSync(file);
     }
-    return { size, checksum };
+    return end;
   }
 
   #closeFile(): void {
@@ -228,7 +215,7 @@ function bytesOf(entry: JournalEntry): number {
 /** Loops because `writeSync` may write only part of the buffer. */
 function writeAt(file: number, position: number, bytes: Buffer): void {
   for (let done = 0; done < bytes.length;)
-    done += writeSync(file, bytes, done, bytes.length - done, position + done);
+    done += writeSync(file, bytes, done, Math.min(bytes.length - done, maxBytesPerCall), position + done);
 }
 
 function externalChangeError(path: string): ConflictError {

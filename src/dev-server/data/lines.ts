@@ -1,28 +1,38 @@
 import { createHash } from 'node:crypto';
 import { ConflictError } from '../../base/errors.js';
 
-/** A sequence of completely written lines. */
-export interface WrittenLines {
-  readonly values: readonly unknown[];
-  /** The byte offset of the end of the last line. */
+/** The end of a completely written line. */
+export interface LineEnd {
+  /** The byte offset after the line. */
   readonly size: number;
-  /** The checksum of the last line, which the next line's checksum depends on. */
+  /** The checksum of the line, which the next line's checksum depends on. */
   readonly checksum: string;
 }
+
+export const fileStart: LineEnd = { size: 0, checksum: '' };
+
+/** Node hashes and writes less than 2 GiB per call. */
+export const maxBytesPerCall: number = 2 ** 30;
+
+const checksumLength = 16;
+const newline = 0x0a;
 
 /**
  * Encodes one line of the file: JSON, a space, and a checksum of that JSON and all previous lines. The
  * checksum detects changed, removed and inserted lines. Bytes above 127 are written unescaped, so textual
  * keys and values are readable in an editor.
+ *
+ * @param pieces the JSON, which as a whole may be too long for a string
  */
-export function toLine(value: unknown, checksumBefore: string): { bytes: Buffer; checksum: string } {
-  const json = JSON.stringify(value);
-  const checksum = checksumAfter(checksumBefore, json);
-  return { bytes: Buffer.from(`${json} ${checksum}\n`, 'latin1'), checksum };
+export function toLine(pieces: Iterable<string>, before: LineEnd): { bytes: Buffer; end: LineEnd } {
+  const json = Buffer.concat(Array.from(pieces, (piece) => Buffer.from(piece, 'latin1')));
+  const checksum = checksumAfter(before.checksum, json);
+  const bytes = Buffer.concat([json, Buffer.from(` ${checksum}\n`)]);
+  return { bytes, end: { size: before.size + bytes.length, checksum } };
 }
 
 /**
- * Reads all completely written lines.
+ * Yields the JSON of each completely written line, and holds only one line in memory.
  *
  * Each write is one line and starts only when the previous line is on disk, so only the last line can be
  * torn. A torn line has no newline or, after a power failure, has zeros in place of the data that did not
@@ -31,29 +41,47 @@ export function toLine(value: unknown, checksumBefore: string): { bytes: Buffer;
  * @param path the file path, for the error message
  * @throws ConflictError if any other line is corrupt
  */
-export function readLines(content: Buffer, path: string): WrittenLines {
-  const values: unknown[] = [];
-  let checksum = '';
-  let start = 0;
-  for (let end = content.indexOf('\n'); end >= 0; end = content.indexOf('\n', start)) {
-    const line = content.toString('latin1', start, end);
-    const json = line.slice(0, line.lastIndexOf(' '));
-    const next = checksumAfter(checksum, json);
-    if (line !== `${json} ${next}`) {
-      const isTorn = end + 1 === content.length && line.includes('\0');
-      if (isTorn) break;
-      throw corruptionError(path, values.length + 1, start);
+export function* readLines(
+  chunks: Iterable<Buffer>,
+  path: string,
+): Generator<{ json: Buffer; end: LineEnd }> {
+  const lines = splitLines(chunks);
+  let end = fileStart;
+  let number = 1;
+  for (const line of lines) {
+    if (line.at(-1) !== newline) return;
+    const json = line.subarray(0, -(checksumLength + 2));
+    const checksum = checksumAfter(end.checksum, json);
+    if (line.subarray(json.length).toString('latin1') !== ` ${checksum}\n`) {
+      const isTorn = line.includes(0) && lines.next().done;
+      if (isTorn) return;
+      throw corruptionError(path, number, end.size);
     }
-    values.push(JSON.parse(json));
-    checksum = next;
-    start = end + 1;
+    end = { size: end.size + line.length, checksum };
+    number++;
+    yield { json, end };
   }
-  return { values, size: start, checksum };
+}
+
+/** Yields each line with its newline, and then any remaining bytes. `readline` would need a string per line. */
+function* splitLines(chunks: Iterable<Buffer>): Generator<Buffer> {
+  const parts: Buffer[] = [];
+  for (let rest of chunks) {
+    for (let at = rest.indexOf(newline); at >= 0; at = rest.indexOf(newline)) {
+      yield Buffer.concat([...parts.splice(0), rest.subarray(0, at + 1)]);
+      rest = rest.subarray(at + 1);
+    }
+    if (rest.length > 0) parts.push(rest);
+  }
+  if (parts.length > 0) yield Buffer.concat(parts);
 }
 
 /** Computes a 64-bit checksum. It detects accidental corruption, not tampering. */
-function checksumAfter(before: string, json: string): string {
-  return createHash('sha256').update(before).update(json, 'latin1').digest('hex').slice(0, 16);
+function checksumAfter(before: string, json: Buffer): string {
+  const hash = createHash('sha256').update(before);
+  for (let at = 0; at < json.length; at += maxBytesPerCall)
+    hash.update(json.subarray(at, at + maxBytesPerCall));
+  return hash.digest('hex').slice(0, checksumLength);
 }
 
 function corruptionError(path: string, line: number, offset: number): ConflictError {

@@ -1,4 +1,5 @@
-import { open, readFile, realpath, rm, stat, truncate } from 'node:fs/promises';
+import { closeSync, openSync, rmSync, truncateSync } from 'node:fs';
+import { open, realpath, stat } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { ConflictError, isConclaveError, UnavailableError } from '../../base/errors.js';
 import { syncFolder } from '../../base/sync-folder.js';
@@ -7,7 +8,7 @@ import { Engine, type EngineOptions } from '../../transport/memory/engine.js';
 import { TransportError } from '../../store/transport.js';
 import { DataFile, rewritingPath } from './data-file.js';
 import { lockFile } from './file-lock.js';
-import { readData } from './read-data.js';
+import { chunksOf, readData } from './read-data.js';
 
 /** An engine whose state is persisted in a file. */
 export interface Data {
@@ -74,25 +75,41 @@ async function ensureFile(path: string): Promise<string> {
 }
 
 async function load(path: string, options: EngineOptions): Promise<{ engine: Engine; dataFile: DataFile }> {
-  const contents = readData(await readFile(path), path);
-  await rm(rewritingPath(path), { force: true });
-  await truncate(path, contents.size); // anything after this offset was never acknowledged
-  const isNew = contents.header === undefined;
-  const header = contents.header ?? { conclave: 'data', v: 1, cluster: String(options.runtime.id()) };
-  const engine: Engine = new Engine({
-    ...options,
-    clusterId: BigInt(header.cluster),
-    past: contents.past,
-    journal: (entry) => dataFile.add(entry),
-  });
-  const dataFile = new DataFile(path, header, { engine, written: contents });
-  if (!isNew) engine.raftTerm += 1n;
-  dataFile.add({ kind: 'term', raftTerm: engine.raftTerm });
-  await dataFile.flushed().catch(async (error: unknown) => {
+  const { engine, dataFile, isNew, size } = replay(path, options);
+  try {
+    rmSync(rewritingPath(path), { force: true });
+    truncateSync(path, size); // anything after this offset was never acknowledged
+    if (!isNew) engine.raftTerm += 1n;
+    dataFile.add({ kind: 'term', raftTerm: engine.raftTerm });
+    await dataFile.flushed();
+    if (isNew) await syncFolder(dirname(path));
+    return { engine, dataFile };
+  } catch (error) {
     engine.close();
     await dataFile.close().catch(() => {});
     throw error;
-  });
-  if (isNew) await syncFolder(dirname(path));
-  return { engine, dataFile };
+  }
+}
+
+/** Restores the engine without modifying the file. `size` is the end of the last complete line. */
+function replay(
+  path: string,
+  options: EngineOptions,
+): { engine: Engine; dataFile: DataFile; isNew: boolean; size: number } {
+  const file = openSync(path, 'r');
+  try {
+    const contents = readData(() => chunksOf(file), path);
+    const header = contents.header ?? { conclave: 'data', v: 1, cluster: String(options.runtime.id()) };
+    const engine: Engine = new Engine({
+      ...options,
+      clusterId: BigInt(header.cluster),
+      past: contents.past,
+      journal: (entry) => dataFile.add(entry),
+    });
+    const end = contents.end();
+    const dataFile = new DataFile(path, header, { engine, end });
+    return { engine, dataFile, isNew: contents.header === undefined, size: end.size };
+  } finally {
+    closeSync(file);
+  }
 }

@@ -36,12 +36,19 @@ export interface EngineOptions {
   /** Called after each new revision. */
   readonly onRevision?: (revision: bigint) => void;
   /**
-   * The minimum number of past revisions that can be read and watched, as with etcd's
-   * `--auto-compaction-mode=revision`.
+   * The number of past revisions that can be read and watched, as with etcd's
+   * `--auto-compaction-mode=revision`. `maxHistoryBytes` takes precedence.
    *
    * @default all, so history is dropped only by a compaction request
    */
   readonly keptRevisions?: number;
+  /**
+   * The limit for the memory of overwritten and deleted pairs. Beyond it, the oldest revisions are compacted
+   * until half of the limit is free.
+   *
+   * @default 128 MiB if `keptRevisions` is finite, otherwise no limit
+   */
+  readonly maxHistoryBytes?: number;
   /**
    * The cluster id in every response header. It should be different for each data set.
    *
@@ -50,10 +57,11 @@ export interface EngineOptions {
   readonly clusterId?: bigint;
   /**
    * Journal entries to replay at startup. As with a restarted etcd member, every lease gets its full TTL.
+   * History is compacted during the replay, so a lazy journal may be larger than the memory.
    *
    * @default none, so the engine starts empty
    */
-  readonly past?: readonly JournalEntry[];
+  readonly past?: Iterable<JournalEntry>;
   /** Called synchronously with each state change. */
   readonly journal?: (entry: JournalEntry) => void;
   /**
@@ -68,6 +76,7 @@ export interface EngineOptions {
 /** The etcd release that the engine imitates. The differential test compares the engine with this release. */
 const version = '3.5.37';
 
+const defaultMaxHistoryBytes = 128 * 1024 * 1024;
 /**
  * History is compacted in batches of this many revisions. Compacting after every revision would be expensive,
  * and keeping 100 extra revisions is harmless.
@@ -119,6 +128,7 @@ export class Engine {
 
   constructor(options: EngineOptions) {
     const { runtime, onRevision, keptRevisions = Infinity, clusterId = 1n, past = [], journal } = options;
+    const { maxHistoryBytes = keptRevisions === Infinity ? Infinity : defaultMaxHistoryBytes } = options;
     this.#clusterId = clusterId;
     const deleteKeys = (id: bigint, keys: readonly Uint8Array[]): void => {
       const write = this.#store.beginTransaction();
@@ -132,9 +142,14 @@ export class Engine {
       onRevision?.(this.#store.revision);
       this.#lessor.trackKeys(changes);
       this.#watchers.publish(changes, this.#store.revision);
-      this.#compactBefore(Number(this.#store.revision) - keptRevisions);
+      this.#trimHistory(keptRevisions, maxHistoryBytes);
     });
-    for (const entry of past) this.#replay(entry);
+    try {
+      for (const entry of past) this.#replay(entry);
+    } catch (error) {
+      this.#lessor.close();
+      throw error;
+    }
     this.#lessor.extendAll();
     this.#journal = journal;
   }
@@ -299,7 +314,9 @@ export class Engine {
    * Compacts incrementally on each write. Compaction uses no timer, so the amount of retained history does
    * not depend on time and callers never have to wait for it.
    */
-  #compactBefore(revision: number): void {
+  #trimHistory(keptRevisions: number, maxBytes: number): void {
+    if (this.#store.historyBytes > maxBytes) this.#compact(this.#store.revisionRetaining(maxBytes / 2));
+    const revision = Number(this.#store.revision) - keptRevisions;
     if (revision >= Number(this.#store.compactedRevision) + compactionBatchSize)
       this.#compact(BigInt(revision));
     this.#store.purge(maxPurgedPerWrite);

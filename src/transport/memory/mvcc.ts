@@ -1,3 +1,4 @@
+import { countWhile } from '../../base/collections.js';
 import type { KeyRange } from '../../store/model/operations.js';
 import type { KeyValue } from '../../store/model/results.js';
 import { type KeyChange, KeyHistory } from './key-history.js';
@@ -28,6 +29,9 @@ export interface Base {
   readonly compactedRevision: bigint;
 }
 
+/** The approximate memory of a pair apart from its key and value: 620 bytes, or 1,270 with its deletion. */
+const pairOverheadBytes = 1_000;
+
 /**
  * Stores every key at every revision since the last compaction. Each transaction that changes anything
  * creates one revision.
@@ -47,6 +51,10 @@ export class Mvcc implements KeyspaceView {
   /** The changes of each revision from `#logStart` onward, without gaps. */
   readonly #log: (readonly KeyChange[])[] = [];
   #logStart = 2n;
+  /** The total size of all pairs that were ever overwritten or deleted. */
+  #replacedBytes = 0;
+  /** The value of `#replacedBytes` after each revision of the log. */
+  readonly #replacedBytesAt: number[] = [];
   /** Changes from compacted revisions whose keys may have history to purge. */
   #outdated: KeyChange[] = [];
   #revision = 1n;
@@ -64,6 +72,17 @@ export class Mvcc implements KeyspaceView {
 
   get compactedRevision(): bigint {
     return this.#compactedRevision;
+  }
+
+  /** The size of the overwritten and deleted pairs that a compaction would free. Live data does not count. */
+  get historyBytes(): number {
+    return this.#replacedBytes - (this.#replacedBytesAt[0] ?? this.#replacedBytes);
+  }
+
+  /** Returns the oldest revision at which a compaction reduces `historyBytes` to at most `bytes`. */
+  revisionRetaining(bytes: number): bigint {
+    const dropped = countWhile(this.#replacedBytesAt, (before) => this.#replacedBytes - before > bytes);
+    return this.#logStart + BigInt(dropped);
   }
 
   pairs(range: KeyRange, at: bigint = this.#revision): Iterable<KeyValue> {
@@ -101,6 +120,8 @@ export class Mvcc implements KeyspaceView {
       history = new KeyHistory();
       this.#histories.set(key, history);
     }
+    const replaced = history.at(kv.modRevision);
+    if (replaced) this.#replacedBytes += replaced.key.length + replaced.value.length + pairOverheadBytes;
     history.add(change);
     if (type === 'put') this.#current.set(key, kv);
     else this.#current.delete(key);
@@ -111,6 +132,7 @@ export class Mvcc implements KeyspaceView {
   append(changes: readonly KeyChange[]): void {
     if (changes.length === 0) return;
     this.#log.push(changes);
+    this.#replacedBytesAt.push(this.#replacedBytes);
     this.#revision += 1n;
     this.#committed(changes);
   }
@@ -169,6 +191,7 @@ export class Mvcc implements KeyspaceView {
     // The compacted revision itself can still be watched.
     const dropped = Math.max(0, end - 1);
     this.#log.splice(0, dropped);
+    this.#replacedBytesAt.splice(0, dropped);
     this.#logStart += BigInt(dropped);
   }
 

@@ -2,7 +2,8 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { toText } from '../../../src/base/bytes.js';
 import { ticketNameIn } from '../../../src/base/keys.js';
 import { Conclave, get, prefix } from '../../../src/index.js';
-import { Engine, type EngineOptions } from '../../../src/transport/memory/engine.js';
+import { Engine } from '../../../src/transport/memory/engine.js';
+import type { JournalEntry } from '../../../src/transport/memory/journal.js';
 import { MemoryTransport } from '../../../src/transport/memory/transport.js';
 import { maxWaitQueues } from '../../../src/core/session/ticket-names.js';
 import { put } from '../../../src/store/model/operations.js';
@@ -10,10 +11,9 @@ import { type Method, type Transport, TransportError } from '../../../src/store/
 import { World } from '../../../src/testing/index.js';
 import { ManualRuntime } from '../../store/manual-runtime.js';
 
-type Journal = NonNullable<EngineOptions['past']>[number][];
 const sweepMs = 15_000;
 let runtime: ManualRuntime;
-let journal: Journal;
+let journal: JournalEntry[];
 let engine: Engine;
 let present: MemoryTransport;
 let transport: Transport;

@@ -33,9 +33,14 @@ beforeAll(async () => {
   content = await readFile(files.path);
 });
 
+/** Splits the bytes so that lines start and end within a chunk, at its boundary, and in different chunks. */
+function* inChunks(bytes: Buffer): Generator<Buffer> {
+  for (let at = 0; at < bytes.length; at += 32) yield bytes.subarray(at, at + 32);
+}
+
 /** Returns the state of an engine that is restored from these bytes. */
 function stateIn(bytes: Buffer): string {
-  const { past } = readData(bytes, 'dev.data');
+  const { past } = readData(() => inChunks(bytes), 'dev.data');
   const engine = new Engine({ runtime: new ManualRuntime(), past });
   engine.close();
   return stateOf(engine);
@@ -87,6 +92,19 @@ describe('a file that is corrupt before its last line', () => {
         errorMatching(ConflictError, /dev.data.*head -c \d+/),
       );
     }
+  });
+
+  it('is rejected if the corruption looks like a torn write', () => {
+    const damaged = Buffer.from(content).fill(0, acknowledged[2]!.size + 5, acknowledged[2]!.size + 10);
+    expect(() => stateIn(damaged)).toThrow(errorMatching(ConflictError, `head -c ${acknowledged[2]!.size} `));
+  });
+
+  it('leaves no timer of the leases before that line', () => {
+    const runtime = new ManualRuntime();
+    const damaged = Buffer.from(content).fill('x', acknowledged[3]!.size, acknowledged[3]!.size + 1);
+    const { past } = readData(() => [damaged], 'dev.data');
+    expect(() => new Engine({ runtime, past })).toThrow(ConflictError);
+    expect(runtime.pendingTimers).toBe(0);
   });
 
   it('is rejected and left unchanged if a line is missing or duplicated', async () => {

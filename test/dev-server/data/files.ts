@@ -1,10 +1,12 @@
 import { mkdtemp, realpath, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import type { Engine } from '../../../src/transport/memory/engine.js';
+import type { Engine, EngineOptions } from '../../../src/transport/memory/engine.js';
 import { type Data, openData } from '../../../src/dev-server/data/open-data.js';
 import { ManualRuntime } from '../../support/fixtures/manual-runtime.js';
 import { plain } from '../../transport/memory/plain.js';
+
+export type HistoryLimits = Pick<EngineOptions, 'keptRevisions' | 'maxHistoryBytes'>;
 
 /** A temporary directory and the data files that are open in it. */
 export class Files implements AsyncDisposable {
@@ -23,8 +25,8 @@ export class Files implements AsyncDisposable {
     return new Files(await mkdtemp(join(await realpath(tmpdir()), 'conclave-data-')));
   }
 
-  async open(path: string = this.path, keptRevisions: number = Infinity): Promise<Data> {
-    const data = await openData(path, { runtime: new ManualRuntime(), keptRevisions });
+  async open(path: string = this.path, limits: HistoryLimits = {}): Promise<Data> {
+    const data = await openData(path, { runtime: new ManualRuntime(), ...limits });
     this.#open.push(data);
     return data;
   }

@@ -64,7 +64,7 @@ describe('a file that is mostly history', () => {
 
   it('is rewritten and keeps all acknowledged writes', async () => {
     await using files = await Files.create();
-    const { engine, flushed } = await files.open(files.path, 10);
+    const { engine, flushed } = await files.open(files.path, { keptRevisions: 10 });
     let largest = 0;
     for (let i = 0; i < 400; i++) {
       engine.execute('put', put('a', `${i}${value}`));
@@ -80,14 +80,14 @@ describe('a file that is mostly history', () => {
     await using copy = await Files.create();
     await writeFile(copy.path, await readFile(files.path));
     await writeFile(`${copy.path}.rewriting`, 'by a process that was killed');
-    expect(stateOf((await copy.open(copy.path, 10)).engine)).toBe(stateOf(engine));
+    expect(stateOf((await copy.open(copy.path, { keptRevisions: 10 })).engine)).toBe(stateOf(engine));
     expect(await readdir(copy.folder)).toEqual(['dev.data']);
   });
 
   it('does not grow across restarts', async () => {
     await using files = await Files.create();
     for (let start = 0; start < 5; start++) {
-      const { engine, close } = await files.open(files.path, 10);
+      const { engine, close } = await files.open(files.path, { keptRevisions: 10 });
       for (let i = 0; i < 100; i++) engine.execute('put', put('a', `${i}${value}`));
       await close();
       expect((await stat(files.path)).size).toBeLessThan(5_000_000);
@@ -99,13 +99,13 @@ describe('a file that is mostly history', () => {
       throw new Error('EBUSY: resource busy or locked');
     });
     await using files = await Files.create();
-    const { engine, flushed, close } = await files.open(files.path, 10);
+    const { engine, flushed, close } = await files.open(files.path, { keptRevisions: 10 });
     for (let i = 0; i < 100; i++) engine.execute('put', put('a', `${i}${value}`));
     await flushed();
     expect(fs.renameSync).toHaveBeenCalled();
     expect(await readdir(files.folder)).toEqual(['dev.data']);
     engine.execute('put', put('b', '1'));
     await close();
-    expect(stateOf((await files.open(files.path, 10)).engine)).toBe(stateOf(engine));
+    expect(stateOf((await files.open(files.path, { keptRevisions: 10 })).engine)).toBe(stateOf(engine));
   });
 });

@@ -6,9 +6,10 @@ import { comparable, plain } from '../../transport/memory/plain.js';
 import { Random } from '../../transport/memory/random.js';
 import { RandomOperations, leases } from '../../transport/memory/random-operations.js';
 import { ManualRuntime } from '../../support/fixtures/manual-runtime.js';
-import { Files, stateOf } from './files.js';
+import { Files, type HistoryLimits, stateOf } from './files.js';
 
 const seeds = Array.from({ length: 6 }, (_, i) => i + 1);
+const allLimits: HistoryLimits[] = [{}, { keptRevisions: 50 }, { maxHistoryBytes: 20_000 }];
 
 it.each(seeds)(
   'responds like an engine that never stopped, regardless of when it restarts: seed %d',
@@ -16,9 +17,9 @@ it.each(seeds)(
     await using files = await Files.create();
     const random = new Random(seed);
     const operations = new RandomOperations(random);
-    const keptRevisions = random.pick([Infinity, 50]);
-    const steady = new Engine({ runtime: new ManualRuntime(), keptRevisions });
-    let data: Data = await files.open(files.path, keptRevisions);
+    const limits = allLimits[seed % allLimits.length];
+    const steady = new Engine({ runtime: new ManualRuntime(), ...limits });
+    let data: Data = await files.open(files.path, limits);
 
     const both = <M extends Method>(method: M, request: Calls[M]['request']): void => {
       const [expected, actual] = [steady, data.engine].map((engine) => responseOf(engine, method, request));
@@ -66,7 +67,7 @@ it.each(seeds)(
           break;
         case 'restart':
           await data.close();
-          data = await files.open(files.path, keptRevisions);
+          data = await files.open(files.path, limits);
           expect(stateOf(data.engine)).toBe(stateOf(steady));
       }
       operations.revision = steady.execute('status', {}).header.revision;

@@ -1,6 +1,7 @@
 import { describe, expect, it, vi } from 'vitest';
 import { CompactedError, connect } from '../../../src/index.js';
 import { Engine } from '../../../src/transport/memory/engine.js';
+import type { JournalEntry } from '../../../src/transport/memory/journal.js';
 import { MemoryTransport } from '../../../src/transport/memory/transport.js';
 import { get, prefix, put, remove, txn } from '../../../src/store/model/operations.js';
 import { Store } from '../../../src/store/store.js';
@@ -101,6 +102,51 @@ describe('an engine with keptRevisions', () => {
   });
 });
 
+describe('an engine with maxHistoryBytes', () => {
+  const value = new Uint8Array(100_000);
+  const openLimited = (): Engine => new Engine({ runtime: new ManualRuntime(), maxHistoryBytes: 1_050_000 });
+  const pastRevisions = (engine: Engine): number => Number(revisionOf(engine) - engine.compactedRevision);
+
+  it('retains between half of the limit and the limit', () => {
+    const engine = openLimited();
+    const retained = Array.from({ length: 100 }, () => {
+      engine.execute('put', put('catalog', value));
+      return pastRevisions(engine);
+    });
+    expect(new Set(retained.slice(20))).toEqual(new Set([5, 6, 7, 8, 9, 10]));
+    const oldest = engine.execute('get', get('catalog', { revision: engine.compactedRevision }));
+    expect(oldest.kvs).toHaveLength(1);
+  });
+
+  it('counts live data only once it is deleted', async () => {
+    const engine = openLimited();
+    for (let i = 0; i < 50; i++) engine.execute('put', put(`photo/${i}`, value));
+    expect(engine.compactedRevision).toBe(0n);
+
+    const watch = new TestWatch(engine).create(prefix('photo/'), { prevKv: true });
+    engine.execute('remove', remove(prefix('photo/')));
+    await settled();
+
+    expect(keysIn(engine)).toBe(0);
+    expect(watch.events.flat()).toHaveLength(50);
+  });
+
+  it('counts the overhead of small pairs', () => {
+    const engine = openLimited();
+    const then = Array.from({ length: 100 }, (_, i) => put(`${i}`, ''));
+    for (let i = 0; i < 50; i++) engine.execute('txn', txn({ then }));
+    expect(pastRevisions(engine)).toBeLessThanOrEqual(10);
+  });
+
+  it('compacts a journal that was written without the limit', () => {
+    const journal: JournalEntry[] = [];
+    const original = new Engine({ runtime: new ManualRuntime(), journal: (entry) => journal.push(entry) });
+    for (let i = 0; i < 50; i++) original.execute('put', put('catalog', value));
+    const engine = new Engine({ runtime: new ManualRuntime(), maxHistoryBytes: 1_050_000, past: journal });
+    expect(pastRevisions(engine)).toBeLessThanOrEqual(10);
+  });
+});
+
 describe('a watch on an engine with keptRevisions', () => {
   it('gets every event if it starts at a retained revision, and is canceled as compacted if it starts earlier', async () => {
     const { engine } = open();
@@ -167,6 +213,17 @@ describe('`memory:`', () => {
     expect(await read(first.header.revision)).toMatchObject({ count: 1 });
     for (let i = 0; i < 200; i++) await store.put('n', '');
     await expect(read(first.header.revision)).rejects.toBeInstanceOf(CompactedError);
+  });
+
+  it('keeps at most 128 MiB of history', async () => {
+    await using conclave = await connect('memory:');
+    const { store } = conclave;
+    const value = new Uint8Array(1024 * 1024);
+    const { revision } = (await store.put('catalog', value)).header;
+    for (let i = 0; i < 127; i++) await store.put('catalog', value);
+    expect(await store.get('catalog', { revision })).toMatchObject({ count: 1 });
+    await store.put('catalog', value);
+    await expect(store.get('catalog', { revision })).rejects.toBeInstanceOf(CompactedError);
   });
 });
 
