@@ -55,6 +55,19 @@ const adviceByCode: Readonly<Partial<Record<ErrorCode, string>>> = {
   AUTH: 'Check --username, the password, --ca, --cert, --key and --namespace',
 };
 
+/** Advice for particular messages, which replaces the advice for their code. */
+const adviceByMessage: readonly (readonly [RegExp, string])[] = [
+  [
+    /Is etcd running there\?$/,
+    'Set the address with --endpoints or CONCLAVE_ENDPOINTS, or start a development server with conclave dev',
+  ],
+  [
+    /request is too large$|grpc: received message larger than max/,
+    "Send less than etcd's --max-request-bytes, which is 1572864 by default",
+  ],
+  [/too many operations in txn request$/, "Use at most etcd's --max-txn-ops, which is 128 by default"],
+];
+
 /** An error that makes the CLI print its message to stderr and exit with `status`. */
 export class Failure extends Error {
   readonly status: number;
@@ -84,9 +97,7 @@ export function failureOf(error: unknown, statuses: StatusByCode = {}): Failure 
   if (!isConclaveError(error)) return new Failure(exitStatus.internal, `unexpected error: ${text}`, cause);
   const isExpired = error instanceof SessionLostError && error.reason === 'expired';
   const usual = isExpired || isCausedByShim(error) ? exitStatus.unavailable : statusByCode[error.code];
-  const advice = text.endsWith('Is etcd running there?')
-    ? 'Set the address with --endpoints or CONCLAVE_ENDPOINTS, or start a development server with conclave dev'
-    : adviceByCode[error.code];
+  const advice = adviceByMessage.find(([pattern]) => pattern.test(text))?.[1] ?? adviceByCode[error.code];
   return new Failure(statuses[error.code] ?? usual ?? exitStatus.internal, withAdvice(text, advice), cause);
 }
 

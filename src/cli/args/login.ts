@@ -1,10 +1,11 @@
-import { readFileSync } from 'node:fs';
+import { closeSync, openSync, readSync } from 'node:fs';
 import { binaryProblem, containsPem } from '../../transport/etcd/pem.js';
 import { checkedTls } from '../../transport/etcd/tls.js';
 import type { ConnectOptions } from '../../index.js';
 import { exitStatus, Failure, oneLine, usageError } from '../failure.js';
 import { promptForPassword } from '../io/password.js';
 import { warn } from '../io/printing.js';
+import { maxInputBytes } from '../io/stdin.js';
 import { readText } from '../io/text-reader.js';
 import { defined } from './option.js';
 import { isRereadable, rereading } from './rereading.js';
@@ -81,15 +82,32 @@ function tlsOf(values: Values, sourceOf: SourceOf): Pick<ConnectOptions, 'tls'> 
  * Reads the text file that an option points to.
  *
  * @param source the option or variable that supplied the path, for error messages
- * @throws Failure if the file cannot be read or decoded
+ * @throws Failure if the file is too large, or cannot be read or decoded
  */
 export function readOptionFile(path: string, source: string): string {
   return readText(readBytes(path, source), `${source} ${path}`);
 }
 
 function readBytes(path: string, source: string): Uint8Array {
+  const chunks: Uint8Array[] = [];
+  let bytes = 0;
+  for (const chunk of chunksOf(path, source)) {
+    bytes += chunk.length;
+    if (bytes > maxInputBytes)
+      throw usageError(`${source} ${path} exceeds the limit of ${maxInputBytes} bytes. Check the path`);
+    chunks.push(chunk);
+  }
+  return Buffer.concat(chunks);
+}
+
+/** Reads a file in parts, because a pipe or a device has no size to check first. */
+function* chunksOf(path: string, source: string): Generator<Uint8Array, void, undefined> {
   try {
-    return readFileSync(path);
+    using cleanup = new DisposableStack();
+    const file = cleanup.adopt(openSync(path, 'r'), closeSync);
+    const buffer = Buffer.alloc(65_536);
+    for (let length = readSync(file, buffer); length > 0; length = readSync(file, buffer))
+      yield Buffer.copyBytesFrom(buffer, 0, length);
   } catch (error) {
     throw usageError(`${source}: cannot read the file (${oneLine(error)})`, { cause: error });
   }

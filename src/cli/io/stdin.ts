@@ -1,19 +1,19 @@
-import { constants } from 'node:buffer';
 import { fstatSync } from 'node:fs';
 import { maxJsonBytes } from '../../base/json.js';
 import { readUpTo } from '../../base/read-up-to.js';
 import { type Failure, usageError } from '../failure.js';
 import { TextReader } from './text-reader.js';
 
-/** The most that gRPC accepts in a request. etcd's own limit is a setting that a client cannot read. */
-const maxBytes = 2 ** 31 - 1;
-/** JSON of any length can describe a small value, because of whitespace. */
-const maxTextLength = constants.MAX_STRING_LENGTH;
 /**
- * The most characters, besides whitespace, in the JSON of a stored value. An escaped byte takes six. Longer input is
- * rejected before it is parsed, because a large export could exhaust the heap.
+ * The most that is read for one value, whitespace included. etcd's request limit is a setting that a client cannot read,
+ * and this is the highest that etcd accepts without a warning.
  */
-const maxValueCharacters = 6 * maxJsonBytes;
+export const maxInputBytes: number = 10 * 1024 * 1024;
+/**
+ * The most characters of JSON, besides whitespace, that are parsed. A stored value fits even if each byte is escaped.
+ * Parsing can take dozens of times as much heap, so `maxInputBytes` alone could exhaust a small one.
+ */
+const maxJsonCharacters = 6 * maxJsonBytes;
 
 /** Returns whether stdin is a pipe or a non-empty file. It reads nothing, because a read could block. */
 export function isStdinRedirected(): boolean {
@@ -29,37 +29,39 @@ export function isStdinRedirected(): boolean {
  * Reads all of stdin as raw bytes. Call this before connecting, while a signal still terminates the process.
  */
 export async function readStdin(): Promise<Buffer> {
-  const bytes = await readUpTo(process.stdin, maxBytes);
-  if (!bytes) throw tooLong('stdin', maxBytes);
+  const bytes = await readUpTo(process.stdin, maxInputBytes);
+  if (!bytes) throw tooLong('stdin', maxInputBytes);
   return bytes;
 }
 
-/** Reads all of stdin as text. @throws Failure if it is too long, or `TextReader` cannot decode it */
-export async function readStdinText({
-  isStoredValue,
-}: { readonly isStoredValue?: boolean } = {}): Promise<string> {
+/**
+ * Reads all of stdin as the text of one JSON value.
+ *
+ * @param valueLimit the limit in bytes that an error reports for JSON that is too long to parse
+ * @throws Failure as soon as it is too long, or if `TextReader` cannot decode it
+ */
+export async function readStdinJson(valueLimit: number = maxJsonCharacters): Promise<string> {
   let text = '';
   let characters = 0;
   for await (const piece of stdinText()) {
-    if (isStoredValue) characters += countNonBlank(piece);
-    if (characters > maxValueCharacters) throw tooLong('stdin', maxJsonBytes);
-    if (text.length + piece.length > maxTextLength) throw tooLong('stdin', maxTextLength);
     text += piece;
+    characters += countNonBlank(piece);
+    if (characters > maxJsonCharacters) throw tooLong('stdin', valueLimit);
+    if (text.length > maxInputBytes) throw tooLong('stdin', maxInputBytes);
   }
   return text;
 }
 
 /**
- * Yields the lines that each chunk of stdin completes. A blank line of any length becomes an empty string. A
- * line's leading byte order marks, which concatenated files contain, are dropped.
+ * Yields the lines that each chunk of stdin completes. A blank line becomes an empty string. A line's leading byte
+ * order marks, which concatenated files contain, are dropped.
  *
- * @throws Failure as soon as another line exceeds `maxLength` or cannot fit in a job, or if `TextReader` cannot decode it
+ * @throws Failure as soon as a line exceeds `maxLength` or cannot fit in a job, or if `TextReader` cannot decode it
  */
 export async function* stdinLines(
-  maxLength: number = maxTextLength,
+  maxLength: number = maxInputBytes,
 ): AsyncGenerator<string[], void, undefined> {
   let line = '';
-  let length = 0;
   let characters = 0;
   let lineNumber = 1;
   let isAfterReturn = false;
@@ -67,20 +69,17 @@ export async function* stdinLines(
     const lines: string[] = [];
     const pieces = (isAfterReturn ? text.replace(/^\n/, '') : text).split(/\r\n|\n|\r/);
     if (text !== '') isAfterReturn = text.endsWith('\r');
-    for (const [index, raw] of pieces.entries()) {
+    for (const [index, piece] of pieces.entries()) {
       if (index > 0) {
         lines.push(characters === 0 ? '' : line);
         line = '';
-        length = 0;
         characters = 0;
         lineNumber++;
       }
-      const piece = length === 0 ? raw.replace(/^\ufeff+/, '') : raw;
-      length += piece.length;
+      line += line === '' ? piece.replace(/^\ufeff+/, '') : piece;
       characters += countNonBlank(piece);
-      if (characters > maxValueCharacters) throw tooLong(`line ${lineNumber}`, maxJsonBytes);
-      if (length <= maxLength) line += piece;
-      else if (characters > 0) throw tooLong(`line ${lineNumber}`, maxLength);
+      if (characters > maxJsonCharacters) throw tooLong(`line ${lineNumber}`, maxJsonBytes);
+      if (line.length > maxLength) throw tooLong(`line ${lineNumber}`, maxLength);
     }
     yield lines;
   }

@@ -37,8 +37,8 @@ it.each(['utf8', 'utf16le'] as const)('splits lines of %s wherever the chunks en
   );
 });
 
-it('stops reading at the first line that is too long and not blank', async () => {
-  const stdin = pipe(['abcd\r', '\n      \n', 'abc', 'de', 'f\n'].map((text) => Buffer.from(text)));
+it('stops reading at the first line that is too long', async () => {
+  const stdin = pipe(['abcd\r', '\n    \n', 'abc', 'de', 'f\n'].map((text) => Buffer.from(text)));
   await expect(readLines(4)).rejects.toMatchObject({
     status: 64,
     message: expect.stringContaining('line 3') as unknown,
@@ -54,10 +54,12 @@ it('drops the byte order marks that start a line, wherever the chunks end', asyn
   }
 });
 
-function prepareConfigSet(): Promise<unknown> {
-  const { command, args } = findCommand(['config', 'set', 'limits', '-']);
+function prepare(...words: string[]): Promise<unknown> {
+  const { command, args } = findCommand(words);
   return command!.prepare(args);
 }
+
+const prepareConfigSet = (): Promise<unknown> => prepare('config', 'set', 'limits', '-');
 
 describe.each([
   ['a line of JSON', () => readLines()],
@@ -83,8 +85,27 @@ it('does not limit the total size of the lines', async () => {
   expect(await readLines()).toHaveLength(12);
 });
 
-it('stops reading bytes that no request can carry', async () => {
-  const stdin = pipe(Array<Buffer>(5_000).fill(Buffer.alloc(2 ** 20)));
-  await expect(readStdin()).rejects.toMatchObject({ status: 64 });
-  expect(stdin.reads).toBe(2_048);
+it.each([
+  ['kv put', async () => (await readStdin()).length],
+  ['kv txn', () => prepare('kv', 'txn')],
+  ['config set', prepareConfigSet],
+  ['a line of JSON', () => readLines()],
+])('%s stops reading after 10 MiB, even of whitespace', async (_, read) => {
+  const stdin = pipe(Array<Buffer>(20).fill(Buffer.alloc(2 ** 20, ' ')));
+  await expect(read()).rejects.toMatchObject({
+    status: 64,
+    message: expect.stringContaining('10485760') as unknown,
+  });
+  expect(stdin.reads).toBe(11);
+});
+
+it('kv put accepts 10 MiB, for an etcd with a raised request limit', async () => {
+  pipe(Array<Buffer>(10).fill(Buffer.alloc(2 ** 20)));
+  expect((await readStdin()).length).toBe(10 * 2 ** 20);
+});
+
+it('kv txn stops reading JSON that is too long to parse', async () => {
+  const stdin = pipe(Array<Buffer>(10).fill(Buffer.alloc(1_000_000, '[')));
+  await expect(prepare('kv', 'txn')).rejects.toThrow('5400000');
+  expect(stdin.reads).toBe(6);
 });

@@ -1,5 +1,5 @@
 import { once } from 'node:events';
-import { get, type IncomingMessage } from 'node:http';
+import { get, type IncomingMessage, request } from 'node:http';
 import { expect, it, onTestFinished } from 'vitest';
 import { connect } from '../../../src/index.js';
 import { serveUi, type UiServerOptions } from '../../../src/dashboard/ui/ui-server.js';
@@ -45,7 +45,13 @@ it('with open metrics, serves only them without the token, and only for a loopba
   for (const path of ['live', 'do', 'metrics/live']) expect(await statusOf(url + path)).toBe(401);
 });
 
-it('responds with 413 to a body that is too large', async () => {
-  const request = { method: 'POST', headers: { 'x-conclave': '1' }, body: ' '.repeat(100_000) };
-  expect((await fetch(`${await serve({ allowChanges: true })}do`, request)).status).toBe(413);
+it('responds with 413 before an oversized body is complete, and keeps serving', async () => {
+  const url = await serve({ allowChanges: true });
+  const upload = request(`${url}do`, { method: 'POST', headers: { 'x-conclave': '1' } });
+  onTestFinished(() => void upload.destroy());
+  upload.on('error', () => {}).write(Buffer.alloc(100 * 65_536, ' '));
+
+  const [response] = (await once(upload, 'response')) as [IncomingMessage];
+
+  expect([response.statusCode, await statusOf(url)]).toEqual([413, 200]);
 });

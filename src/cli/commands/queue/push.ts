@@ -19,7 +19,7 @@ export const queuePush: Command = command({
 VALUE is passed to the worker, and defaults to an empty string. Prints the job ID.
 
 If VALUE is -, each non-empty line of stdin is enqueued as a job, in order. Prints the number of jobs or, with --json,
-the ID of each job. On failure, reports on stderr how many jobs were enqueued.`,
+the ID of each job. On failure, reports on stderr how many jobs were enqueued, and the line to resume at.`,
   examples: [
     'conclave queue push mails ada@example.org --delay 5m',
     `conclave queue push mails '{"to":"ada"}' --as json --id welcome-ada`,
@@ -140,6 +140,8 @@ async function pushLines(
   using status = new StatusLine();
   let count = 0;
   let lineNumber = 0;
+  /** The first line that is not known to be enqueued or blank. */
+  let nextLine = 1;
   const report = (enqueued: readonly Enqueued[]): void => {
     count += enqueued.length;
     if (isJson) for (const each of enqueued) print(each);
@@ -148,10 +150,22 @@ async function pushLines(
   const push = async (lines: readonly string[]): Promise<void> => {
     const jobs = lines.flatMap((line) => {
       lineNumber++;
-      return line === '' ? [] : [{ value: read(line, `line ${lineNumber}`), ...options }];
+      return line === '' ? [] : [{ lineNumber, value: read(line, `line ${lineNumber}`) }];
     });
-    for (let from = 0; from < jobs.length; from += jobsPerReport)
-      report(await queue.enqueueAll(jobs.slice(from, from + jobsPerReport)));
+    for (let from = 0; from < jobs.length; from += jobsPerReport) {
+      const batch = jobs.slice(from, from + jobsPerReport);
+      let enqueued: readonly (Enqueued | undefined)[] = [];
+      try {
+        enqueued = await queue.enqueueAll(batch.map(({ value }) => ({ value, ...options })));
+      } catch (error) {
+        if (isConclaveError(error)) enqueued = error.enqueued ?? [];
+        throw error;
+      } finally {
+        report(enqueued.filter((each) => each !== undefined));
+        const missing = batch.find((_, i) => !enqueued[i]) ?? jobs[from + jobsPerReport];
+        nextLine = missing?.lineNumber ?? lineNumber + 1;
+      }
+    }
   };
   const interruption = signals.interruption();
   const removeListener = whenAborted(interruption, () => process.stdin.destroy(interruption.reason as Error));
@@ -161,10 +175,13 @@ async function pushLines(
       interruption.throwIfAborted();
     }
   } catch (error) {
-    if (isConclaveError(error) && error.enqueued) report(error.enqueued.flatMap((each) => each ?? []));
     status.clear();
     // The outcome of the last request may be unknown.
-    warn(`${isConclaveError(error) ? 'at least ' : ''}${count} enqueued before the command stopped`);
+    warn(
+      isConclaveError(error)
+        ? `at least ${count} enqueued before the command stopped. Line ${nextLine} is the first that may be missing`
+        : `${count} enqueued before the command stopped. Nothing was enqueued from line ${nextLine} on`,
+    );
     throw error;
   } finally {
     removeListener();

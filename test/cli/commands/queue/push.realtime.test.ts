@@ -57,6 +57,25 @@ it('queue push reports the jobs that it stored before a failure', async () => {
   );
 
   expect(stdout.mock.calls.join('').match(/"created":\s*true/g)).toHaveLength(2);
-  expect(stderr.mock.calls.join('')).toContain('at least 2 enqueued before the command stopped');
+  expect(stderr.mock.calls.join('')).toMatch(/at least 2 enqueued .* Line 3 /);
   expect(await client.queue('q').inspect()).toMatchObject({ ready: 2 });
+});
+
+it.each([
+  ['a line that is not JSON', ['1\n\n2\n', '3\n?\n4\n'], [2, 4]],
+  ['a line that is too long to read', ['1\n\n2\n', '3'.repeat(6_000_000)], [2, 4]],
+  ['a value that is too large', [`${'1\n\n'.repeat(45)}"${'x'.repeat(900_000)}"\n`], [40, 81]],
+] as const)('queue push reports the line to resume at after %s', async (_, chunks, [count, line]) => {
+  await using server = await devServer();
+  await using client = await connect({ endpoints: [server.address] });
+  onTestFinished(() => void vi.restoreAllMocks());
+  const stdin = Readable.from(chunks.map((text) => Buffer.from(text)));
+  vi.spyOn(process, 'stdin', 'get').mockReturnValue(stdin as never);
+  const stderr = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
+
+  const pushing = queuePush.run(['q', '-', '--as', 'json', '--endpoints', server.address]);
+
+  await expect(pushing).rejects.toMatchObject({ status: 64 });
+  expect(stderr.mock.calls.join('')).toMatch(new RegExp(`: ${count} enqueued .* line ${line} `));
+  expect(await client.queue('q').inspect()).toMatchObject({ ready: count });
 });
