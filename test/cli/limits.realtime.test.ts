@@ -143,6 +143,12 @@ describe('in a heap of 256 MB, input of 100 times the limit is rejected and chan
 });
 
 if (isFullSize) {
+  // The first is the deepest value that is parsed, and the second would be if brackets counted as one character.
+  it.each([771_000, 2_690_000])('a value nested %i deep is rejected', async (depth) => {
+    for (const line of ['config set c -', 'queue push q - --as json'])
+      await expectRejection([words(line), ['['.repeat(depth), ']'.repeat(depth)]], 900_000);
+  });
+
   // limits.md: limits
   it.each([1_600_000, 10_000_000])("kv put of %i bytes names etcd's request limit", (bytes) =>
     expectRejection([words('kv put k -'), repeated('x', bytes)], 1_572_864),

@@ -10,7 +10,7 @@ import { TextReader } from './text-reader.js';
  */
 export const maxInputBytes: number = 10 * 1024 * 1024;
 /**
- * The most characters of JSON, besides whitespace, that are parsed. A stored value fits even if each byte is escaped.
+ * The most characters of JSON that are parsed. A stored value fits even if each byte is escaped.
  * Parsing can take dozens of times as much heap, so `maxInputBytes` alone could exhaust a small one.
  */
 const maxJsonCharacters = 6 * maxJsonBytes;
@@ -45,7 +45,7 @@ export async function readStdinJson(valueLimit: number = maxJsonCharacters): Pro
   let characters = 0;
   for await (const piece of stdinText()) {
     text += piece;
-    characters += countNonBlank(piece);
+    characters += countCharacters(piece);
     if (characters > maxJsonCharacters) throw tooLong('stdin', valueLimit);
     if (text.length > maxInputBytes) throw tooLong('stdin', maxInputBytes);
   }
@@ -77,7 +77,7 @@ export async function* stdinLines(
         lineNumber++;
       }
       line += line === '' ? piece.replace(/^\ufeff+/, '') : piece;
-      characters += countNonBlank(piece);
+      characters += countCharacters(piece);
       if (characters > maxJsonCharacters) throw tooLong(`line ${lineNumber}`, maxJsonBytes);
       if (line.length > maxLength) throw tooLong(`line ${lineNumber}`, maxLength);
     }
@@ -93,8 +93,9 @@ async function* stdinText(): AsyncGenerator<string, void, undefined> {
   yield reader.end();
 }
 
-function countNonBlank(text: string): number {
-  return text.replace(/\s+/g, '').length;
+/** Counts the characters besides whitespace. An opening bracket takes the most heap, so it counts like an escaped byte. */
+function countCharacters(text: string): number {
+  return text.replace(/\s+/g, '').length + 5 * text.replace(/[^[{]+/g, '').length;
 }
 
 function tooLong(what: string, limit: number): Failure {

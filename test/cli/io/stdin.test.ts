@@ -105,7 +105,7 @@ it('kv put accepts 10 MiB, for an etcd with a raised request limit', async () =>
 });
 
 it('kv txn stops reading JSON that is too long to parse', async () => {
-  const stdin = pipe(Array<Buffer>(10).fill(Buffer.alloc(1_000_000, '[')));
+  const stdin = pipe(Array<Buffer>(10).fill(Buffer.alloc(160_000, '[')));
   await expect(prepare('kv', 'txn')).rejects.toThrow('5400000');
   expect(stdin.reads).toBe(6);
 });
