@@ -5,7 +5,7 @@ import { encodeName } from '../../base/keys.js';
 import { timestampMistake } from '../../base/numbers.js';
 import { checkOptions, checkSignal, type Wait } from '../../base/wait.js';
 import { warnOnce } from '../../base/warnings.js';
-import { removeExactlyOnce } from '../../core/commit/exactly-once.js';
+import { commitExactlyOnceAcrossSessions, removeExactlyOnce } from '../../core/commit/exactly-once.js';
 import { writeInOrder, writeValidatedInOrder } from '../../core/commit/write-in-order.js';
 import { prefix } from '../../store/model/operations.js';
 import { scan } from '../../store/read/scan.js';
@@ -28,7 +28,8 @@ import {
   type ScheduleRecord,
   toSchedule,
 } from './schedule.js';
-import { type Definitions, pageSize, SetReplacement, tryStore } from './write-schedules.js';
+import { pageSize, ScheduleSnapshot } from './snapshot.js';
+import { type Definitions, planWrite, SetReplacement } from './write-schedules.js';
 import type { QueueContext } from '../model/context.js';
 
 export interface ScheduleOptions {
@@ -107,13 +108,14 @@ export class Schedules {
     checkSignal({ signal }, label);
     const validate = (): Promise<ScheduleDefinition> => this.#definition(name, timing, value, rest);
     const call = { key, what: label, validate, signal };
-    const record = await writeValidatedInOrder(client, call, async (definition, wait) => {
+    const stored = await writeValidatedInOrder(client, call, async (definition, wait) => {
       for (; ; wait.conflicts++) {
-        const stored = await tryStore(client, { key, definition, guards: [] }, wait.signal);
-        if (stored) return stored.record;
+        const [kv] = (await client.store.get(key, { signal: wait.signal })).kvs;
+        const { record, move } = planWrite({ key, kv }, definition, client.runtime.wallNow());
+        if (!move || (await commitExactlyOnceAcrossSessions(client, move, wait.signal)).isDone) return record;
       }
     });
-    return this.#describe(name, record);
+    return this.#describe(name, stored);
   }
 
   /** Replaces a set of schedules. Validates all definitions before the first write. */
@@ -126,20 +128,22 @@ export class Schedules {
     const what = `${layout.title}: scheduleAll`;
     const validate = (): Promise<Definitions> => this.#definitions(set, schedules, what);
     const call = { key: layout.schedules, what, validate, signal };
-    const replacement = new SetReplacement(this.#context, set);
-    const write = async (definitions: Definitions, wait: Wait, backlog: Backlog): Promise<Schedule[]> => {
-      const stored: Schedule[] = [];
-      for (const [name, record] of await replacement.run(definitions, wait, backlog)) {
-        stored.push(await this.#describe(name, record));
-        backlog.advance();
-      }
-      return stored;
-    };
-    return abortableWrites(
-      { signal, what },
-      () => replacement.hasWritten,
-      () => writeValidatedInOrder(client, call, write),
-    );
+    return ScheduleSnapshot.use(this.#context, (snapshot) => {
+      const replacement = new SetReplacement(this.#context, snapshot, set);
+      const write = async (definitions: Definitions, wait: Wait, backlog: Backlog): Promise<Schedule[]> => {
+        const stored: Schedule[] = [];
+        for (const [name, record] of await replacement.run(definitions, wait, backlog)) {
+          stored.push(await this.#describe(name, record));
+          backlog.advance();
+        }
+        return stored;
+      };
+      return abortableWrites(
+        { signal, what },
+        () => replacement.hasWritten,
+        () => writeValidatedInOrder(client, call, write),
+      );
+    });
   }
 
   async #definitions(set: string, schedules: readonly AnyEntry[], what: string): Promise<Definitions> {

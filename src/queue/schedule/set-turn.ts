@@ -1,7 +1,7 @@
 /**
  * Lets one `scheduleAll` call at a time write the schedules of a queue.
  *
- * A set can exceed one transaction, so it is written one schedule at a time, and calls that interleave would
+ * A set can exceed one transaction, so it is written in batches, and calls that interleave would
  * delete each other's schedules. A mutex would let a paused process block every startup, and would pass through
  * all replicas of a deploy although they have the same list. A call that has something to change therefore queues
  * a turn, which differs from a lock's ticket in two ways:
@@ -74,13 +74,6 @@ export class SetTurn {
     if (now - this.#renewedAt < renewalMs) return;
     this.#renewedAt = now;
     if (this.#own) this.#send(put(this.#own.key, '', { ignoreLease: true }));
-  }
-
-  /** Checks whether another call or a session loss has deleted the turn. */
-  async isLost(): Promise<boolean> {
-    if (!this.#own) return false;
-    const { store } = this.#context.client;
-    return !(await store.txn({ if: this.guards }, { signal: this.#wait.signal })).succeeded;
   }
 
   /** Deletes the turn in the background. If that fails, the next call that writes deletes it. */

@@ -1,71 +1,51 @@
 import type { Backlog } from '../../base/backlog.js';
-import { isConclaveError } from '../../base/errors.js';
 import { mapInTurns } from '../../base/in-turns.js';
 import type { Wait } from '../../base/wait.js';
 import { commitExactlyOnceAcrossSessions, removeAllExactlyOnce } from '../../core/commit/exactly-once.js';
-import type { ClientContext } from '../../core/context/client-context.js';
-import { type Compare, compare, prefix, put, remove } from '../../store/model/operations.js';
-import { ReadPacer } from '../../store/read/read-pacer.js';
-import { type ScanPage, scanPage, type ScanPosition } from '../../store/read/scan.js';
+import { compare, put, remove, txn, type TxnOp } from '../../store/model/operations.js';
+import type { KeyValue } from '../../store/model/results.js';
+import { Footprint } from '../../store/request/footprint.js';
 import { isSpaceExceeded } from '../../store/request/outcome.js';
+import { firstPut, maxBatchOps } from '../../store/request/txn-limit.js';
+import type { Move } from '../model/batch.js';
 import type { QueueContext } from '../model/context.js';
 import { encode } from '../model/records.js';
-import {
-  nameIn,
-  type ScheduleDefinition,
-  scheduleIn,
-  type ScheduleRecord,
-  updatedSchedule,
-} from './schedule.js';
+import { type ScheduleDefinition, scheduleIn, type ScheduleRecord, updatedSchedule } from './schedule.js';
 import { SetTurn } from './set-turn.js';
+import type { ScheduleSnapshot } from './snapshot.js';
 
 export type Definitions = ReadonlyMap<string, ScheduleDefinition>;
-type Entry<T> = readonly [name: string, T];
+type Entry = readonly [name: string, record: ScheduleRecord];
+/** The keys to change, each with its new definition, or with undefined if it is to be deleted. */
+type Changes = Map<string, ScheduleDefinition | undefined>;
 
-/** The number of schedules per read. */
-export const pageSize = 500;
-
-/** How the stored set compares with a list, at one revision. */
-interface Difference {
-  /** The schedules of the list that are stored as defined, in the order of the list. */
-  readonly current: readonly Entry<ScheduleRecord>[];
-  /** The other schedules of the list. */
-  readonly outdated: readonly Entry<ScheduleDefinition>[];
-  /** The keys of the schedules that are in the set, but not in the list. */
-  readonly obsolete: readonly Uint8Array[];
-}
-
-/** The result of an attempt that met no conflict. */
-interface Outcome {
-  readonly isChanged: boolean;
-}
-
-interface ScheduleWrite {
-  readonly key: string;
-  readonly definition: ScheduleDefinition;
-  readonly guards: readonly Compare[];
-}
+/** About the size of the largest schedule, so that no batch takes longer than that, and its writer appears stalled. */
+const maxBatchBytes = 400_000;
 
 /** The reads and writes of one `scheduleAll` call. `set-turn.ts` explains how concurrent calls cooperate. */
 export class SetReplacement {
   hasWritten = false;
   readonly #context: QueueContext;
+  readonly #snapshot: ScheduleSnapshot;
   readonly #set: string;
+  readonly #oldestRead: number;
 
-  constructor(context: QueueContext, set: string) {
+  constructor(context: QueueContext, snapshot: ScheduleSnapshot, set: string) {
     this.#context = context;
+    this.#snapshot = snapshot;
     this.#set = set;
+    this.#oldestRead = snapshot.nextRead;
   }
 
   /** Writes until a read finds that the set equals the list. If the first read does, it needs no turn or session. */
-  async run(list: Definitions, wait: Wait, backlog: Backlog): Promise<Difference['current']> {
+  async run(list: Definitions, wait: Wait, backlog: Backlog): Promise<readonly Entry[]> {
     const turn = new SetTurn(this.#context, wait, backlog);
     try {
       for (;;) {
-        const difference = await this.#compare(list, turn, wait.signal);
-        if (!difference) continue;
-        const { current, outdated, obsolete } = difference;
-        if (outdated.length + obsolete.length === 0) return current;
+        await this.#snapshot.refresh(this.#oldestRead, wait.signal, () => turn.advance());
+        const { current, outdated, obsolete } = await this.#compare(list);
+        if (outdated.size + obsolete.size === 0) return current;
+        this.#snapshot.invalidate();
         try {
           if (!turn.isAcquired) {
             await turn.acquire(this.#set, list);
@@ -73,106 +53,108 @@ export class SetReplacement {
           }
         } catch (error) {
           // Over quota, etcd stores no turn, but still deletes.
-          if (!isSpaceExceeded(error) || outdated.length > 0) throw error;
+          if (!isSpaceExceeded(error) || outdated.size > 0) throw error;
         }
-        await this.#apply(difference, turn, wait);
+        // Deletes last, so that an interrupted call leaves a renamed schedule under both names instead of neither.
+        const hasTurn =
+          (await this.#apply(outdated, turn, wait)) && (await this.#apply(obsolete, turn, wait));
+        if (!hasTurn) turn.release();
       }
     } finally {
       turn.release();
     }
   }
 
-  /** @returns undefined if a compaction or a restore removed the revision of the first page */
-  async #compare(list: Definitions, turn: SetTurn, signal: AbortSignal): Promise<Difference | undefined> {
+  async #compare(list: Definitions): Promise<{ current: Entry[]; outdated: Changes; obsolete: Changes }> {
     const { client, layout } = this.#context;
-    const keys = prefix(layout.schedules);
-    const paging = { pageSize, pacer: new ReadPacer(client.store), signal };
-    const found = new Map<string, ScheduleRecord>();
-    const obsolete: Uint8Array[] = [];
-    let revision = 0n;
-    for (let position: ScanPosition | undefined = { from: keys.key }; position;) {
-      const page: ScanPage | undefined = await scanPage(client.store, keys, position, {
-        ...paging,
-        revision,
-      }).catch((error: unknown) => {
-        if (isConclaveError(error, 'COMPACTED', 'FUTURE_REVISION')) return undefined;
-        throw error;
-      });
-      if (!page) return undefined;
-      ({ revision, next: position } = page);
-      turn.advance();
-      for (const kv of page.kvs) {
-        const record = scheduleIn(kv);
-        if (!record) continue;
-        const name = nameIn(kv, layout.schedules);
-        const definition = list.get(name);
-        if (definition && updatedSchedule(record, definition, 0) === record) found.set(name, record);
-        if (!definition && record.set === this.#set) obsolete.push(kv.key);
-      }
-    }
-    const current: Entry<ScheduleRecord>[] = [];
-    const outdated: Entry<ScheduleDefinition>[] = [];
+    const current: Entry[] = [];
+    const outdated: Changes = new Map();
+    const obsolete: Changes = new Map(this.#snapshot.keysIn(this.#set).map((key) => [key, undefined]));
     await mapInTurns(client.runtime, list, ([name, definition]) => {
-      const record = found.get(name);
-      if (record) current.push([name, record]);
-      else outdated.push([name, definition]);
+      const key = layout.schedule(name);
+      const kv = this.#snapshot.get(key);
+      const record = kv && scheduleIn(kv);
+      if (record && updatedSchedule(record, definition, 0) === record) current.push([name, record]);
+      else outdated.set(key, definition);
+      obsolete.delete(key);
     });
     return { current, outdated, obsolete };
   }
 
-  /** Deletes last, so that an interrupted call leaves a renamed schedule under both names instead of neither. */
-  async #apply({ outdated, obsolete }: Difference, turn: SetTurn, wait: Wait): Promise<void> {
-    const { client, layout } = this.#context;
-    const { guards } = turn;
-    const stores = await mapInTurns(client.runtime, outdated, ([name, definition]) => {
-      const write = { key: layout.schedule(name), definition, guards };
-      return () => tryStore(client, write, wait.signal);
-    });
-    const removals = obsolete.map((key) => () => this.#tryRemove(key, guards, wait.signal));
-    for (const attempt of [...stores, ...removals]) {
-      let outcome = await attempt();
-      for (; !outcome && !(await turn.isLost()); outcome = await attempt()) wait.conflicts++;
-      if (!outcome) {
-        turn.release();
-        return;
-      }
-      this.hasWritten ||= outcome.isChanged;
-      turn.advance();
+  /**
+   * Each change of a batch succeeds or fails on its own, because every firing rewrites its schedule. Those that are not
+   * known to have succeeded are read again, and join the next batch.
+   *
+   * @returns false if the turn was lost
+   */
+  async #apply(changes: Changes, turn: SetTurn, wait: Wait): Promise<boolean> {
+    for (let unconfirmed: string[] = []; changes.size > 0;) {
+      const { size } = changes;
+      const batch = this.#nextBatch(changes);
+      if (unconfirmed.some((key) => batch.has(key))) wait.conflicts++;
+      const applied = await this.#commit([...batch.values()], turn, wait.signal);
+      if (!applied) return false;
+      for (const [i, key] of [...batch.keys()].entries()) if (applied[i]) changes.delete(key);
+      unconfirmed = [...batch.keys()].filter((key) => changes.has(key));
+      if (changes.size < size) turn.advance();
+      if (unconfirmed.length > 0) await this.#snapshot.reread(unconfirmed, wait.signal);
     }
+    return true;
   }
 
-  /** Deletes a schedule if it still belongs to the set. @returns undefined after a conflict */
-  async #tryRemove(
-    key: Uint8Array,
-    guards: readonly Compare[],
+  /** Plans the leading changes from the snapshot, and drops those that it shows to be unnecessary. */
+  #nextBatch(changes: Changes): Map<string, TxnOp> {
+    const batch = new Map<string, TxnOp>();
+    let bytes = 0;
+    for (const [key, definition] of changes) {
+      const kv = this.#snapshot.get(key);
+      const move = definition
+        ? planWrite({ key, kv }, definition, this.#context.client.runtime.wallNow()).move
+        : this.#planRemoval(kv);
+      if (!move) {
+        changes.delete(key);
+        continue;
+      }
+      const op = txn(move);
+      bytes += Math.max(Footprint.of(op).bytes, kv?.value.length ?? 0); // the old value may be read again
+      if (batch.size === maxBatchOps || (batch.size > 0 && bytes > maxBatchBytes)) break;
+      batch.set(key, op);
+    }
+    return batch;
+  }
+
+  #planRemoval(kv: KeyValue | undefined): Move | undefined {
+    if (!kv || scheduleIn(kv)?.set !== this.#set) return undefined;
+    return { if: [compare.modRevision(kv.key, '=', kv.modRevision)], then: [remove(kv.key)] };
+  }
+
+  /** @returns whether each operation succeeded, as far as that is known, or undefined if the turn was lost */
+  async #commit(
+    ops: readonly TxnOp[],
+    turn: SetTurn,
     signal: AbortSignal,
-  ): Promise<Outcome | undefined> {
+  ): Promise<readonly boolean[] | undefined> {
+    if (ops.length === 0) return [];
     const { client } = this.#context;
-    const [kv] = (await client.store.get(key, { signal })).kvs;
-    if (!kv || scheduleIn(kv)?.set !== this.#set) return { isChanged: false };
-    const removal = { if: [...guards, compare.modRevision(key, '=', kv.modRevision)], then: [remove(key)] };
-    return (await removeAllExactlyOnce(client, removal, signal)) ? { isChanged: true } : undefined;
+    const request = { if: turn.guards, then: ops };
+    const { isDone, responses = [] } = firstPut(ops)
+      ? await commitExactlyOnceAcrossSessions(client, request, signal)
+      : { isDone: await removeAllExactlyOnce(client, request, signal) };
+    if (!isDone) return undefined;
+    this.hasWritten = true;
+    return responses.map((response) => response.kind === 'txn' && response.succeeded);
   }
 }
 
-/**
- * Creates or updates one schedule. It reads the record just before the write, because every firing rewrites it.
- *
- * @returns undefined after a conflict
- */
-export async function tryStore(
-  client: ClientContext,
-  { key, definition, guards }: ScheduleWrite,
-  signal: AbortSignal,
-): Promise<(Outcome & { readonly record: ScheduleRecord }) | undefined> {
-  const [kv] = (await client.store.get(key, { signal })).kvs;
+/** Plans to create or update the schedule that was read as `kv`. There is no move if it is stored as defined. */
+export function planWrite(
+  { key, kv }: { readonly key: string; readonly kv: KeyValue | undefined },
+  definition: ScheduleDefinition,
+  now: number,
+): { readonly record: ScheduleRecord; readonly move?: Move } {
   const old = kv && scheduleIn(kv);
-  const record = updatedSchedule(old, definition, client.runtime.wallNow());
-  if (record === old) return { record, isChanged: false };
-  const write = {
-    if: [compare.modRevision(key, '=', kv?.modRevision ?? 0n), ...guards],
-    then: [put(key, encode(record))],
-  };
-  const { isDone } = await commitExactlyOnceAcrossSessions(client, write, signal);
-  return isDone ? { record, isChanged: true } : undefined;
+  const record = updatedSchedule(old, definition, now);
+  if (record === old) return { record };
+  const isUnchanged = compare.modRevision(key, '=', kv?.modRevision ?? 0n);
+  return { record, move: { if: [isUnchanged], then: [put(key, encode(record))] } };
 }

@@ -499,8 +499,8 @@ export const queueMutants: readonly Mutant[] = [
   {
     name: 'simulated options: scheduleAll leaves an obsolete schedule',
     file: 'src/queue/schedule/write-schedules.ts',
-    find: 'outdated.length + obsolete.length === 0',
-    replace: 'outdated.length === 0',
+    find: 'outdated.size + obsolete.size === 0',
+    replace: 'outdated.size === 0',
     simulation: { workload: 'scheduled-queue', size: 'micro', rule: 'schedule-result' },
   },
   {

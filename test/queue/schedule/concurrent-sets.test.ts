@@ -1,40 +1,25 @@
 import { describe, expect, it } from 'vitest';
 import { type Conclave, get, prefix, toText } from '../../../src/index.js';
-import type { Op, TxnOp } from '../../../src/store/model/operations.js';
+import { depthOf } from '../../../src/store/request/txn-limit.js';
 import { World } from '../../../src/testing/index.js';
+import {
+  countIn,
+  createsTurn,
+  declare,
+  deployed,
+  does,
+  type List,
+  listOf,
+  replica,
+  roundTripMs,
+  schedules,
+  sentBy,
+  stored,
+  turns,
+} from './sets.js';
 
-/** The value of each schedule, by name. */
-type List = Readonly<Record<string, string>>;
-
-const schedules = 'conclave/queue/q/schedule/';
-const turns = 'conclave/queue/q/schedule-turn/';
 const older: List = { cleanup: 'old', invoices: 'old', report: 'old' };
 const newer: List = { cleanup: 'new', report: 'new', 'send-invoices': 'new' };
-const roundTripMs = 10;
-const steady = { requestMs: roundTripMs / 2, replyMs: roundTripMs / 2 };
-
-function declare(
-  client: Conclave,
-  list: List,
-  { set = 'app', everyMs = 3_600_000, signal }: { set?: string; everyMs?: number; signal?: AbortSignal } = {},
-): Promise<unknown> {
-  const entries = Object.entries(list).map(([name, value]) => ({ name, when: { everyMs }, value }));
-  return client.queue('q').scheduleAll(set, entries, { signal });
-}
-
-function listOf(count: number, start: string, value = start): List {
-  return Object.fromEntries(Array.from({ length: count }, (_, i) => [`${start}-${1_000 + i}`, value]));
-}
-
-async function stored(world: World, revision = 0n): Promise<List> {
-  const { kvs } = await world.store.get(prefix(schedules), { revision });
-  return Object.fromEntries(
-    kvs.map(({ key, value }) => [
-      toText(key).slice(schedules.length),
-      (JSON.parse(toText(value)) as { job: { value: string } }).job.value,
-    ]),
-  );
-}
 
 /** Returns what was stored at each revision since `from`. */
 function history(world: World, from: bigint): Promise<List[]> {
@@ -44,35 +29,16 @@ function history(world: World, from: bigint): Promise<List[]> {
 
 const lacksInvoices = (list: List): boolean => !('invoices' in list || 'send-invoices' in list);
 
-/** Stores a list, and leaves no client behind. @returns the revision */
-async function deployed(world: World, list: List): Promise<bigint> {
-  const client = await world.client();
-  await declare(client, list);
-  await world.run(client.close());
-  return world.revision;
-}
-
-async function replica(world: World, latency: Parameters<World['latency']>[1] = steady): Promise<Conclave> {
-  const client = await world.client({ sessionTtlMs: 60_000 });
-  world.latency(client, latency);
-  return client;
-}
-
-/** Matches a transaction that may put or delete a key with this prefix. */
-const does =
-  (kind: 'put' | 'remove', start: string) =>
-  (op: Op): boolean => {
-    if (op.kind === 'txn') return op.then.some(does(kind, start));
-    return op.kind === kind && toText(op.kind === 'put' ? op.key : op.range.key).startsWith(start);
-  };
-
-/** Unlike a renewal, a creation has a receipt. */
-const createsTurn = (op: Op): boolean => does('put', turns)(op) && does('put', 'conclave/did/')(op);
-
-function sentBy(world: World, clients: readonly Conclave[]): TxnOp[] {
-  return clients.flatMap((client) =>
-    world.calls(client).flatMap((call) => (call.method === 'txn' ? [call.request] : [])),
-  );
+/** Crashes a replica that has stored the first batch of a list. @returns the list */
+async function crashMidway(world: World): Promise<List> {
+  const client = await replica(world);
+  const list = listOf(150, 's');
+  world.dropRequest(client, { method: 'txn', where: does('put', schedules), nth: 2, isSilent: true });
+  declare(client, list).catch(() => {});
+  await world.advance(20 * roundTripMs);
+  world.crash(client);
+  expect(Object.keys(await stored(world))).toHaveLength(120);
+  return list;
 }
 
 describe('concurrent scheduleAll calls', () => {
@@ -156,8 +122,8 @@ describe('concurrent scheduleAll calls', () => {
 
     expect(await stored(world)).toEqual(lists[1]);
     const sent = sentBy(world, clients);
-    expect(sent.filter(does('put', schedules))).toHaveLength(2 * count);
-    expect(sent.filter(does('remove', schedules))).toHaveLength(count);
+    const accepted = sent.filter((op) => depthOf(op) <= world.engine.maxTxnOps);
+    expect([countIn(accepted, 'put'), countIn(accepted, 'remove')]).toEqual([2 * count, count]);
     const creations = sent.filter(createsTurn);
     expect(creations, 'neither call loses its turn').toHaveLength(2);
   });
@@ -285,11 +251,8 @@ describe('a scheduleAll call that is interrupted at any point', () => {
 
   it('appears stalled after 2 s, or after 4 s to a call that is waiting for the second time', async () => {
     await using world = await World.open();
-    const [client, rival] = [await replica(world), await replica(world)];
-    const list = listOf(20, 's');
-    declare(client, list).catch(() => {});
-    await world.advance(20 * roundTripMs);
-    world.crash(client);
+    const rival = await replica(world);
+    const list = await crashMidway(world);
     await world.store.put(`${turns}stalled`, '');
     const start = world.now();
 
@@ -300,11 +263,8 @@ describe('a scheduleAll call that is interrupted at any point', () => {
 
   it('is finished by a call that has the same list', async () => {
     await using world = await World.open();
-    const [client, rival] = [await replica(world), await replica(world)];
-    const list = listOf(20, 's');
-    declare(client, list).catch(() => {});
-    await world.advance(20 * roundTripMs);
-    world.crash(client);
+    const rival = await replica(world);
+    const list = await crashMidway(world);
 
     await world.run(declare(rival, list), { limitMs: 2_000 + 50 * roundTripMs });
 
@@ -330,6 +290,7 @@ describe('scheduleAll beside other writers', () => {
   it('resolves only after a read has found the whole list', async () => {
     await using world = await World.open();
     const [client, other] = [await replica(world), await world.client()];
+    await deployed(world, { a: '' });
     world.delayRequest(client, {
       method: 'txn',
       where: does('put', `${schedules}b`),
@@ -378,8 +339,9 @@ describe('scheduleAll beside other writers', () => {
 });
 
 describe('200 replicas that call scheduleAll', () => {
+  // If a replica is so slow that another list is stored before its read, it rightly stores its own list again.
   const fleet = (world: World): Promise<Conclave[]> =>
-    Promise.all(Array.from({ length: 200 }, () => replica(world, { requestMs: [1, 9], replyMs: [1, 9] })));
+    Promise.all(Array.from({ length: 200 }, () => replica(world, { requestMs: [3, 9], replyMs: [3, 9] })));
   /** Returns the requests that a client sends until its call resolves, which is before it starts maintenance. */
   const requestsOf = async (world: World, client: Conclave, list: List): Promise<number> => {
     await declare(client, list);
@@ -412,8 +374,8 @@ describe('200 replicas that call scheduleAll', () => {
     const sent = sentBy(world, clients);
     expect({
       turns: sent.filter(does('remove', turns)).length,
-      puts: sent.filter(does('put', schedules)).length,
-      removals: sent.filter(does('remove', schedules)).length,
+      puts: countIn(sent, 'put'),
+      removals: countIn(sent, 'remove'),
     }).toEqual(expected);
     expect(counts.toSorted((a, b) => a - b).at(-1 - lists.length)).toBe(9); // for the calls that only wait
   });
