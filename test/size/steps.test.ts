@@ -1,7 +1,7 @@
 // These tests share a file because building the library that counts its steps takes longer than they do.
 import { createRequire } from 'node:module';
 import { describe, expect, it } from 'vitest';
-import type { Conclave } from '../../src/index.js';
+import type { Conclave, Queue } from '../../src/index.js';
 import { kvsOf, type OpResult } from '../../src/store/model/results.js';
 import type { World } from '../../src/testing/index.js';
 
@@ -127,6 +127,64 @@ describe('the cost per participant in one process hardly grows with their number
 
     expect(many.keys).toBeLessThanOrEqual(4 * few.keys);
   });
+});
+
+describe('an unused concurrency costs nothing', () => {
+  type Work = (queue: Queue, options: { concurrency: number; signal: AbortSignal }) => Promise<void>;
+
+  it.each<[string, Work]>([
+    ['for work', (queue, options) => queue.work(() => {}, options)],
+    ['with prefetch', (queue, options) => queue.work(() => {}, { ...options, prefetch: 1 })],
+    ['for batches', (queue, options) => queue.workBatches(() => {}, options)],
+    [
+      'under a stored limit',
+      async (queue, options) => {
+        await queue.setLimits({ concurrency: options.concurrency });
+        await queue.work(() => {}, options);
+      },
+    ],
+  ])('%s', async (name, work) => {
+    async function stepsWith(concurrency: number): Promise<{ all: number; toStop: number }> {
+      await using world = await openWorld();
+      const queue = (await world.client()).queue('q');
+      const stop = new AbortController();
+      const before = total.steps;
+      const working = work(queue, { concurrency, signal: stop.signal });
+      // Jobs that arrive sequentially must not add runners either. A prefetch first waits behind all spare runners.
+      const jobs = name === 'with prefetch' ? 150 : 20;
+      for (let i = 0; i < jobs; i++) await world.run(Promise.all([queue.enqueue(i), world.advance(10)]));
+      const { steps: toStop } = await costOf(() => {
+        stop.abort();
+        return world.run(working);
+      });
+      return { all: total.steps - before, toStop };
+    }
+
+    const [few, many] = [await stepsWith(105), await stepsWith(2_000)];
+
+    expect(many.all).toBeLessThan(1.1 * few.all);
+    expect(many.toStop).toBeLessThan(1.1 * few.toStop);
+  });
+});
+
+it('waiting receivers start and stop in linear time', async () => {
+  async function stepsFor(count: number): Promise<number> {
+    await using world = await openWorld();
+    const queue = (await world.client()).queue('q');
+    const stop = new AbortController();
+    const receive = (): Promise<unknown> => queue.receive({ signal: stop.signal }).catch(() => {});
+    const first = receive();
+    await world.advance(100); // the others join a consumer that is idle
+    const { steps } = await costOf(async () => {
+      const others = times(count, receive);
+      await world.settle();
+      stop.abort();
+      await world.run(Promise.all([first, ...others]));
+    });
+    return steps;
+  }
+
+  expect(await stepsFor(1_000)).toBeLessThan(5.5 * (await stepsFor(200)));
 });
 
 it('a change to one setting costs about the same among 100 and 2,000 settings', async () => {

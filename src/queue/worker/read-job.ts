@@ -195,7 +195,7 @@ async function interruptible<T>(
   const onStop = (): void => {
     // A later call inherits the job, or a caller that polls with a short timeout would never get one.
     const mayBeInherited =
-      !call?.runner && (isConclaveError(stop?.reason, 'WAIT_TIMEOUT') || pending.all.length > 0);
+      !call?.runner && (isConclaveError(stop?.reason, 'WAIT_TIMEOUT') || pending.size > 0);
     if (!mayBeInherited) interrupt();
     else if (timeoutMs === Infinity)
       timer = runtime.setTimer(defaultDrainTimeoutMs, interrupt, { background: true });

@@ -1,6 +1,7 @@
 import type { Cancellation, Signal } from '../../base/cancellation.js';
 import { ResourceExhaustedError } from '../../base/errors.js';
 import { invariant } from '../../base/invariant.js';
+import { type Link, LinkedList } from '../../base/linked-list.js';
 import { Wait } from '../../base/wait.js';
 import type { Hold } from '../../core/hold/hold.js';
 import type { ReservedToken } from '../../core/rate-tokens/token-block.js';
@@ -20,7 +21,7 @@ export interface ReceiveCall {
   readonly outdated: Cancellation;
 }
 
-/** One of the `concurrency` loops of a `work` call, or one request of `workBatches` for a job. */
+/** One of the loops of a `work` call, or one request of `workBatches` for a job. */
 export interface Runner {
   /** The token that the runner spends when its handler starts. @default a token that the call itself spends */
   readonly token: StartToken | undefined;
@@ -30,7 +31,7 @@ export interface Runner {
   readonly onError: (error: unknown) => void;
   /** Aborts when the worker stops. Until then, the job of an aborted call may go to a later call. */
   readonly stop: AbortSignal;
-  readonly listener?: ClaimListener;
+  readonly listener?: Partial<ClaimListener> | undefined;
 }
 
 /** Follows the progress of calls that have no job yet. */
@@ -60,6 +61,8 @@ export interface PendingReceive extends ReceiveCall {
   readonly permit: Hold | undefined;
   /** Whether a claim may have moved the permit off the role lease, so that it would outlast a stall. */
   isPermitMoved?: boolean;
+  /** The call's latest position in `PendingReceives`. */
+  link: Link<PendingReceive> | undefined;
   readonly resolve: (result: ReceiveResult) => void;
   readonly reject: (error: unknown) => void;
 }
@@ -72,7 +75,7 @@ export type ReceiveResult = Delivery | Restart;
 /** The calls of one `Queue` for which no claim is in flight, oldest first. */
 export class PendingReceives {
   readonly #title: string;
-  #all: PendingReceive[] = [];
+  readonly #calls = new LinkedList<PendingReceive>();
   /** The transient error of the latest search or claim, if it failed. */
   #failure: unknown;
 
@@ -80,41 +83,46 @@ export class PendingReceives {
     this.#title = title;
   }
 
+  get size(): number {
+    return this.#calls.size;
+  }
+
+  /** A snapshot of the calls. */
   get all(): readonly PendingReceive[] {
-    return this.#all;
+    return this.#calls.values();
   }
 
   /** The calls with `timeoutMs: 0`. */
   get immediate(): readonly PendingReceive[] {
-    return this.#all.filter(({ wait }) => wait.immediate);
+    return this.all.filter(({ wait }) => wait.immediate);
   }
 
   /** Any runner with a pending call. Unlike the caller of `Queue.receive`, it will request a job after this one. */
   get runner(): Runner | undefined {
-    return this.#all.find(({ runner }) => runner)?.runner;
+    return this.#calls.find(({ value }) => value.runner !== undefined)?.runner;
   }
 
   add(call: PendingReceive): void {
-    this.#all.push(call);
+    call.link = this.#calls.add(call);
     if (this.#failure) noteRetry(call, this.#title, this.#failure);
   }
 
   /** Removes and returns the first `count` calls that `accepts` returns true for. It sees no later call. */
   take(count: number, accepts: (call: PendingReceive) => boolean = () => true): PendingReceive[] {
     const taken: PendingReceive[] = [];
-    const kept: PendingReceive[] = [];
-    for (const call of this.#all) {
-      if (taken.length < count && accepts(call)) taken.push(call);
-      else kept.push(call);
+    for (const link of this.#calls.links()) {
+      if (taken.length >= count || !accepts(link.value)) continue;
+      this.#calls.remove(link);
+      taken.push(link.value);
     }
-    this.#all = kept;
     return taken;
   }
 
   /** Returns calls that got no job to the front, because they have waited longest. */
   putBack(calls: readonly PendingReceive[]): void {
-    invariant?.(!calls.some((call) => this.#all.includes(call)), 'a call is pending only once');
-    this.#all.unshift(...calls.filter(({ wait }) => !wait.ended.aborted));
+    invariant?.(!calls.some(({ link }) => link?.isLinked), 'a call is pending only once');
+    for (const call of calls.toReversed())
+      if (!call.wait.ended.aborted) call.link = this.#calls.addFirst(call);
   }
 
   reject(call: PendingReceive, error: unknown): void {
@@ -127,18 +135,18 @@ export class PendingReceives {
   }
 
   restartOutdated(): void {
-    for (const call of this.#all) if (call.outdated.aborted) this.#restart(call, 'limits changed');
+    for (const call of this.all) if (call.outdated.aborted) this.#restart(call, 'limits changed');
   }
 
   restartLostPermits(): void {
-    for (const call of this.#all)
+    for (const call of this.all)
       if (call.permit?.isHeld() === false || call.permit?.roleLease?.ended.aborted)
         this.#restart(call, 'needs another permit');
   }
 
   /** Releases all permits but the first that no claim has moved. */
   keepOnePermit(): void {
-    this.#releasePermitsExcept(this.#all.find(({ permit, isPermitMoved }) => permit && !isPermitMoved));
+    this.#releasePermitsExcept(this.all.find(({ permit, isPermitMoved }) => permit && !isPermitMoved));
   }
 
   releasePermits(): void {
@@ -169,24 +177,24 @@ export class PendingReceives {
   }
 
   refundTokens(): void {
-    for (const { token } of this.#all) token.refund();
+    for (const { token } of this.all) token.refund();
   }
 
   /** Records a transient error in these calls and in those of a claim in flight. */
   setFailure(error: unknown, claiming: readonly PendingReceive[] = []): void {
     this.#failure = error;
-    for (const call of [...claiming, ...this.#all]) noteRetry(call, this.#title, error);
+    for (const call of [...claiming, ...this.all]) noteRetry(call, this.#title, error);
   }
 
   clearFailure(claiming: readonly PendingReceive[] = []): void {
     if (!this.#failure) return;
     this.#failure = undefined;
-    for (const { wait } of [...claiming, ...this.#all]) wait.clearReason();
+    for (const { wait } of [...claiming, ...this.all]) wait.clearReason();
   }
 
   #releasePermitsExcept(kept: PendingReceive | undefined): void {
-    for (const call of this.#all) if (call.isPermitMoved) this.#restart(call, 'needs another permit');
-    for (const call of this.#all)
+    for (const call of this.all) if (call.isPermitMoved) this.#restart(call, 'needs another permit');
+    for (const call of this.all)
       if (call.permit && call !== kept) this.#restart(call, 'needs another permit');
   }
 
@@ -196,7 +204,7 @@ export class PendingReceives {
   }
 
   #remove(call: PendingReceive): void {
-    this.#all = this.#all.filter((each) => each !== call);
+    if (call.link) this.#calls.remove(call.link);
     call.token.refund();
   }
 }

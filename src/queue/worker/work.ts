@@ -1,10 +1,12 @@
 import { checkIntegerRange } from '../../base/numbers.js';
 import { checkOptions } from '../../base/wait.js';
 import type { Rate } from '../../core/rate-tokens/rate.js';
+import { maxClaims } from './claim.js';
 import type { Delivery } from './delivery.js';
 import type { JobHandler } from './job-handlers.js';
 import { Prefetcher } from './prefetch/prefetcher.js';
 import { Settlements } from './prefetch/settlements.js';
+import { startRunners } from './runners.js';
 import { supervisorOptionNames, type WorkerContext, WorkerSupervisor } from './supervisor.js';
 import { type Consumer, type Receive, runJobs } from './worker-loop.js';
 
@@ -68,17 +70,20 @@ export const knownOptions: readonly (keyof WorkOptions)[] = [
 
 const maxPrefetch = 1_000;
 
-/**
- * Implements `Queue.work`: checks the options, and starts the runners.
- *
- * @param wrap adds a step to each receive of a runner, but not to the claims that prefetch jobs
- */
+interface RunnerOptions {
+  /** Adds a step to each receive of a runner, but not to the claims that prefetch jobs. @default no step */
+  readonly wrap?: (receive: Receive) => Receive;
+  /** See `RunnerLimits`. @default enough to fill one claim, and to let that claim read ahead for the next */
+  readonly spareRunners?: number;
+}
+
+/** Implements `Queue.work`: checks the options, and starts the runners. */
 export async function work(
   context: WorkerContext,
   consumer: Consumer,
   handler: JobHandler,
   options: WorkOptions,
-  wrap: (receive: Receive) => Receive = (each) => each,
+  { wrap = (each) => each, spareRunners = 2 * maxClaims }: RunnerOptions = {},
 ): Promise<void> {
   const title = `${context.layout.title}: work`;
   checkOptions(options, knownOptions, title);
@@ -98,9 +103,10 @@ export async function work(
     prefetcher ? prefetcher.receive(runner) : consumer.receive(wait, runner),
   );
   const run = async (): Promise<void> => {
-    await runJobs({ context, supervisor, receive, handler, settlements });
+    const worker = { context, supervisor, receive, handler, settlements };
+    await startRunners({ concurrency, spareRunners }, (occupancy) => runJobs(worker, occupancy));
     await settlements?.drain();
     await prefetcher?.drain();
   };
-  return supervisor.run(concurrency, () => Array.from({ length: concurrency }, run));
+  return supervisor.run(concurrency, () => [run()]);
 }

@@ -1,8 +1,8 @@
 /**
  * A worker's loop: wait, claim, run, settle.
  *
- * `Queue.work` starts `concurrency` *runners*, and each runs one job at a time (`runJobs`). They do not fetch their
- * own jobs, because they would compete for the same ones. The `Consumer` of their `Queue` object fetches for all.
+ * `Queue.work` starts up to `concurrency` *runners*, and each runs one job at a time (`runJobs`). They do not fetch
+ * their own jobs, because they would compete for the same ones. The `Consumer` of their `Queue` object fetches for all.
  *
  * 1. Wait. A free runner calls `Consumer.receive`. That *call* is *pending* until a claim is sent for it. While any
  *    call is pending, the consumer searches for the first ready jobs. If there are none, it joins etcd's wait queue
@@ -78,6 +78,7 @@ import {
   StartToken,
   type Runner,
 } from './receive-call.js';
+import type { Occupancy } from './runners.js';
 import { settle } from './settle.js';
 import type { WorkerSupervisor } from './supervisor.js';
 
@@ -95,8 +96,8 @@ interface Worker {
 export type Receive = (options: { readonly signal: AbortSignal }, runner: Runner) => Promise<Delivery>;
 
 /** Runs jobs sequentially until the supervisor stops the worker. Never rejects. */
-export async function runJobs(worker: Worker): Promise<void> {
-  const { context, supervisor, receive, settlements } = worker;
+export async function runJobs(worker: Worker, { markBusy, markFree }: Occupancy): Promise<void> {
+  const { context, supervisor, settlements } = worker;
   const { runtime } = context.client;
   const { signal } = supervisor.stop;
   const isStopped = (): boolean => signal.aborted;
@@ -104,13 +105,18 @@ export async function runJobs(worker: Worker): Promise<void> {
   const token = new StartToken(context, supervisor.tokens);
   // The consumer is shared, so it runs in the async context of whichever call started it.
   const onError = AsyncResource.bind((error: unknown) => supervisor.reportWhileWaiting(error));
-  const runner: Runner = { token, onError, stop: signal };
+  // A spare runner must replace this one before the next claim, however long this job takes to read and validate.
+  const runner: Runner = { token, onError, stop: signal, listener: { claimed: markBusy } };
+  const receive = (): Promise<Delivery> => {
+    markFree();
+    return worker.receive({ signal }, runner);
+  };
   /** The next job, requested while the previous one is being settled, so that one request does both. */
   let next: Promise<Delivery> | undefined;
   const requestNext = (): void => {
     if (isStopped()) return;
     outsideCallbacks(() => {
-      next = receive({ signal }, runner);
+      next = receive();
     });
     // The next iteration handles errors, but it may never start: the settlement retries rejected credentials.
     next?.catch((error: unknown) => {
@@ -122,9 +128,10 @@ export async function runJobs(worker: Worker): Promise<void> {
   while (!isStopped()) {
     let delivery: Delivery | undefined;
     try {
-      const receiving = next ?? receive({ signal }, runner);
+      const receiving = next ?? receive();
       next = undefined;
       delivery = await receiving; // steps 1 and 2
+      markBusy(); // a prefetched or inherited job was not claimed for this runner
       failures = 0;
       supervisor.claimed();
       // Waiting for a session in doubt would count against the job's timeout, so return the job instead. A delivery
@@ -360,7 +367,16 @@ export class Consumer {
   #wait({ wait, runner, token, outdated }: ReceiveCall, permit?: Hold): Promise<ReceiveResult> {
     return new Promise((resolve, reject) => {
       if (outdated.aborted) return resolve('limits changed');
-      const call: PendingReceive = { wait, runner, token, outdated, permit, resolve, reject };
+      const call: PendingReceive = {
+        wait,
+        runner,
+        token,
+        outdated,
+        permit,
+        resolve,
+        reject,
+        link: undefined,
+      };
       whenAborted(wait.ended, () => this.#abort(call, wait.ended.reason));
       if (wait.ended.aborted) return;
       this.#pending.add(call);
@@ -376,7 +392,7 @@ export class Consumer {
   /** Starts or interrupts `#fetchLoop` after a call was added or removed, a token reserved, or a job finished. */
   #onChange(added?: PendingReceive): void {
     const state = this.#state;
-    const isNeeded = this.#pending.all.length > 0;
+    const isNeeded = this.#pending.size > 0;
     if (state.name === 'stopped') {
       if (isNeeded) void this.#fetchLoop(state.next);
       return;
@@ -388,7 +404,7 @@ export class Consumer {
     } else if (state.name === 'idle' && added) {
       // A call with `timeoutMs: 0` needs a search now, and an idle worker must not keep a token.
       if (added.wait.immediate || added.token.isReserved) this.#interrupt.abort(interrupted);
-      else this.#pending.keepOnePermit();
+      else if (added.permit) this.#pending.keepOnePermit();
     }
   }
 
@@ -402,7 +418,7 @@ export class Consumer {
       this.#onChange();
     });
     this.#state = first;
-    while (this.#pending.all.length > 0) {
+    while (this.#pending.size > 0) {
       if (this.#interrupt.signal.aborted) this.#interrupt = new AbortController();
       try {
         const state: State = this.#state;
@@ -460,9 +476,9 @@ export class Consumer {
     const { client, layout } = this.#context;
     const session = await raceSignal(client.session(), signal);
     // Calls that are made after the search has started need a search of their own.
-    const { immediate, all } = this.#pending;
-    const limit = this.#claimer.searchLimit(all.length);
-    const wanted = this.#claimer.wanted(all.length);
+    const { immediate, size } = this.#pending;
+    const limit = this.#claimer.searchLimit(size);
+    const wanted = this.#claimer.wanted(size);
     const canUseReadAhead = readAhead?.session === session && immediate.length === 0;
     const found = canUseReadAhead
       ? await readAhead.untilOneJob(signal)
@@ -479,7 +495,7 @@ export class Consumer {
     // If the session has changed, etcd may have been restored or re-created since the read.
     if (session !== readAhead.session || this.#pending.immediate.length > 0) return searching;
     // A search and one claim cost less than two claims.
-    if (readAhead.limit < this.#claimer.wanted(this.#pending.all.length)) return searching;
+    if (readAhead.limit < this.#claimer.wanted(this.#pending.size)) return searching;
     const { jobs } = await readAhead.jobsAlreadyRead();
     const [first] = jobs;
     if (!first) return joining;
@@ -491,9 +507,9 @@ export class Consumer {
   /** Searches a queue that is probably empty and joins the idle workers, in the request with the settlements. */
   async #join(signal: AbortSignal): Promise<State> {
     const session = await raceSignal(this.#context.client.session(), signal);
-    const { immediate, all } = this.#pending;
+    const { immediate, size } = this.#pending;
     if (immediate.length > 0 || !this.#pending.runner) return searching;
-    const limit = this.#claimer.searchLimit(all.length);
+    const limit = this.#claimer.searchLimit(size);
     const found = await this.#idleWorker.joinAndSearch(session, { limit, signal });
     return found ? this.#onFound(found, session, immediate) : searching;
   }
@@ -514,7 +530,7 @@ export class Consumer {
   async #waitForJobs(signal: AbortSignal): Promise<State> {
     if (this.#pending.immediate.length > 0) return searching;
     this.#releasePermitsAndTokens();
-    if (this.#pending.all.length === 0) return searching;
+    if (this.#pending.size === 0) return searching;
     const session = await raceSignal(this.#context.client.session(), signal);
     const position = await this.#idleWorker.waitForJobs(session, signal, this.#pending.runner?.stop);
     invariant?.(
@@ -541,7 +557,7 @@ export class Consumer {
     const startable = pending.runner ? this.#isolation.startable(screened) : screened;
     const areRunnersBlocked = startable === 'wait' || startable === 'defer';
     const jobs = areRunnersBlocked ? screened : startable;
-    const count = Math.min(jobs.length, pending.all.length, this.#claimer.shareOf(found, this.#unsettled));
+    const count = Math.min(jobs.length, pending.size, this.#claimer.shareOf(found, this.#unsettled));
     if (position && !(this.#claimer.isCongested && position.joinedBacklog))
       wakeSuccessors(this.#context, position, count);
     const calls = pending.take(count, ({ runner, token }) => {
@@ -564,7 +580,7 @@ export class Consumer {
     found: Candidates,
     groupGuards: PlannedClaim['groupGuards'],
   ): Promise<State> {
-    const hasOtherCalls = this.#pending.all.length > 0;
+    const hasOtherCalls = this.#pending.size > 0;
     const leave = this.#idleWorker.moveToLeave();
     const wanted = calls.length;
     const plan = this.#claimer.plan(found, { wanted, running: this.#unsettled, groupGuards, leave });
@@ -646,7 +662,7 @@ export class Consumer {
       const read = await readJob(this.#context, claimed, call);
       if (read) {
         // The listener only tunes how long `workBatches` waits for further jobs.
-        if (call?.wait.ended.aborted) call.runner?.listener?.missed(runtime.now() - claimedAt);
+        if (call?.wait.ended.aborted) call.runner?.listener?.missed?.(runtime.now() - claimedAt);
         // Nothing is granted while the session is in doubt. The wait throws if the session is lost.
         if (!session.isValid()) await session.untilValid(session.signal);
         // No `await` comes between the checks below and `resolve`. From then on, the `Delivery` signals a loss.
@@ -668,7 +684,7 @@ export class Consumer {
       } else if (session.isAlive()) recipient?.runner?.onError(error);
       // Otherwise the claim key was lost with the session, and another worker gets the job.
     }
-    call?.runner?.listener?.dropped(call.runner);
+    call?.runner?.listener?.dropped?.(call.runner);
     if (recipient) this.#pending.putBack([recipient]);
     uncount(recipient);
   }
@@ -806,7 +822,7 @@ export class Consumer {
   /** Releases all tokens, and all permits but one, which is enough to wait with. */
   #releasePermitsAndTokens(): void {
     this.#permits.acquireOneAhead();
-    for (const { runner } of this.#pending.all) runner?.listener?.idle();
+    for (const { runner } of this.#pending.all) runner?.listener?.idle?.();
     this.#pending.keepOnePermit();
     this.#pending.refundTokens();
   }

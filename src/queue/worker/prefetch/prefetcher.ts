@@ -141,7 +141,8 @@ export class Prefetcher {
     const onFailed = (error: unknown): void => {
       if (!signal.aborted) this.#fail(error, runner);
     };
-    const prefetch = { ...runner, token: undefined, isPrefetch: true } as const;
+    // The job may go to any runner.
+    const prefetch = { ...runner, token: undefined, listener: undefined, isPrefetch: true } as const;
     for (let i = surplus; i < depth; i++) {
       claims.count++;
       this.#options.consumer.receive({ signal }, prefetch).then(onClaimed, onFailed);

@@ -18,6 +18,9 @@ import type { ProcessWorkOptions } from './process-handler.js';
  */
 const releaseTimeoutMs = 1_000;
 
+/** The number of processes that load the module before a job needs them. Each takes about 65 MB. */
+const spareProcesses = 8;
+
 /** Runs `work` with the default export of a module as the handler, in child processes. See `Queue.work`. */
 export async function workInProcesses(
   context: WorkerContext,
@@ -94,7 +97,7 @@ export async function workInProcesses(
   };
 
   try {
-    await work(context, consumer, handler, workOptions, withProcess);
+    await work(context, consumer, handler, workOptions, { wrap: withProcess, spareRunners: spareProcesses });
   } finally {
     const interrupted = [...unsettled.keys()];
     if (grace.isExtended)

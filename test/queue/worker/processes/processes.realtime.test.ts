@@ -1,3 +1,4 @@
+import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
@@ -81,6 +82,17 @@ async function start(
   };
   return { conclave, address, queue, stop, errors, working, module, run, startJob };
 }
+
+it('a worker starts processes only for its jobs, and eight spare ones', async () => {
+  const onSpawn = vi.fn();
+  subscribe('child_process', onSpawn);
+  onTestFinished(() => void unsubscribe('child_process', onSpawn));
+  const { run } = await start({ concurrency: 20 });
+
+  for (let i = 0; i < 3; i++) await run(pid);
+
+  expect(onSpawn).toHaveBeenCalledTimes(1 + 8);
+});
 
 describe('a handler in a child process', () => {
   it.each([
