@@ -7,7 +7,7 @@ import { readTogether } from '../../store/read/read-together.js';
 import { backoffMs, conflictBackoff } from '../../store/request/retry.js';
 import type { QueueContext } from './context.js';
 import type { QueueLayout } from './keys.js';
-import { type AtRevision, locate } from './locate.js';
+import { type AtRevision, locate, type LocateContext } from './locate.js';
 import type { JobLocation } from './location.js';
 
 /** The result of an attempt whose comparisons failed. */
@@ -26,7 +26,7 @@ const maxTurnMs = 1_000;
  * provide fairness: the comparisons of each attempt keep it safe.
  */
 export async function editJob<T>(
-  context: QueueContext,
+  context: QueueContext & LocateContext,
   id: string,
   wait: Wait,
   attempt: (found: AtRevision<JobLocation>, isRetry: boolean) => Promise<T | typeof conflict>,

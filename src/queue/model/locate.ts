@@ -1,7 +1,9 @@
 import { toText } from '../../base/bytes.js';
 import { isConclaveError } from '../../base/errors.js';
+import { raceSignal } from '../../base/wait.js';
 import { get, type GetOp, prefix } from '../../store/model/operations.js';
 import type { GetResult, KeyValue } from '../../store/model/results.js';
+import type { ReadBatcher } from '../../store/read/read-batcher.js';
 import { readTogether } from '../../store/read/read-together.js';
 import type { QueueContext } from './context.js';
 import type { QueueLayout } from './keys.js';
@@ -27,23 +29,46 @@ export interface AtRevision<Location> {
 /** The part of a `QueueContext` that `locate` needs. */
 export interface LocateContext extends Pick<QueueContext, 'layout'> {
   readonly client: Pick<QueueContext['client'], 'store' | 'closing'>;
+  /** Combines the reads for the jobs of one call. Calls do not share it, because another's values may be large. */
+  readonly batcher?: ReadBatcher | undefined;
 }
+
+interface LocateOptions {
+  readonly signal?: AbortSignal;
+  /** A further read for the same request, of which the result has the first key. */
+  readonly also?: GetOp;
+}
+
+type Located = AtRevision<JobLocation> & { readonly also: KeyValue | undefined };
 
 /**
  * Finds a job at one revision, with its body and its pending next run. Costs one read, or two for a job that
  * is ready, grouped or delayed.
  *
- * @param options `also` is a further read for the same request, of which the result has the first key
  * @throws TypeError or RangeError for an invalid id, before any I/O
  * @throws ConflictError if a newer version of Conclave wrote the job
  */
 export async function locate(
   context: LocateContext,
   id: string,
-  options: { readonly signal?: AbortSignal; readonly also?: GetOp } = {},
-): Promise<AtRevision<JobLocation> & { readonly also: KeyValue | undefined }> {
-  const { client, layout } = context;
-  const { signal, also } = options;
+  options: LocateOptions = {},
+): Promise<Located> {
+  for (;;) {
+    try {
+      return await locateOnce(context, id, options);
+    } catch (error) {
+      // This also fails a first read that shares a request with the second read of another job.
+      if (!isConclaveError(error, 'COMPACTED')) throw error;
+    }
+  }
+}
+
+async function locateOnce(
+  context: LocateContext,
+  id: string,
+  { signal, also }: LocateOptions,
+): Promise<Located> {
+  const { client, layout, batcher } = context;
   const reads = [
     get(layout.job(id)),
     get(layout.placeOf(id)),
@@ -54,7 +79,9 @@ export async function locate(
     ...(also ? [also] : []),
   ];
   client.closing.throwIfAborted();
-  const { revision, results } = await readTogether(client.store, reads, { signal });
+  const { revision, results } = await (batcher
+    ? raceSignal(batcher.read(reads), signal)
+    : readTogether(client.store, reads, { signal }));
   const read = { revision, also: also && results.at(-1)?.kvs[0] };
   const [body, pointer, active, claim, marker, held] = results.map(({ kvs }) => kvs[0]);
   if (!body) return { ...read, location: finishedIn(id, results.slice(5)) };
@@ -64,18 +91,18 @@ export async function locate(
   // The key is unknown if another application overwrote the body.
   const key = (pointer ? toText(pointer.value) : bodyIn(body)?.place) ?? '';
   if (!waitingAt(layout, key, undefined)) return { ...read, location: { id, state: 'absent' } };
-  try {
-    const isHeld = key === layout.heldOf(id);
-    const kv = isHeld ? held : (await client.store.get(key, { signal, revision })).kvs[0];
-    const waiting = waitingAt(layout, key, kv);
-    return {
-      ...read,
-      location: waiting ? { ...withBody(waiting, body), nextRun } : { id, state: 'absent' },
-    };
-  } catch (error) {
-    if (!isConclaveError(error, 'COMPACTED')) throw error;
-    return locate(context, id, options);
-  }
+  const kv = key === layout.heldOf(id) ? held : await readRecord(context, key, { signal, revision });
+  const waiting = waitingAt(layout, key, kv);
+  return { ...read, location: waiting ? { ...withBody(waiting, body), nextRun } : { id, state: 'absent' } };
+}
+
+async function readRecord(
+  { client, batcher }: LocateContext,
+  key: string,
+  { signal, revision }: { readonly signal: AbortSignal | undefined; readonly revision: bigint },
+): Promise<KeyValue | undefined> {
+  if (!batcher) return (await client.store.get(key, { signal, revision })).kvs[0];
+  return (await raceSignal(batcher.read([get(key, { revision })]), signal)).results[0]?.kvs[0];
 }
 
 /** What `locateFinished` found. */
