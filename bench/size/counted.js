@@ -12,6 +12,8 @@ const stepsPerKey = 10;
 
 /** The tally of the current turn, or undefined while the simulated etcd runs. */
 let turn;
+/** The requests of the current phase. */
+let requests = 0;
 const { library, files } = await loadInstrumented((file, steps = 1) => turn?.add(file, steps));
 const decoding = files.push('decoding') - 1;
 
@@ -30,7 +32,7 @@ class Tally {
   }
 }
 
-/** Returns the steps of each phase, in total and in its longest turn. Calls must not overlap. */
+/** Returns the requests of each phase, and its steps in total and in its longest turn. Calls must not overlap. */
 export async function countSteps(name, size) {
   const run = await loadScenario(name);
   const drain = () => new Promise((resolve) => queueMicrotask(() => process.nextTick(resolve)));
@@ -57,10 +59,11 @@ export async function countSteps(name, size) {
   }
   async function phase(title, work) {
     await world.sleep(script, 1);
-    [total, longest] = [new Tally(), new Tally()];
+    [total, longest, requests] = [new Tally(), new Tally(), 0];
     const result = await work();
     await world.sleep(script, 1);
     phases[title] = {
+      requests,
       steps: total.steps,
       maxTurnSteps: longest.steps,
       busiest: total.busiest(),
@@ -91,6 +94,7 @@ function connect(world, untilLoopTurns) {
   transport.sent.push = () => 0; // The world would keep every request for `calls()`.
   const unary = transport.unary.bind(transport);
   transport.unary = async (...args) => {
+    requests++;
     const response = await unary(...args);
     turn.add(decoding, stepsPerKey * keysIn(response));
     return response;

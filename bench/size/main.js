@@ -21,7 +21,7 @@ const realColumns = {
   blockMs: 'Longest block, ms',
   heapMB: 'Heap, MB',
 };
-const countedColumns = { steps: 'Steps', maxTurnSteps: 'In the longest turn' };
+const countedColumns = { requests: 'Requests', steps: 'Steps', maxTurnSteps: 'In the longest turn' };
 
 export async function main(args) {
   const { values } = parseArgs({ args, options });

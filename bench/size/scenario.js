@@ -8,7 +8,16 @@
  * @property {() => number} wallNow
  */
 
-export const scenarioNames = ['schedules', 'groups', 'overrides', 'delayed', 'flows', 'members', 'settings'];
+export const scenarioNames = [
+  'schedules',
+  'groups',
+  'overrides',
+  'delayed',
+  'flows',
+  'edits',
+  'members',
+  'settings',
+];
 
 /** @returns {Promise<(size: number, environment: Environment) => Promise<void>>} rejects on a wrong result */
 export async function loadScenario(name) {

@@ -16,7 +16,9 @@ const { countSteps } = (await import(load.resolve('../../bench/size/counted.js')
 };
 
 // Full pages of several readers can arrive in one turn, which takes more than 1,000 items.
-const [smallSize, largeSize] = isFullSize ? [3_000, 10_000] : [1_000, 3_000];
+const sizes = isFullSize ? ([3_000, 10_000] as const) : ([1_000, 3_000] as const);
+/** `edits` is slow per job, and its pages and batches are short. */
+const editSizes = isFullSize ? sizes : ([200, 600] as const);
 /**
  * A turn of up to this many steps may grow with the size, as one that copies a list does. `enqueueAll` needs five per
  * job to copy and check its values before the caller can change them.
@@ -26,6 +28,7 @@ const shortTurnSteps = 55_000;
 it.each(scenarioNames)(
   '%s: the total work is linear, and the work per event loop turn is bounded',
   async (name) => {
+    const [smallSize, largeSize] = name === 'edits' ? editSizes : sizes;
     const small = await countSteps(name, smallSize);
     const large = await countSteps(name, largeSize);
 
