@@ -17,8 +17,12 @@ export async function run({ connect, phase, until, wallNow }, size) {
     value: i,
   }));
   const first = await connect();
-  await first.queue('q').scheduleAll('customers', schedules.slice(0, 1)); // starts maintenance
-  await phase('declare', () => first.queue('q').scheduleAll('customers', schedules));
+  const declare = (all) => first.queue('q').scheduleAll('customers', all);
+  const earlier = schedules.map((schedule) => ({ ...schedule, value: 'earlier' }));
+  await declare(earlier.slice(0, 1)); // starts maintenance
+  await phase('declare', () => declare(earlier));
+  await phase('declare again', () => declare(earlier));
+  await phase('change all', () => declare(schedules));
   await first.close();
 
   const client = await connect();
