@@ -103,3 +103,8 @@ export function truncate(original: string, length: number, mark = '…'): string
   const text = readable(original);
   return text.length > length ? text.slice(0, length).replace(/[\uD800-\uDBFF]$/, '') + mark : text;
 }
+
+/** Quotes an argument that has not been validated yet for a message. A valid name is never cut. */
+export function quoted(argument: unknown): string {
+  return JSON.stringify(typeof argument === 'string' ? truncate(argument, 512) : argument);
+}

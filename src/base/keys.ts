@@ -1,3 +1,6 @@
+import { checkSendable } from './bytes.js';
+import { quoted } from './format.js';
+
 /**
  * The key segment under which each kind of wait queue is stored.
  *
@@ -36,6 +39,7 @@ const needsNoEscaping = /^[\w.-]+$/;
 export function checkNamespace(namespace: string): string {
   if (typeof namespace !== 'string' || namespace === '')
     throw new TypeError('namespace must be a non-empty string');
+  checkSendable(namespace, 'namespace');
   if (namespace.startsWith('/') || namespace.endsWith('/')) {
     throw new TypeError(`namespace must not start or end with "/", got ${JSON.stringify(namespace)}`);
   }
@@ -184,6 +188,7 @@ function pathOf(place: NameOrPath): string {
   if (typeof path !== 'string' || path === '') {
     throw new TypeError('expected a name, or { path } with a non-empty path');
   }
+  checkSendable(path, 'path');
   if (!path.isWellFormed()) throw new TypeError('path contains a lone surrogate');
   return path;
 }
@@ -272,5 +277,5 @@ export function placeName(place: NameOrPath): string {
 
 /** Returns the name or the path, quoted for use in messages. */
 export function placeText(place: NameOrPath): string {
-  return JSON.stringify(placeName(place));
+  return quoted(placeName(place));
 }

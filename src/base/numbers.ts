@@ -1,3 +1,5 @@
+import { quoted } from './format.js';
+
 export interface Bounds {
   /** @default 1 */
   readonly min?: number;
@@ -13,7 +15,7 @@ export interface Bounds {
 export function checkNumber(value: number, what: string): number {
   if (typeof value === 'number') return value;
   const given: unknown = value;
-  const found = typeof given === 'string' ? `the string ${JSON.stringify(given)}` : String(given);
+  const found = typeof given === 'string' ? `the string ${quoted(given)}` : String(given);
   throw new TypeError(`${what} must be a number, got ${found}`);
 }
 

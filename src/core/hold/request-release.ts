@@ -1,6 +1,7 @@
 import { abortableWrites, type AbortOptions } from '../../base/abort-options.js';
-import { toText } from '../../base/bytes.js';
+import { checkSendable, toText } from '../../base/bytes.js';
 import { isConclaveError, UnsupportedError } from '../../base/errors.js';
+import { quoted } from '../../base/format.js';
 import { messageKey, type NameOrPath, sessionKey, ticketNameIn } from '../../base/keys.js';
 import { checkInt64 } from '../../base/numbers.js';
 import { checkOptions, checkTimeout, checkSignal, type Wait } from '../../base/wait.js';
@@ -239,6 +240,7 @@ export function messageOf(
 /** @throws TypeError */
 export function checkReason(reason: string | undefined, what: string): string {
   if (reason === undefined) return 'no reason given';
+  if (typeof reason === 'string') checkSendable(reason, `${what}: reason`);
   if (typeof reason === 'string' && reason.trim() !== '') return reason;
   throw new TypeError(`${what}: reason must be a non-empty string, or be omitted`);
 }
@@ -247,9 +249,7 @@ export function checkReason(reason: string | undefined, what: string): string {
 function checkTicket(ticket: string, waitQueue: WaitQueue, what: string): void {
   const start = waitQueue.keyOf('');
   if (typeof ticket === 'string' && ticket.startsWith(start) && ticket.length > start.length) return;
-  throw new TypeError(
-    `${what}: ticket must be a key that starts with ${start}, got ${JSON.stringify(ticket)}`,
-  );
+  throw new TypeError(`${what}: ticket must be a key that starts with ${start}, got ${quoted(ticket)}`);
 }
 
 function foreignTicketError(ticket: KeyValue, waitQueue: WaitQueue): UnsupportedError {

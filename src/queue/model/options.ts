@@ -1,4 +1,5 @@
 import { inspect } from 'node:util';
+import { quoted } from '../../base/format.js';
 import { encodeName } from '../../base/keys.js';
 import { checkDelay, checkDuration, checkIntegerRange } from '../../base/numbers.js';
 import { isoTime, type PointInTime, toWallMs } from '../../base/runtime.js';
@@ -369,7 +370,7 @@ function checkTimeLimit(timeoutMs: number, what: string): number {
 
 export function checkChoice(value: unknown, choices: readonly unknown[], what: string): void {
   if (!choices.includes(value))
-    throw new RangeError(`${what} must be one of ${choices.join(', ')}; got ${JSON.stringify(value)}`);
+    throw new RangeError(`${what} must be one of ${choices.join(', ')}; got ${quoted(value)}`);
 }
 
 export function checkName(name: string, what: string): void {

@@ -35,8 +35,8 @@ interface Seen {
  */
 export async function waitFor(context: QueueContext, id: string, options: WaitOptions): Promise<JobEnd> {
   const { client, layout } = context;
-  const title = `${layout.title}: waitFor ${JSON.stringify(id)}`;
   const key = layout.job(id); // rejects an invalid id before any I/O
+  const title = `${layout.title}: waitFor ${JSON.stringify(id)}`;
   return withWait(client, options, title, async (wait) => {
     const { signal } = wait;
     using _detection = detectGroupDeadlock(layout, id);

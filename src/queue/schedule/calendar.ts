@@ -1,3 +1,4 @@
+import { readable } from '../../base/format.js';
 import { checkIntegerRange } from '../../base/numbers.js';
 import { checkOptions } from '../../base/wait.js';
 import { warnOnce } from '../../base/warnings.js';
@@ -95,7 +96,7 @@ export async function calendarOf(timing: CheckedTiming, since: number, label: st
 function checkTimeZone(timeZone: unknown = 'UTC', label: string): string {
   if (typeof timeZone !== 'string') throw new TypeError(`${label}: timeZone must be a string`);
   try {
-    TimeZone.named(timeZone);
+    TimeZone.named(readable(timeZone));
   } catch {
     // The cause would only repeat the name, at any length.
     throw new RangeError(

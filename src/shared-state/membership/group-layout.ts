@@ -27,8 +27,8 @@ export class GroupLayout {
    * @throws TypeError, RangeError for an invalid id
    */
   waitQueueOf(id: string): WaitQueue {
-    const title = `member ${JSON.stringify(id)} of ${this.title}`;
-    return new WaitQueue({ prefix: `${this.prefix}${encodeName(id)}/`, title });
+    const prefix = `${this.prefix}${encodeName(id)}/`;
+    return new WaitQueue({ prefix, title: `member ${JSON.stringify(id)} of ${this.title}` });
   }
 
   /** Returns the id that a ticket key belongs to, or undefined for any other key. */

@@ -7,6 +7,7 @@ import { inspectedAs, serializable, serializableResponse } from '../../../../bas
 import { checkOptions } from '../../../../base/wait.js';
 import { isCausedByDrain } from '../../../../core/context/drain.js';
 import type { Compare } from '../../../../store/model/operations.js';
+import { checkStep } from '../../check-step.js';
 import { observeThrow } from '../../observe-throw.js';
 import type { IpcChannel } from '../channel.js';
 import { packError } from '../packed-error.js';
@@ -123,7 +124,7 @@ export class Attempt {
   }
 
   async #step(name: string, work: () => unknown): Promise<unknown> {
-    if (typeof work !== 'function') throw new TypeError(`step ${JSON.stringify(name)} requires a function`);
+    checkStep(name, work);
     const call = stepCalls;
     stepCalls++;
     let working: Promise<unknown> | undefined;
