@@ -6,7 +6,7 @@ import { compare, connect, put } from 'conclave';
 
 /** The maximum of each row of the table of limits. */
 const limits = JSON.parse(process.argv[2]);
-const client = await connect('memory:');
+const client = await connect({ endpoints: 'memory:', logger: { info() {}, warn() {}, error() {} } });
 const queue = client.queue('q', { attempts: 2, backoff: { minMs: 1 } });
 const hourly = { everyMs: 3_600_000 };
 const anySchema = { '~standard': { version: 1, vendor: 'test', validate: (value) => ({ value }) } };
@@ -170,9 +170,15 @@ const others = {
   next: () => outcomesOf((job) => errorOf(() => job.ack(1, { next: queue.nextJob(file) }))),
   thrown: () =>
     outcomesOf(
-      ...[huge, file, { file }, doubled(90e6), new Error(huge), new Error('no', { cause: { huge } })].map(
-        (thrown) => () => Promise.reject(thrown),
-      ),
+      ...[
+        huge,
+        file,
+        { file },
+        doubled(90e6),
+        new Error(huge),
+        new Error('no', { cause: { huge } }),
+        new Error('no', { cause: huge }),
+      ].map((thrown) => () => Promise.reject(thrown)),
       inChild(
         `throw Object.assign(new Error('x'.repeat(400e6)), { rows: Array(1e6).fill('x'.repeat(1e3)) })`,
       ),

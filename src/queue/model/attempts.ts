@@ -84,10 +84,11 @@ export function failedAttemptsIn({ errors = [] }: JobRecord): readonly FailedAtt
 
 /** Omits a cause that adds nothing to the text of the error that wraps it, such as the reason of a FailJob. */
 function causesOf(error: unknown): NonNullable<StoredError['causes']> {
-  const chain = new Set([error]); // the loop also visits what it adds, and a cycle adds nothing
+  const hashable = (link: unknown): unknown => (typeof link === 'string' ? readable(link) : link);
+  const chain = new Set([hashable(error)]); // the loop also visits what it adds, and a cycle adds nothing
   for (const link of chain) {
     for (const cause of [fieldOf(link, 'cause'), fieldOf(fieldOf(link, 'errors'), '0')])
-      if (cause !== undefined && cause !== null && chain.size <= maxCauses) chain.add(cause);
+      if (cause !== undefined && cause !== null && chain.size <= maxCauses) chain.add(hashable(cause));
   }
   const links = [...chain].map((link) => ({ error: failureText(link), ...codeOf(link) }));
   return links

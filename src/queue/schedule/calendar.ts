@@ -1,8 +1,9 @@
 import { readable } from '../../base/format.js';
+import { maxTextBytes } from '../../base/json.js';
 import { checkIntegerRange } from '../../base/numbers.js';
 import { checkOptions } from '../../base/wait.js';
 import { warnOnce } from '../../base/warnings.js';
-import { loadCronParser, parseCron, quoted } from './cron.js';
+import { loadCronParser, parseCron, quoted, tooLongMessage } from './cron.js';
 import { TimeZone } from './time-zone.js';
 
 /** Specifies when a schedule fires: by a cron expression or at a fixed interval. */
@@ -77,6 +78,7 @@ export function checkTiming(when: Timing | string, label: string): CheckedTiming
     return { everyMs: checkIntegerRange(everyMs as number, `${label}: everyMs`, bounds) };
   }
   if (typeof cron !== 'string') throw new TypeError(`${label}: cron must be a string`);
+  if (cron.length > maxTextBytes) throw new RangeError(tooLongMessage(cron, label)); // no stored schedule has it
   return { cron: cron.trim().replace(/\s+/g, ' '), timeZone: checkTimeZone(timeZone, label) };
 }
 

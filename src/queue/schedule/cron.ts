@@ -151,8 +151,7 @@ function splitWrappedRanges(text: string, { min, max, names = [], last = max }: 
  */
 export function checkCron(parser: typeof Croner, cron: string, label: string): string | undefined {
   const what = `${label}: cron ${quoted(cron)}`;
-  if (cron.length > maxLength)
-    return `${what} has ${cron.length} characters, and the maximum for a new expression is ${maxLength}. Shorten it with ranges or steps.`;
+  if (cron.length > maxLength) return tooLongMessage(cron, label);
   const { nextLocal } = parseCron(parser, cron, label);
   if (nextLocal(lastYearsStart) === undefined)
     throw new RangeError(`${what} never fires. ${awsAdvice(cron) ?? 'Check its day, month and weekday.'}`);
@@ -203,6 +202,10 @@ function awsAdvice(cron: string): string | undefined {
 /** Replaces the numbers of weekdays, but not those of steps or of `#`. */
 function withNames(field: string, sunday: 0 | 1): string {
   return field.replace(/(?<![#/\d])[1-7](?!\d)/g, (number) => weekdays[(Number(number) - sunday) % 7] ?? '');
+}
+
+export function tooLongMessage(cron: string, label: string): string {
+  return `${label}: cron ${quoted(cron)} has ${cron.length} characters, and the maximum for a new expression is ${maxLength}. Shorten it with ranges or steps.`;
 }
 
 /** Quotes a caller's string of any length for a message. */
