@@ -87,6 +87,8 @@ const nameUses = (name) => [
   () => client.cyclicBarrier('b', { parties: 2 }).wait({ id: name }),
   () => client.latch('l', { count: 2 }).arrive(name),
   () => client.group('g').join('', { id: name }),
+  () => queue.schedule(name, hourly),
+  () => queue.scheduleAll('set', [{ name, when: hourly }]),
   () => queue.enqueue(1, { id: name }),
   () => queue.enqueue(1, { group: name }),
   () => queue.enqueueFlow([{ id: name, value: 1 }]),
@@ -200,6 +202,7 @@ const others = {
       ]),
       () => client.store.txn({ then: names(100).map((key) => put(key, Buffer.alloc(1.5 * 2 ** 20))) }),
       () => client.mutex({ path: huge }),
+      () => queue.scheduleAll(huge, []),
       () => client.requestRelease('mutex', 'm', { reason: huge }),
     ),
   option: () =>

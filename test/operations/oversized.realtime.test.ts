@@ -63,7 +63,7 @@ it.each(Object.values(listed).flatMap((cases) => Object.entries(cases)))(
 );
 
 it('fails a job whose handler throws a huge value, and stores a short text', () => {
-  expectOutcomes('thrown', /^dead: /, 1_020);
+  expectOutcomes('thrown', /^dead: (?!.*handler process)/, 1_020);
 });
 
 it('does not repeat a huge invalid option in its error', () => {

@@ -1,6 +1,8 @@
 import { isDeepStrictEqual } from 'node:util';
 import { abortableWrites, type AbortOptions } from '../../base/abort-options.js';
 import type { Backlog } from '../../base/backlog.js';
+import { checkSendable } from '../../base/bytes.js';
+import { quoted } from '../../base/format.js';
 import { encodeName } from '../../base/keys.js';
 import { timestampMistake } from '../../base/numbers.js';
 import { checkOptions, checkSignal, type Wait } from '../../base/wait.js';
@@ -149,13 +151,14 @@ export class Schedules {
   async #definitions(set: string, schedules: readonly AnyEntry[], what: string): Promise<Definitions> {
     if (typeof set !== 'string' || set === '')
       throw new TypeError(`${what} requires a name for the set, such as the name of the application`);
+    checkSendable(set, `${what}: the name of the set`);
     if (!Array.isArray(schedules))
       throw new TypeError(`${what} requires an array of { name, when, value, ...options }`);
     const definitions = new Map<string, ScheduleDefinition>();
     // Copied, because the caller may reuse its array while this yields to the event loop.
     for (const { name, when, value, ...options } of schedules.slice() as readonly AnyEntry[]) {
-      if (definitions.has(name))
-        throw new TypeError(`${what} received two schedules named ${JSON.stringify(name)}`);
+      encodeName(name); // before it is hashed
+      if (definitions.has(name)) throw new TypeError(`${what} received two schedules named ${quoted(name)}`);
       definitions.set(name, { ...(await this.#definition(name, when, value, options)), set });
     }
     return definitions;
@@ -247,7 +250,7 @@ export class Schedules {
   }
 
   #label(name: string): string {
-    return `${this.#context.layout.title}: schedule ${JSON.stringify(name)}`;
+    return `${this.#context.layout.title}: schedule ${quoted(name)}`;
   }
 }
 
