@@ -219,7 +219,7 @@ async function fire(
     value: toBytes(encode({ ...record, upTo, last: occurrences.at(-1) ?? record.last })),
   }));
   const jobs = firings.flatMap(({ kv, record, occurrences }) => {
-    const body: NewBody = { ...record.job, enqueuedAt: runtime.wallNow(), isNamed: true };
+    const body: NewBody = { ...record.job, enqueuedAt: runtime.wallNow(), isNamed: true, isScheduled: true };
     return occurrences.map((time) => ({ id: firedId(nameIn(kv, layout.schedules), time), body }));
   });
   const enqueues = jobs.map(({ id, body }, i) =>

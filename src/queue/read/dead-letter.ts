@@ -5,9 +5,10 @@ import { type FailedAttempt, failedAttemptsIn } from '../model/attempts.js';
 import { idIn } from '../model/lane.js';
 import type { DeadLocation } from '../model/location.js';
 import { deadIn, type DeadReason, type DeadRecord } from '../model/records.js';
+import { originOf, type ScheduleOrigin } from '../schedule/schedule.js';
 
 /** A job that failed permanently. It does not run again unless you call `deadLetters.retry`. */
-export interface DeadLetter {
+export interface DeadLetter extends ScheduleOrigin {
   readonly id: string;
   /** The value as it was enqueued. It is not validated against the queue's schema. */
   readonly value: unknown;
@@ -90,6 +91,7 @@ function readable(id: string, { body, record, reason, at }: DeadRecord): DeadLet
     id,
     value: body.value,
     ...(body.group !== undefined && { group: body.group }),
+    ...originOf(id, body),
     reason,
     error: record.error,
     errors: failedAttemptsIn(record),

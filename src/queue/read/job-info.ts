@@ -23,10 +23,11 @@ import {
   resultIn,
 } from '../model/records.js';
 import type { JobState } from '../model/state.js';
+import { originOf, type ScheduleOrigin } from '../schedule/schedule.js';
 import { letterAt, type ReadableDeadLetter, type UnreadableDeadLetter } from './dead-letter.js';
 
 /** Details of an unfinished job. */
-export interface JobInfo<Value = unknown> {
+export interface JobInfo<Value = unknown> extends ScheduleOrigin {
   readonly id: string;
   readonly state: JobState;
   /** The value as it was enqueued. It is not validated against the queue's schema. */
@@ -109,8 +110,11 @@ export type JobEnd<Result = unknown> =
 /** A finished job as `Queue.get` returns it: the outcome, and the group if the job has one. */
 export type FinishedJob<Result = unknown> = JobEnd<Result> & { readonly group?: string };
 
-/** What `details` adds to a finished job. An outcome that was stored without details has only `finishedAt`. */
-export interface FinishedJobDetails {
+/**
+ * What `details` adds to a finished job. An outcome that was stored without details has only `finishedAt`. Only a
+ * dead-letter job keeps `schedule` and `scheduledAt`.
+ */
+export interface FinishedJobDetails extends ScheduleOrigin {
   /** The value of `attemptsMade`. Prefer that field, because `attempts` of an unfinished job is `maxAttempts`. */
   readonly attempts?: number;
   /** The number of attempts that were made, including those whose worker was lost. */
@@ -177,6 +181,7 @@ function detailsOf(location: FinishedLocation): FinishedJobDetails {
       maxAttempts: maxAttemptsOf(body, record),
       enqueuedAt,
       ...(isTime(body.expiresAt) && { expiresAt: toDate(body.expiresAt) }),
+      ...originOf(location.id, body),
       finishedAt: diedAt,
       value,
     };
@@ -195,6 +200,7 @@ export function infoOf(location: WaitingLocation | RunningLocation): JobInfo {
     id,
     state,
     ...runOf(body, state === 'running' ? undefined : location.runAt),
+    ...originOf(id, body),
     after: state === 'held' ? record.after?.map((each) => each.id) : undefined,
     ...attemptsOf(body, record),
     running: state === 'running' ? runningJobOf(location) : undefined,

@@ -1,9 +1,9 @@
 import { toText } from '../../base/bytes.js';
 import { stringifyDeep } from '../../base/json.js';
 import { decodeName } from '../../base/keys.js';
-import { isoTime, isTime, toDate } from '../../base/runtime.js';
+import { fromIsoTime, isoTime, isTime, toDate } from '../../base/runtime.js';
 import type { KeyValue } from '../../store/model/results.js';
-import { decode, type JobBody, type JobSettings } from '../model/records.js';
+import { decode, type JobBody, type JobSettings, type NewBody } from '../model/records.js';
 import type { Calendar, CheckedTiming } from './calendar.js';
 
 /**
@@ -81,6 +81,14 @@ export interface Schedule {
   readonly next: Date | undefined;
 }
 
+/** The fields that only a job from a schedule has. */
+export interface ScheduleOrigin {
+  /** The name of the schedule that enqueued the job, if one did. */
+  readonly schedule?: string;
+  /** The occurrence that the job was enqueued for, if it has a `schedule`. It stays the same if the job runs late. */
+  readonly scheduledAt?: Date;
+}
+
 /**
  * Decodes a stored schedule. Returns undefined if another application wrote the key.
  *
@@ -144,6 +152,18 @@ export const aheadAdvice =
 /** Returns the id of the job that a schedule enqueues for an occurrence. */
 export function firedId(name: string, occurrence: number): string {
   return `${name}@${isoTime(occurrence)}`;
+}
+
+/** Reverses `firedId`. A caller can choose such an id too. */
+export function parseFiredId(id: string): { readonly name: string; readonly occurrence: number } | undefined {
+  const [, name, time = ''] = /^(.+)@(\d{4}-\d\d-\d\dT[\d:.]+Z)$/s.exec(id) ?? [];
+  return name === undefined ? undefined : { name, occurrence: fromIsoTime(time) };
+}
+
+/** Returns undefined unless a schedule enqueued the job. */
+export function originOf(id: string, body: NewBody | undefined): Required<ScheduleOrigin> | undefined {
+  const fired = body?.isScheduled && parseFiredId(id);
+  return fired ? { schedule: fired.name, scheduledAt: toDate(fired.occurrence) } : undefined;
 }
 
 export function toSchedule(name: string, record: ScheduleRecord, next: number | undefined): Schedule {

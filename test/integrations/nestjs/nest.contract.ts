@@ -705,6 +705,13 @@ function cronOnce(): void {
     expect(await runsWithin(25_000)).toEqual(['blog', 'blog', 'shop', 'shop']);
   });
 
+  it('passes the name and the occurrence to the method', async () => {
+    const jobs: unknown[] = [];
+    await start(service([CronOnce('report', '14 22-6 * * Tuesday')], (job) => jobs.push(job)));
+    await world.advance(60_000);
+    expect(jobs).toMatchObject([{ schedule: 'report', scheduledAt: new Date('2023-11-14T22:14Z') }]);
+  });
+
   it('handles a deploy that adds one job and removes another, even if an old replica starts last', async () => {
     const fresh = await start(every(10_000, 'kept'), every(10_000, 'added'));
     const old = await start(every(10_000, 'kept'), every(10_000, 'removed'));

@@ -23,6 +23,8 @@ CMD receives the job's value on stdin: a string as is, any other value as JSON, 
 CONCLAVE_JOB_ID contains the job ID, CONCLAVE_JOB_GROUP its group or an empty string, and CONCLAVE_JOB_ATTEMPT the
 attempt number, starting at 1.
 CONCLAVE_JOB_IS_LAST_ATTEMPT is true if the job has no attempts left after this one, and false otherwise.
+CONCLAVE_JOB_SCHEDULE and CONCLAVE_JOB_SCHEDULED_AT contain the name of the job's schedule and the scheduled time in
+ISO 8601 format. Both are empty if the job is not from a schedule.
 The exit status of CMD determines the outcome:
 
   0              the job is completed
@@ -193,7 +195,7 @@ class Work {
    */
   #runFor(delivery: Delivery): Promise<number> {
     const { command, ttlMs } = this.#options;
-    const { id, value, attempt, isLastAttempt, group = '' } = delivery;
+    const { id, value, attempt, isLastAttempt, group = '', schedule = '', scheduledAt } = delivery;
     return runChild(delivery, {
       command,
       noun: `job ${JSON.stringify(id)}`,
@@ -204,6 +206,8 @@ class Work {
         CONCLAVE_JOB_GROUP: group,
         CONCLAVE_JOB_ATTEMPT: String(attempt),
         CONCLAVE_JOB_IS_LAST_ATTEMPT: String(isLastAttempt),
+        CONCLAVE_JOB_SCHEDULE: schedule,
+        CONCLAVE_JOB_SCHEDULED_AT: scheduledAt?.toISOString() ?? '',
       },
       stop: this.#stop.signal,
     });

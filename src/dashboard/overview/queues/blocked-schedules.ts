@@ -1,8 +1,7 @@
-import { fromIsoTime } from '../../../base/runtime.js';
 import { blockedAt } from '../../../queue/maintenance/fire-schedules.js';
 import type { QueueLayout } from '../../../queue/model/keys.js';
 import { calendarOf } from '../../../queue/schedule/calendar.js';
-import { firedId, nameIn, scheduleIn } from '../../../queue/schedule/schedule.js';
+import { firedId, nameIn, parseFiredId, scheduleIn } from '../../../queue/schedule/schedule.js';
 import { get } from '../../../store/model/operations.js';
 import type { KeyValue } from '../../../store/model/results.js';
 import { readInBatches } from '../../../store/read/read-together.js';
@@ -11,8 +10,6 @@ import type { WorkerActivity } from './activity.js';
 import { tryDecode } from './try-decode.js';
 import { VersionCache } from './version-cache.js';
 
-/** Matches a result of `firedId`. */
-const scheduledId = /^(.+)@(\d{4}-\d\d-\d\dT[\d:.]+Z)$/s;
 /** Younger jobs cannot count as blocking, so their schedules are not read. */
 const minAgeMs = 60_000;
 
@@ -53,8 +50,8 @@ export class BlockedSchedules {
     const jobs =
       schedules === 0 ? [] : [...claims.filter(({ details }) => details), ...retries.jobs, ...postponed];
     const names = jobs.flatMap(({ id }) => {
-      const [, name = '', occurrence = ''] = scheduledId.exec(id) ?? [];
-      return countedAt - fromIsoTime(occurrence) >= minAgeMs ? name : [];
+      const fired = parseFiredId(id);
+      return fired && countedAt - fired.occurrence >= minAgeMs ? fired.name : [];
     });
     const reads = [...new Set(names)].flatMap(
       (name) => tryDecode(() => get(this.#layout.schedule(name), { keysOnly: true })) ?? [],

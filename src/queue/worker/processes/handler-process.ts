@@ -275,6 +275,7 @@ export class HandlerProcess {
 
 function jobFieldsOf(delivery: Delivery): JobFields {
   const { id, value, group, attempt, isLastAttempt, enqueuedAt, key, fencingToken } = delivery;
+  const { schedule, scheduledAt } = delivery;
   return {
     id,
     value,
@@ -284,6 +285,7 @@ function jobFieldsOf(delivery: Delivery): JobFields {
     key,
     fencingToken,
     ...(group !== undefined && { group }),
+    ...(schedule !== undefined && scheduledAt && { schedule, scheduledAt }),
   };
 }
 

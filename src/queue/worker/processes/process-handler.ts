@@ -16,6 +16,8 @@ export interface ProcessDelivery<T = unknown, Result = unknown> extends Pick<
   | 'attempt'
   | 'group'
   | 'enqueuedAt'
+  | 'schedule'
+  | 'scheduledAt'
   | 'key'
   | 'fencingToken'
   | 'signal'

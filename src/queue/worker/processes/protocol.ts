@@ -13,7 +13,16 @@ export const lifelineFd = 4;
 
 export type JobFields = Pick<
   Delivery,
-  'id' | 'value' | 'group' | 'attempt' | 'isLastAttempt' | 'enqueuedAt' | 'key' | 'fencingToken'
+  | 'id'
+  | 'value'
+  | 'group'
+  | 'attempt'
+  | 'isLastAttempt'
+  | 'enqueuedAt'
+  | 'schedule'
+  | 'scheduledAt'
+  | 'key'
+  | 'fencingToken'
 >;
 
 /**
