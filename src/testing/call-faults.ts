@@ -1,5 +1,7 @@
+import { checkIntegerRange } from '../base/numbers.js';
 import { memberProbe } from '../store/model/operations.js';
 import type { Calls, KeepAliveCommand, Method } from '../store/transport.js';
+import { checkOptionalTypes } from './check-type.js';
 
 /**
  * The kind of call that a fault can target: a request method, or a single lease renewal.
@@ -102,11 +104,14 @@ export class CallFaults {
    * @throws TypeError for an unknown method, because the fault would never fire and the test would pass
    */
   add<T extends Target>(filter: CallFilter<T>, injection: Injection): Fault {
-    const { nth = 1, method } = filter;
+    const { nth = 1, method, where } = filter;
     if (method !== undefined && !Object.hasOwn(targets, method))
       throw new TypeError(`unknown method ${method}; expected one of ${Object.keys(targets).join(', ')}`);
-    if (!Number.isInteger(nth) || nth < 1)
-      throw new RangeError(`nth must be an integer of at least 1, got ${nth}`);
+    const { kind } = injection.effect;
+    if (method === 'keepAlive' && (kind === 'delay-request' || kind === 'repeat-request'))
+      throw new TypeError('a keepAlive request cannot be delayed or repeated. Use delayReply or dropRequest');
+    checkIntegerRange(nth, 'nth');
+    checkOptionalTypes('function', { where });
     const armed: Armed = { injection, remaining: nth, matches: (call) => matches(call, filter) };
     this.#armed.add(armed);
     return {

@@ -1,4 +1,5 @@
-import { checkNotTimestamp } from '../base/numbers.js';
+import { inspect } from 'node:util';
+import { checkNotTimestamp, checkNumber } from '../base/numbers.js';
 import type { VirtualClock } from './virtual-clock.js';
 
 /** A delay in milliseconds: either a constant, or a range from which each delay is drawn at random. */
@@ -6,6 +7,8 @@ export type Delay = number | readonly [low: number, high: number];
 
 /** @throws RangeError if the delay is negative or not finite, or if `high` is less than `low` */
 export function checkDelay(name: string, delay: Delay): void {
+  if (typeof delay !== 'number' && !(Array.isArray(delay) && (delay.length as number) === 2))
+    throw new TypeError(`${name} must be a number or a range [low, high], got ${inspect(delay)}`);
   const [low, high] = typeof delay === 'number' ? [delay, delay] : delay;
   checkMs(name, low);
   checkMs(name, high);
@@ -14,6 +17,7 @@ export function checkDelay(name: string, delay: Delay): void {
 
 /** @throws RangeError if `ms` is negative or not finite, because virtual time could never reach it */
 export function checkMs(name: string, ms: number): void {
+  checkNumber(ms, name);
   if (!(ms >= 0 && ms < Infinity)) throw new RangeError(`${name} must be finite and at least 0, got ${ms}`);
   checkNotTimestamp(ms, name);
 }

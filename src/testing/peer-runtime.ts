@@ -1,3 +1,4 @@
+import { checkNumber } from '../base/numbers.js';
 import type { Probe } from '../base/probes.js';
 import type { Runtime, Timer, TimerOptions } from '../base/runtime.js';
 import type { Random } from './random.js';
@@ -72,7 +73,7 @@ export class PeerRuntime implements Runtime {
 
   constructor(options: PeerRuntimeOptions) {
     const { clockRate = 1 } = options;
-    if (!(clockRate > 0 && clockRate < Infinity))
+    if (!(checkNumber(clockRate, 'clockRate') > 0 && clockRate < Infinity))
       throw new RangeError(`clockRate must be finite and greater than 0, got ${clockRate}`);
     this.#options = options;
     this.#rate = clockRate;

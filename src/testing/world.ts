@@ -1,6 +1,6 @@
-import { checkNotTimestamp } from '../base/numbers.js';
+import { checkIntegerRange, checkNotTimestamp, checkNumber } from '../base/numbers.js';
 import { sleep } from '../base/runtime.js';
-import { settledWithin } from '../base/wait.js';
+import { checkOptions, checkSignal, settledWithin } from '../base/wait.js';
 import { Conclave, type ConclaveOptions } from '../client/conclave.js';
 import { type Probe, probes } from '../base/probes.js';
 import { lockObservers } from '../core/hold/lock-observer.js';
@@ -13,6 +13,7 @@ import type { Transport, WatchRequest } from '../store/transport.js';
 import { AccessControl } from './access-control.js';
 import { WatchCatchUp } from './catch-up.js';
 import type { Fault } from './call-faults.js';
+import { checkOptionalTypes, checkType } from './check-type.js';
 import { DeadlockError } from './deadlock.js';
 import { Faults, type Party } from './faults.js';
 import type { Sent } from './faulty-transport.js';
@@ -109,6 +110,19 @@ export interface ClientOptions extends Omit<ConclaveOptions, 'runtime'>, PeerSet
   readonly keysPerLease?: number | undefined;
 }
 
+const worldOptions = ['seed', 'members', 'drain', 'trace', 'fastForward', 'checkLockOrder'];
+const peerSettings = ['name', 'clockRate', 'namespace'];
+const clientOptions = [
+  ...peerSettings,
+  'sessionTtlMs',
+  'dialTimeoutMs',
+  'holder',
+  'keepAlive',
+  'maxStallMs',
+  'logger',
+  'autoCompact',
+];
+
 /** The default time limit of `run`. */
 const defaultLimitMs = 60_000;
 /** How long clients may take to close after all faults are undone. */
@@ -160,6 +174,7 @@ export class World extends Faults implements AsyncDisposable {
   #disposed: Promise<void> | undefined;
 
   static open(options: WorldOptions = {}): Promise<World> {
+    checkOptions(options, withInternal(worldOptions, 'frontend', options), 'World.open');
     const {
       seed = 1,
       members = 3,
@@ -169,11 +184,11 @@ export class World extends Faults implements AsyncDisposable {
       checkLockOrder = false,
       frontend,
     } = options;
-    if (!Number.isSafeInteger(seed)) throw new RangeError(`seed must be an integer, got ${seed}`);
-    if (!Number.isInteger(members) || members < 1)
-      throw new RangeError(`members must be an integer of at least 1, got ${members}`);
-    if (typeof fastForward !== 'boolean') throw new TypeError('fastForward must be true or false');
-    if (typeof checkLockOrder !== 'boolean') throw new TypeError('checkLockOrder must be true or false');
+    if (!Number.isSafeInteger(checkNumber(seed, 'seed')))
+      throw new RangeError(`seed must be an integer, got ${seed}`);
+    checkIntegerRange(members, 'members');
+    checkOptionalTypes('boolean', { fastForward, trace, checkLockOrder });
+    checkOptionalTypes('function', { drain });
     const create = (): World =>
       new World({ seed, members, trace, fastForward, drain, checkLockOrder, frontend });
     // Virtual time would race ahead while a schedule loads the parser. A schedule also reports a failure to load it.
@@ -217,7 +232,9 @@ export class World extends Faults implements AsyncDisposable {
   }
 
   /** Opens a client in its own simulated process. The world closes the client on disposal. */
-  client({ name, clockRate, ...options }: ClientOptions = {}): Promise<Conclave> {
+  client(settings: ClientOptions = {}): Promise<Conclave> {
+    checkOptions(settings, withInternal(clientOptions, 'keysPerLease', settings), 'world.client');
+    const { name, clockRate, ...options } = settings;
     const { namespace } = options;
     const peer = this.peer({ name, clockRate, namespace, hasThread: options.keepAlive === 'thread' });
     const client = Conclave.over(peer.transport, {
@@ -238,8 +255,10 @@ export class World extends Faults implements AsyncDisposable {
    * that it opens on the peer.
    */
   peer(settings: PeerSettings = {}): Peer {
+    checkOptions(settings, withInternal(peerSettings, 'hasThread', settings), 'world.peer');
     const number = this.peers.length + 1;
     const { name = `client-${number}`, namespace = 'conclave', ...options } = settings;
+    checkOptionalTypes('string', { name, namespace });
     const index = number + 1; // the engine and the world's own store use the first two indexes
     const peer = new Peer(new AccessControl(this.#inner, this.engine), {
       ...options,
@@ -280,6 +299,7 @@ export class World extends Faults implements AsyncDisposable {
    * run sequentially, so a call made while time is advancing waits for its turn.
    */
   advance(ms: number): Promise<void> {
+    checkMs('ms', ms);
     return this.#clock.advance(ms);
   }
 
@@ -291,17 +311,17 @@ export class World extends Faults implements AsyncDisposable {
    * @param options `signal` rejects the sleep with its reason as soon as it aborts
    * @throws RangeError if `ms` is negative or not finite
    */
-  async sleep(
-    client: Party,
-    ms: number,
-    { signal }: { signal?: AbortSignal | undefined } = {},
-  ): Promise<void> {
+  async sleep(client: Party, ms: number, options: { signal?: AbortSignal | undefined } = {}): Promise<void> {
+    const { runtime } = this.peerOf(client);
     checkMs('ms', ms);
-    return sleep(this.peerOf(client).runtime, ms, { signal });
+    checkOptions(options, ['signal'], 'world.sleep');
+    return sleep(runtime, ms, { signal: checkSignal(options, 'world.sleep') });
   }
 
   /** Runs everything that can run without time passing. */
-  override settle(): Promise<void> {
+  override settle(): Promise<void>;
+  override settle(extra: unknown = {}): Promise<void> {
+    checkOptions(extra, [], 'world.settle');
     return this.#clock.settle();
   }
 
@@ -314,10 +334,9 @@ export class World extends Faults implements AsyncDisposable {
    * @throws DeadlockError if the limit is reached or no timers are left
    * @throws TypeError if the argument is not a promise, such as a function that was not called
    */
-  async run<T>(
-    promise: Promise<T>,
-    { limitMs = defaultLimitMs }: { limitMs?: number | undefined } = {},
-  ): Promise<T> {
+  async run<T>(promise: Promise<T>, options: { limitMs?: number | undefined } = {}): Promise<T> {
+    checkOptions(options, ['limitMs'], 'world.run');
+    const { limitMs = defaultLimitMs } = options;
     checkWait(promise, limitMs);
     const state = { isSettled: false };
     const settled = (): void => {
@@ -356,15 +375,13 @@ export class World extends Faults implements AsyncDisposable {
    * @returns a handle that reports whether the callback was called, and can remove it
    * @throws TypeError if the probe does not exist
    */
-  onProbe(
-    name: Probe,
-    callback: (peer: Peer) => void,
-    { client }: { client?: Party | undefined } = {},
-  ): Fault {
+  onProbe(name: Probe, callback: (peer: Peer) => void, options: { client?: Party | undefined } = {}): Fault {
+    checkOptions(options, ['client'], 'world.onProbe');
     // A callback on a misspelled probe would never run, and the test would pass.
     if (!probes.includes(name))
       throw new TypeError(`unknown probe ${name}; expected one of ${probes.join(', ')}`);
-    const only = client && this.peerOf(client);
+    checkType('function', 'the callback', callback);
+    const only = options.client === undefined ? undefined : this.peerOf(options.client);
     let hasFired = false;
     const hook = (peer: Peer, passed: Probe): void => {
       if (passed !== name || (only !== undefined && peer !== only)) return;
@@ -396,6 +413,7 @@ export class World extends Faults implements AsyncDisposable {
    * no other keys are checked.
    */
   allowKeys(start: string): void {
+    checkType('string', 'the prefix', start);
     this.#allowedPrefixes.push(start);
   }
 
@@ -451,6 +469,11 @@ export class World extends Faults implements AsyncDisposable {
   }
 }
 
+/** Allows an internal option, which the error message for a misspelled option should not list. */
+function withInternal(known: readonly string[], internal: string, options: unknown): readonly string[] {
+  return internal in Object(options) ? [...known, internal] : known;
+}
+
 /** Unlike `close`, also waits for callbacks that were given up, because one that is merely slow is not a leak. */
 async function closeAndWait(client: Conclave): Promise<void> {
   const { tasks, runtime, closed } = Conclave.contextOf(client);
@@ -463,6 +486,7 @@ async function closeAndWait(client: Conclave): Promise<void> {
 function checkWait(promise: unknown, limitMs: number): void {
   const isThenable = typeof promise === 'object' && promise !== null && 'then' in promise;
   if (!isThenable) throw new TypeError(`run requires a promise, got ${typeof promise}`);
-  if (!(limitMs >= 0)) throw new RangeError(`limitMs must be at least 0, got ${limitMs}`);
+  if (!(checkNumber(limitMs, 'limitMs') >= 0))
+    throw new RangeError(`limitMs must be at least 0, got ${limitMs}`);
   checkNotTimestamp(limitMs, 'limitMs');
 }
