@@ -12,7 +12,7 @@
  *    checkpoint starts a new plan, and so does a size that has fallen.
  *
  * If live data fills etcd, a compaction frees nothing, and none follows until half of the remaining space is used. It
- * cannot stop for good, because a backlog that was deleted looks the same until the next compaction.
+ * cannot stop permanently, because a backlog that was deleted looks the same until the next compaction.
  *
  * The plan names a compaction before it runs, so a history that starts anywhere else proves that someone else compacts.
  */
@@ -51,24 +51,29 @@ const minFall = 0.05;
 
 export class Compactor {
   readonly #caller: Caller;
+  /** The target of the latest compaction that is known not to be pending. */
+  #checkedTarget: bigint | undefined;
 
   constructor(caller: Caller) {
     this.#caller = caller;
   }
 
-  /** Advances the plan. It costs one read unless something is due. @throws the error of any request */
+  /** Advances the plan. It costs one read unless the plan is new or something is due. @throws the error of any request */
   async step(space: Space): Promise<CompactionStep> {
     const { kvs, header } = await this.#caller.call('get', get(compactionKey));
     const [stored] = kvs;
     const plan = stored && decodePlan(stored.value);
     const next = nextPlan(plan, space, header.revision);
+    if (plan && (next || plan.to !== this.#checkedTarget)) {
+      // The plan has already raised the limit, so an interrupted compaction must not wait until the next is due.
+      const wasInterrupted = plan.from !== plan.to && (await this.#startsAt(plan.from));
+      if (wasInterrupted) return this.#compact(plan.to);
+      this.#checkedTarget = plan.to;
+    }
     if (!next) return 'waiting';
 
-    const { from, to } = plan ?? next;
-    if (!(await this.#startsAt(to))) {
-      const wasInterrupted = from !== to && (await this.#startsAt(from));
-      return wasInterrupted ? this.#compact(to) : 'foreign';
-    }
+    const { to } = plan ?? next;
+    if (!(await this.#startsAt(to))) return 'foreign';
     const isUnchanged = compare.modRevision(compactionKey, '=', stored?.modRevision ?? 0n);
     const write = txn({ if: [isUnchanged], then: [put(compactionKey, encodePlan(next))] });
     const { succeeded } = await this.#caller.call('txn', write);

@@ -24,6 +24,7 @@ class SizedEtcd {
   live = 0;
   peak = 0;
   reject: (method: string) => TransportError | undefined = () => undefined;
+  losesResponse: (method: string) => boolean = () => false;
   #history: { revision: bigint; share: number; at: number }[] = [];
   #start = 1n;
 
@@ -40,6 +41,7 @@ class SizedEtcd {
       if (error) throw error;
       const response = await unary(endpoint, method, request, last);
       if (method === 'compact') this.#compacted(request.revision);
+      if (this.losesResponse(method)) throw new TransportError('unavailable', 'the connection broke');
       if (method !== 'status') return response;
       const size = BigInt(Math.round(this.used * this.quota));
       const dbSizeQuotaBytes = this.reportsQuota ? BigInt(this.quota) : undefined;
@@ -189,6 +191,30 @@ describe('an etcd that nobody compacts', () => {
 
     expect(etcd.compactions.length).toBeGreaterThan(2);
     expect(etcd.peak).toBeLessThan(0.9);
+  });
+
+  it.each([
+    ['the response to its plan was lost', 'txn', false],
+    ['its compaction failed', 'compact', false],
+    ['its compaction failed and its client exited', 'compact', true],
+  ])('is compacted at the next check after %s', async (_, failing, exits) => {
+    etcd.client();
+    await etcd.write(0.55);
+    etcd.requests.length = 0;
+    if (failing === 'txn') etcd.losesResponse = (method) => method === failing;
+    else
+      etcd.reject = (method) => (method === failing ? new TransportError('internal', 'failed') : undefined);
+    while (!etcd.requests.includes(failing)) await etcd.write(0.005, { minutes: 1, writes: 2 });
+    Object.assign(etcd, { losesResponse: () => false, reject: () => undefined });
+    if (exits) {
+      await etcd.closeClients();
+      etcd.client();
+    }
+    expect(etcd.compactions).toEqual([]);
+
+    await etcd.write(0, { minutes: 3, writes: 3 });
+
+    expect(etcd.compactions).toHaveLength(1);
   });
 });
 
