@@ -161,7 +161,6 @@ export class Conclave extends Primitives implements AsyncDisposable {
     super(client);
     this.store = client.store;
     this.#closeStore = closeStore;
-    warnOfStrayCharacters(client.namespace, client.reporter);
   }
 
   /** The prefix of the keys of this Conclave's locks, queues and other primitives. */
@@ -275,7 +274,9 @@ export class Conclave extends Primitives implements AsyncDisposable {
    * @throws ClosedError if this Conclave is closed
    */
   inNamespace(namespace: string): Conclave {
-    return new Conclave(this.client.inNamespace(checkNamespace(namespace)), async () => {});
+    const client = this.client.inNamespace(checkNamespace(namespace));
+    warnOfStrayCharacters(namespace, client.reporter);
+    return new Conclave(client, async () => {});
   }
 
   /**

@@ -1,5 +1,6 @@
 import { addressText, isUrl, normalizeAddresses } from '../base/addresses.js';
-import { UnsupportedError } from '../base/errors.js';
+import { AuthError, UnsupportedError } from '../base/errors.js';
+import { warnOfStrayCharacters } from '../base/namespace-warning.js';
 import { checkNetworkPermission, isAccessDenied } from '../base/node-permissions.js';
 import type { Reporter } from '../base/reporter.js';
 import { clockOriginMs, type Runtime, sharedClockMs, systemRuntime } from '../base/runtime.js';
@@ -178,13 +179,18 @@ async function openConclave(
     ...options,
     startThread: launcher?.start.bind(launcher),
   });
+  const warnOfNamespace = (): void =>
+    warnOfStrayCharacters(conclave.namespace, Conclave.contextOf(conclave).reporter);
   try {
     if (launcher) await untilStarted(launcher, options.signal);
-    if (options.skipFirstResponse) return conclave;
-    await waitForFirstResponse(conclave, options);
-    await rejectMistypedNamespace(conclave, options.signal);
+    if (!options.skipFirstResponse) {
+      await waitForFirstResponse(conclave, options);
+      await rejectMistypedNamespace(conclave, options.signal);
+    }
+    warnOfNamespace();
     return conclave;
   } catch (error) {
+    if (error instanceof AuthError) warnOfNamespace(); // the role may cover only the correct namespace
     await conclave.close();
     throw error;
   }

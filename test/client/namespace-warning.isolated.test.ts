@@ -21,11 +21,22 @@ it.each([
   const refusal = connect({ endpoints: 'memory:stray', namespace });
   await expect(refusal).rejects.toThrow(TypeError);
   await expect(refusal).rejects.toThrow(shown);
+  expect(warnings).toEqual([]);
   await other.inNamespace(namespace).queue('mails').enqueue('stored');
   await using conclave = await connect({ endpoints: 'memory:stray', namespace });
 
   expect(await conclave.queue('mails').inspect()).toMatchObject({ ready: 1 });
   expect(warnings).toEqual([expect.stringContaining(shown)]);
+});
+
+it('warns at connect about a namespace that has data', async () => {
+  const warnings = collectWarnings();
+  await using other = await connect('memory:filled');
+  await other.store.put('filled\r/key', '');
+
+  await using _ = await connect({ endpoints: 'memory:filled', namespace: 'filled\r' });
+
+  expect(warnings).toEqual([expect.stringContaining('drain its queues first')]);
 });
 
 it('warns about the argument of inNamespace through the logger', async () => {
