@@ -12,7 +12,7 @@ import { compare, get, remove } from '../../store/model/operations.js';
 import type { KeyValue } from '../../store/model/results.js';
 import { readInBatches } from '../../store/read/read-together.js';
 import { isSpaceExceeded } from '../../store/request/outcome.js';
-import { fastBackoff, isUnavailable, retry } from '../../store/request/retry.js';
+import { fastBackoff, isUnavailableOrUnknown, retry } from '../../store/request/retry.js';
 import { maxBatchOps } from '../../store/request/txn-limit.js';
 import { bytesPerTransaction, combineMoves, type Move } from '../model/batch.js';
 
@@ -59,10 +59,10 @@ export class BulkWriter {
   }
 
   /**
-   * Sends a deletion, and resends it while its outcome is unknown. Sends nothing after the call was stopped.
+   * Sends a deletion, and resends it if it or its response is lost. Sends nothing after the call was stopped.
    *
    * @returns `isResent` if an earlier request may have been applied
-   * @throws OutcomeUnknownError if etcd becomes unavailable in between, or keeps losing the responses
+   * @throws OutcomeUnknownError or UnavailableError if that keeps happening
    */
   async send<T>(request: () => Promise<T>): Promise<{ readonly result: T; readonly isResent: boolean }> {
     const { runtime, store, closing } = this.#client;
@@ -75,11 +75,11 @@ export class BulkWriter {
       return request();
     };
     const shouldRetry = (error: unknown): boolean => {
-      if (unknown && isUnavailable(error)) throw unknown;
-      if (!isConclaveError(error, 'OUTCOME_UNKNOWN')) return false;
-      unknown = error;
+      if (!isUnavailableOrUnknown(error)) return false;
+      if (isConclaveError(error, 'OUTCOME_UNKNOWN')) unknown = error;
       this.#isOverQuota ||= isSpaceExceeded(error);
-      return !closing.aborted && runtime.now() < deadline;
+      if (closing.aborted || runtime.now() >= deadline) throw unknown ?? error;
+      return true;
     };
     const result = await retry(runtime, attempt, { backoff: fastBackoff, shouldRetry });
     return { result, isResent: unknown !== undefined };
