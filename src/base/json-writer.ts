@@ -70,7 +70,8 @@ class JsonWriter {
       this.#level = level.parent;
       return;
     }
-    if (this.#text.length > this.#maxLength) throw new JsonOverflow(this.#text.length, this.#text);
+    const minLength = this.#text.length + this.#ancestors.size; // each open level needs a closing bracket
+    if (minLength > this.#maxLength) throw new JsonOverflow(minLength, this.#text);
     level.index++;
     const name = names?.[index];
     const part = this.#convert(name ?? index, name === undefined ? parts[index] : parts[name]);

@@ -90,6 +90,12 @@ describe('a value above the limit', () => {
     expect(calls).toBeLessThanOrEqual(102);
   });
 
+  it('is read no deeper than a value that fits, because each level takes memory', () => {
+    calls = 0;
+    expect(() => write(endless, 100)).toThrow(RangeError);
+    expect(calls).toBeLessThanOrEqual(51);
+  });
+
   it.each<[unknown, number]>([
     ['x'.repeat(5_000), 5_002],
     [{ ['x'.repeat(5_000)]: 1 }, 5_003],
