@@ -278,7 +278,9 @@ describe('a value that is rejected', () => {
     const before = world.calls(fixture.client).length;
     const large = 'x'.repeat(2_000_000);
 
-    await expect(leadership.proclaim(large)).rejects.toThrow(/election "e": the value is 2000002 bytes/);
+    await expect(leadership.proclaim(large)).rejects.toThrow(
+      /election "e": the value is at least 2000002 bytes/,
+    );
     await expect(fixture.client.election('other').campaign(large)).rejects.toThrow(RangeError);
 
     expect(world.calls(fixture.client)).toHaveLength(before);

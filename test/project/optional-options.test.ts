@@ -15,6 +15,7 @@ const data = new Set([
     'CustomTransportOptions',
     'FailedAttempt',
     'MemberStatus',
+    'ScheduleOrigin',
     'StoreEvent',
   ],
 ]);
