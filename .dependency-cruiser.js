@@ -54,7 +54,7 @@ const layers = {
     'base/thrown.ts',
     'base/wait.ts',
     'core/wait-queue/rules.ts',
-    'queue/manage/bulk-scan.ts',
+    'queue/manage/bulk-writer.ts',
     'queue/model/keys.ts',
     'queue/model/records.ts',
     'queue/read/job-search.ts',
