@@ -48,7 +48,7 @@ it('conclave dev with a 96 MB heap rejects a gRPC request of 200 MB and keeps se
   const options = { signal: new AbortController().signal, requireLeader: true };
 
   const [large, small] = await Promise.allSettled([
-    transport.unary(address, 'put', put('key', Buffer.alloc(200_000_000)), options),
+    transport.unary(address, 'put', { ...put('key', ''), value: Buffer.alloc(200_000_000) }, options),
     transport.unary(address, 'get', get('key'), options),
   ]);
 
