@@ -14,6 +14,8 @@ import { scheduleIn } from './schedule.js';
 export const pageSize = 500;
 /** How long a snapshot outlives a call, for an application that awaits one call per tenant. */
 const keepMs = 1_000;
+/** A client that is paused or idle for longer can miss a restore without any failed request. */
+const maxReadGapMs = 2 * keepMs;
 
 const snapshots = perClient<ScheduleSnapshot>();
 
@@ -27,7 +29,7 @@ export class ScheduleSnapshot {
   readonly #stored = new Map<string, { readonly kv: KeyValue; readonly set: string | undefined }>();
   #members: Map<string | undefined, string[]> | undefined;
   /** `#stored` has every key that was last written at or before this revision, and still exists. */
-  #base: { readonly revision: bigint; readonly history: string } | undefined;
+  #base: { readonly revision: bigint; readonly history: string; readonly sentAt: number } | undefined;
   #startedReads = 0;
   /** The number of the read that `#stored` is the result of, or 0 if it may be outdated by a write of this client. */
   #currentRead = 0;
@@ -92,7 +94,8 @@ export class ScheduleSnapshot {
   async #readChanges(signal: AbortSignal, onPage: () => void): Promise<boolean> {
     if (!this.#base) return false;
     const { client, layout } = this.#context;
-    const { revision, history } = this.#base;
+    const { revision, history, sentAt: previousSentAt } = this.#base;
+    const sentAt = client.runtime.now();
     const changes = { minModRevision: revision + 1n, limit: pageSize, signal };
     const { header, kvs, count, more } = await new ReadPacer(client.store).readPage(
       prefix(layout.schedules),
@@ -100,8 +103,9 @@ export class ScheduleSnapshot {
     );
     onPage();
     this.#add(kvs);
-    if (more || count !== this.#stored.size || history !== this.#history) return false;
-    this.#base = { revision: header.revision, history };
+    const mayBeRestored = history !== this.#history || client.runtime.now() - previousSentAt > maxReadGapMs;
+    if (more || count !== this.#stored.size || mayBeRestored) return false;
+    this.#base = { revision: header.revision, history, sentAt };
     return true;
   }
 
@@ -115,8 +119,10 @@ export class ScheduleSnapshot {
     this.#members = undefined;
     this.#stored.clear();
     let revision = 0n;
+    let sentAt = 0;
     try {
       for (let position: ScanPosition | undefined = { from: keys.key }; position;) {
+        sentAt = client.runtime.now();
         const page: ScanPage = await scanPage(client.store, keys, position, { ...paging, revision });
         ({ revision, next: position } = page);
         onPage();
@@ -126,14 +132,14 @@ export class ScheduleSnapshot {
       if (isConclaveError(error, 'COMPACTED', 'FUTURE_REVISION')) return false;
       throw error;
     }
-    this.#base = { revision, history };
+    this.#base = { revision, history, sentAt };
     return true;
   }
 
-  /** Changes whenever etcd may have been restored, after which earlier revisions mean nothing. */
+  /** Changes with every sign that etcd may have been restored, after which earlier revisions mean nothing. */
   get #history(): string {
     const { store } = this.#context.client;
-    return `${store.generation} ${store.context.highWater.interruptions}`;
+    return `${store.generation} ${store.context.endpoints.totalFailures}`;
   }
 
   #add(kvs: readonly KeyValue[]): void {

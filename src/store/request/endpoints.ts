@@ -46,6 +46,8 @@ export class Endpoints {
   /** The latest endpoint that responded while it was the current one. */
   #lastServing: string | undefined;
   #mayDialAt = -Infinity;
+  /** The number of times that a request or a stream has failed on any endpoint. */
+  totalFailures = 0;
   /**
    * Called, with rate limiting, when the only endpoint fails. The address may resolve to several members, so
    * a reconnect may reach another one.
@@ -145,6 +147,7 @@ export class Endpoints {
    * @param wroteAt when the request was sent, if it was a write that timed out
    */
   failed(endpoint: string, wroteAt?: number): void {
+    this.totalFailures++;
     const health = this.#find(endpoint);
     if (!health) return;
     if (wroteAt !== undefined)

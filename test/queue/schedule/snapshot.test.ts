@@ -1,7 +1,9 @@
-import { describe, expect, it } from 'vitest';
-import { systemRuntime } from '../../../src/base/runtime.js';
+import { describe, expect, it, vi } from 'vitest';
+import { z } from 'zod';
+import { sleep, systemRuntime } from '../../../src/base/runtime.js';
 import { type Conclave, toText } from '../../../src/index.js';
 import type { GetResult } from '../../../src/store/model/results.js';
+import { TransportError } from '../../../src/store/transport.js';
 import { World } from '../../../src/testing/index.js';
 import { RestorableEngine } from '../../support/restorable-engine.js';
 import { restoreKinds } from '../../support/rig/restore.js';
@@ -181,4 +183,33 @@ describe('after a restore', () => {
 
     expect(await client.queue('q').schedules()).toMatchObject([{ value: 'new' }]);
   });
+
+  // guarantees.md: schedule-set
+  it.each(['fails a read', 'happens during a slow validation'])(
+    'that %s, a client without a watch stores its list again',
+    async (when) => {
+      let validationMs = 0;
+      const schema = z.string().refine(() => sleep(systemRuntime, validationMs).then(() => true));
+      const store = (client: Conclave, value: string): Promise<unknown> =>
+        client
+          .queue('q', { schema })
+          .scheduleAll('app', [{ name: 'a', when: { everyMs: 3_600_000 }, value }]);
+      await using etcd = new RestorableEngine(systemRuntime);
+      await using other = await etcd.connect();
+      await store(other, 'old');
+      await etcd.save();
+      await store(other, 'new');
+      await other.close();
+      await using client = await etcd.connect();
+      etcd.engine.noSpace = true; // a call that fails starts no maintenance
+      await expect(store(client, 'newest')).rejects.toThrow('quota');
+
+      await etcd.restore('bumped');
+      if (when.includes('slow')) validationMs = 3_000;
+      else vi.spyOn(etcd.engine, 'execute').mockThrowOnce(new TransportError('unavailable', 'refused'));
+      await store(client, 'new');
+
+      expect(await client.queue('q').schedules()).toMatchObject([{ value: 'new' }]);
+    },
+  );
 });
