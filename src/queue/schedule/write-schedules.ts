@@ -1,4 +1,5 @@
 import type { Backlog } from '../../base/backlog.js';
+import { isConclaveError } from '../../base/errors.js';
 import { mapInTurns } from '../../base/in-turns.js';
 import type { Wait } from '../../base/wait.js';
 import { commitExactlyOnceAcrossSessions, removeAllExactlyOnce } from '../../core/commit/exactly-once.js';
@@ -29,6 +30,8 @@ export class SetReplacement {
   readonly #snapshot: ScheduleSnapshot;
   readonly #set: string;
   readonly #oldestRead: number;
+  /** The error of a deletion whose outcome is unknown. It can still be applied, unless the call succeeds. */
+  #unknownOutcome: Error | undefined;
 
   constructor(context: QueueContext, snapshot: ScheduleSnapshot, set: string) {
     this.#context = context;
@@ -60,6 +63,8 @@ export class SetReplacement {
           (await this.#apply(outdated, turn, wait)) && (await this.#apply(obsolete, turn, wait));
         if (!hasTurn) turn.release();
       }
+    } catch (error) {
+      throw this.#unknownOutcome ?? error;
     } finally {
       turn.release();
     }
@@ -137,9 +142,15 @@ export class SetReplacement {
     if (ops.length === 0) return [];
     const { client } = this.#context;
     const request = { if: turn.guards, then: ops };
+    // Over quota, no receipt settles a lost response.
+    const rereadIfUnknown = (error: unknown): true => {
+      if (!isConclaveError(error, 'OUTCOME_UNKNOWN')) throw error;
+      this.#unknownOutcome = error;
+      return true;
+    };
     const { isDone, responses = [] } = firstPut(ops)
       ? await commitExactlyOnceAcrossSessions(client, request, signal)
-      : { isDone: await removeAllExactlyOnce(client, request, signal) };
+      : { isDone: await removeAllExactlyOnce(client, request, signal).catch(rereadIfUnknown) };
     if (!isDone) return undefined;
     this.hasWritten = true;
     return responses.map((response) => response.kind === 'txn' && response.succeeded);

@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { type Conclave, get, prefix, toText } from '../../../src/index.js';
+import type { Op } from '../../../src/store/model/operations.js';
 import { depthOf } from '../../../src/store/request/txn-limit.js';
 import { World } from '../../../src/testing/index.js';
 import {
@@ -336,12 +337,46 @@ describe('scheduleAll beside other writers', () => {
     expect(await stored(world)).toEqual({ cleanup: 'old' });
     world.engine.noSpace = false;
   });
+
+  const withoutReceipt = {
+    method: 'txn',
+    where: (op: Op) => does('remove', schedules)(op) && !does('put', '')(op),
+  } as const;
+
+  it.each(['dropRequest', 'dropReply'] as const)('still deletes over quota after %s', async (kind) => {
+    await using world = await World.open();
+    await deployed(world, older);
+    const client = await replica(world);
+    world.engine.noSpace = true;
+    const fault = world[kind](client, withoutReceipt);
+
+    await world.run(declare(client, { cleanup: 'old' }));
+
+    expect([await stored(world), fault.hasFired]).toEqual([{ cleanup: 'old' }, true]);
+    world.engine.noSpace = false;
+  });
+
+  it('reports an unknown outcome over quota if an outage follows a lost response', async () => {
+    await using world = await World.open();
+    await deployed(world, older);
+    const client = await replica(world);
+    world.engine.noSpace = true;
+    const fault = world.dropReply(client, withoutReceipt);
+    const failure = declare(client, { cleanup: 'old' }).catch((error: unknown) => error);
+    while (!fault.hasFired) await world.advance(1);
+    await world.advance(roundTripMs + 1);
+
+    world.partition(client);
+
+    expect(await world.run(failure)).toMatchObject({ code: 'OUTCOME_UNKNOWN' });
+    world.engine.noSpace = false;
+    world.mend();
+  });
 });
 
 describe('200 replicas that call scheduleAll', () => {
-  // If a replica is so slow that another list is stored before its read, it rightly stores its own list again.
   const fleet = (world: World): Promise<Conclave[]> =>
-    Promise.all(Array.from({ length: 200 }, () => replica(world, { requestMs: [3, 9], replyMs: [3, 9] })));
+    Promise.all(Array.from({ length: 200 }, () => replica(world, { requestMs: [1, 9], replyMs: [1, 9] })));
   /** Returns the requests that a client sends until its call resolves, which is before it starts maintenance. */
   const requestsOf = async (world: World, client: Conclave, list: List): Promise<number> => {
     await declare(client, list);
@@ -360,10 +395,13 @@ describe('200 replicas that call scheduleAll', () => {
     expect(world.calls(clients[0]!)[0]?.request).toMatchObject({ range: get(prefix(schedules)).range });
   });
 
+  // A waiter learns that its list is stored from a read after the turn has ended. The next turn needs three requests
+  // to write. With latencies that differ ninefold, that can be faster, and the waiter has to store its list again. All
+  // such waiters share one further turn. In 24 seeds, that happened in a third, to at most 18 replicas.
   it.each([
-    ['one new list', [newer], { turns: 1, puts: 3, removals: 0 }],
-    ['two new lists', [older, newer], { turns: 2, puts: 6, removals: 1 }],
-  ])('with %s write each list once', async (_, lists, expected) => {
+    ['one new list write it once', [newer], { maxTurns: 1, maxBusyCalls: 1 }],
+    ['two new lists need at most one further turn', [older, newer], { maxTurns: 3, maxBusyCalls: 20 }],
+  ])('with %s', async (_, lists, { maxTurns, maxBusyCalls }) => {
     await using world = await World.open({ trace: false });
     const clients = await fleet(world);
 
@@ -372,11 +410,10 @@ describe('200 replicas that call scheduleAll', () => {
     );
 
     const sent = sentBy(world, clients);
-    expect({
-      turns: sent.filter(does('remove', turns)).length,
-      puts: countIn(sent, 'put'),
-      removals: countIn(sent, 'remove'),
-    }).toEqual(expected);
-    expect(counts.toSorted((a, b) => a - b).at(-1 - lists.length)).toBe(9); // for the calls that only wait
+    const { length } = sent.filter(does('remove', turns));
+    expect(length).toBeLessThanOrEqual(maxTurns);
+    expect([countIn(sent, 'put'), countIn(sent, 'remove')]).toEqual([3 * length, length - 1]);
+    // A call that only waits sends nine requests. The others wrote, or waited a second time.
+    expect(counts.toSorted((a, b) => a - b).at(-1 - maxBusyCalls)).toBe(9);
   });
 });
