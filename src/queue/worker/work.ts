@@ -6,7 +6,7 @@ import type { Delivery } from './delivery.js';
 import type { JobHandler } from './job-handlers.js';
 import { Prefetcher } from './prefetch/prefetcher.js';
 import { Settlements } from './prefetch/settlements.js';
-import { startRunners } from './runners.js';
+import { type Occupancy, startRunners } from './runners.js';
 import { supervisorOptionNames, type WorkerContext, WorkerSupervisor } from './supervisor.js';
 import { type Consumer, type Receive, runJobs } from './worker-loop.js';
 
@@ -99,12 +99,16 @@ export async function work(
   const prefetcher =
     prefetch > 0 ? new Prefetcher(context, { prefetch, concurrency, signal, consumer }) : undefined;
   const settlements = prefetcher && new Settlements(prefetch);
-  const receive = wrap((wait, runner) =>
-    prefetcher ? prefetcher.receive(runner) : consumer.receive(wait, runner),
-  );
+  const startRunner = ({ markBusy, markFree }: Occupancy): Promise<void> => {
+    // A runner that waits for a new child process cannot start a job, so it stays busy until this point.
+    const receive = wrap((wait, runner) => {
+      markFree();
+      return prefetcher ? prefetcher.receive(runner) : consumer.receive(wait, runner);
+    });
+    return runJobs({ context, supervisor, receive, handler, settlements }, markBusy);
+  };
   const run = async (): Promise<void> => {
-    const worker = { context, supervisor, receive, handler, settlements };
-    await startRunners({ concurrency, spareRunners }, (occupancy) => runJobs(worker, occupancy));
+    await startRunners({ concurrency, spareRunners }, startRunner);
     await settlements?.drain();
     await prefetcher?.drain();
   };

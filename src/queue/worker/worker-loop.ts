@@ -78,11 +78,10 @@ import {
   StartToken,
   type Runner,
 } from './receive-call.js';
-import type { Occupancy } from './runners.js';
 import { settle } from './settle.js';
 import type { WorkerSupervisor } from './supervisor.js';
 
-/** What the runners of one `work` call share. */
+/** What a runner needs from its `work` call. */
 interface Worker {
   readonly context: QueueContext;
   readonly supervisor: WorkerSupervisor;
@@ -96,8 +95,8 @@ interface Worker {
 export type Receive = (options: { readonly signal: AbortSignal }, runner: Runner) => Promise<Delivery>;
 
 /** Runs jobs sequentially until the supervisor stops the worker. Never rejects. */
-export async function runJobs(worker: Worker, { markBusy, markFree }: Occupancy): Promise<void> {
-  const { context, supervisor, settlements } = worker;
+export async function runJobs(worker: Worker, markBusy: () => void): Promise<void> {
+  const { context, supervisor, receive, settlements } = worker;
   const { runtime } = context.client;
   const { signal } = supervisor.stop;
   const isStopped = (): boolean => signal.aborted;
@@ -107,16 +106,12 @@ export async function runJobs(worker: Worker, { markBusy, markFree }: Occupancy)
   const onError = AsyncResource.bind((error: unknown) => supervisor.reportWhileWaiting(error));
   // A spare runner must replace this one before the next claim, however long this job takes to read and validate.
   const runner: Runner = { token, onError, stop: signal, listener: { claimed: markBusy } };
-  const receive = (): Promise<Delivery> => {
-    markFree();
-    return worker.receive({ signal }, runner);
-  };
   /** The next job, requested while the previous one is being settled, so that one request does both. */
   let next: Promise<Delivery> | undefined;
   const requestNext = (): void => {
     if (isStopped()) return;
     outsideCallbacks(() => {
-      next = receive();
+      next = receive({ signal }, runner);
     });
     // The next iteration handles errors, but it may never start: the settlement retries rejected credentials.
     next?.catch((error: unknown) => {
@@ -128,7 +123,7 @@ export async function runJobs(worker: Worker, { markBusy, markFree }: Occupancy)
   while (!isStopped()) {
     let delivery: Delivery | undefined;
     try {
-      const receiving = next ?? receive();
+      const receiving = next ?? receive({ signal }, runner);
       next = undefined;
       delivery = await receiving; // steps 1 and 2
       markBusy(); // a prefetched or inherited job was not claimed for this runner

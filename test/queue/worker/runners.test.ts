@@ -38,7 +38,7 @@ it.each<[string, WorkOptions, Pick<QueueOptions, 'maxRunning'>]>([
   },
 );
 
-it('claims stay full and do not wait for the validation of earlier jobs', async () => {
+it.each([0, 10])('claims stay full and do not wait for validation, with prefetch %i', async (prefetch) => {
   await using world = await World.open({ trace: false });
   const client = await world.client();
   await enqueue(world, client.queue<number>('q'), 300);
@@ -52,6 +52,7 @@ it('claims stay full and do not wait for the validation of earlier jobs', async 
 
   const working = client.queue('q', { schema }).work(({ fencingToken }) => void claims.add(fencingToken), {
     concurrency: 1_000,
+    prefetch,
     untilEmpty: true,
   });
 

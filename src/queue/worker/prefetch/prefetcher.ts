@@ -4,7 +4,7 @@ import type { Timer } from '../../../base/runtime.js';
 import { QueueLimits } from '../../limits/queue-limits.js';
 import type { QueueContext } from '../../model/context.js';
 import type { Delivery } from '../delivery.js';
-import type { Runner } from '../receive-call.js';
+import type { ClaimListener, Runner } from '../receive-call.js';
 import type { Consumer } from '../worker-loop.js';
 import { Preemption } from './preemption.js';
 
@@ -52,8 +52,8 @@ export class Prefetcher {
   readonly #busySince = new Map<Runner, number>();
   /** The releases in flight. Nothing is claimed until they end, because it would overtake their jobs. */
   readonly #releases = new Set<Promise<void>>();
-  /** The number of pending claims, and the controller that cancels them. */
-  #claims = { count: 0, controller: new AbortController() };
+  /** The number of pending claims, how many of them are reading their job, and the controller that cancels them. */
+  #claims = { count: 0, reading: 0, controller: new AbortController() };
   /** When the latest job started. */
   #startedAt = -Infinity;
   #timer: Timer | undefined;
@@ -129,8 +129,18 @@ export class Prefetcher {
     const surplus = this.#buffer.length + claims.count - this.#waiters.length;
     if (surplus > depth / 2) return;
     const { signal } = claims.controller;
+    const endReading = (): void => {
+      claims.reading = Math.max(0, claims.reading - 1); // a call can inherit a job that it has not claimed
+    };
+    // Jobs go to the waiters in order, so each claim occupies the next waiter, however long its job takes to validate.
+    const claimed: ClaimListener['claimed'] = (_, claim) => {
+      const next = this.#waiters[claims.reading]?.runner;
+      claims.reading++;
+      next?.listener?.claimed?.(next, claim);
+    };
     const onClaimed = (delivery: Delivery | undefined): void => {
       claims.count--;
+      endReading();
       if (signal.aborted) {
         if (delivery) this.#release(delivery);
         return;
@@ -141,8 +151,8 @@ export class Prefetcher {
     const onFailed = (error: unknown): void => {
       if (!signal.aborted) this.#fail(error, runner);
     };
-    // The job may go to any runner.
-    const prefetch = { ...runner, token: undefined, listener: undefined, isPrefetch: true } as const;
+    const listener = { claimed, dropped: endReading };
+    const prefetch = { ...runner, token: undefined, listener, isPrefetch: true } as const;
     for (let i = surplus; i < depth; i++) {
       claims.count++;
       this.#options.consumer.receive({ signal }, prefetch).then(onClaimed, onFailed);
@@ -179,7 +189,7 @@ export class Prefetcher {
   /** Returns all prefetched jobs to the queue, and keeps claiming only for the runners that are waiting. */
   #reset(): void {
     const { controller } = this.#claims;
-    this.#claims = { count: 0, controller: new AbortController() };
+    this.#claims = { count: 0, reading: 0, controller: new AbortController() };
     this.#depth.restart();
     for (const { delivery } of this.#buffer.splice(0)) this.#release(delivery);
     this.#refill(); // before the abort, so that the process keeps its position among the idle workers

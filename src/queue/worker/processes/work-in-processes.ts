@@ -1,3 +1,4 @@
+import { availableParallelism } from 'node:os';
 import { whenAborted } from '../../../base/cancellation.js';
 import { checkIntegerRange } from '../../../base/numbers.js';
 import { sleep } from '../../../base/runtime.js';
@@ -18,8 +19,8 @@ import type { ProcessWorkOptions } from './process-handler.js';
  */
 const releaseTimeoutMs = 1_000;
 
-/** The number of processes that load the module before a job needs them. Each takes about 65 MB. */
-const spareProcesses = 8;
+/** The least number of processes that load the module before a job needs them. Each takes about 65 MB. */
+const minSpareProcesses = 8;
 
 /** Runs `work` with the default export of a module as the handler, in child processes. See `Queue.work`. */
 export async function workInProcesses(
@@ -96,8 +97,10 @@ export async function workInProcesses(
     }
   };
 
+  // A module may take minutes to load, so a burst must find a loaded process for each core.
+  const spareRunners = Math.max(minSpareProcesses, availableParallelism());
   try {
-    await work(context, consumer, handler, workOptions, { wrap: withProcess, spareRunners: spareProcesses });
+    await work(context, consumer, handler, workOptions, { wrap: withProcess, spareRunners });
   } finally {
     const interrupted = [...unsettled.keys()];
     if (grace.isExtended)

@@ -1,5 +1,7 @@
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { syncBuiltinESMExports } from 'node:module';
+import os from 'node:os';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { afterAll, describe, expect, expectTypeOf, it, onTestFinished, vi } from 'vitest';
@@ -83,15 +85,41 @@ async function start(
   return { conclave, address, queue, stop, errors, working, module, run, startJob };
 }
 
-it('a worker starts processes only for its jobs, and eight spare ones', async () => {
-  const onSpawn = vi.fn();
-  subscribe('child_process', onSpawn);
-  onTestFinished(() => void unsubscribe('child_process', onSpawn));
-  const { run } = await start({ concurrency: 20 });
+describe('a worker starts processes only for its jobs', () => {
+  function countSpawns(cores: number): () => number {
+    const onSpawn = vi.fn();
+    const spy = vi.spyOn(os, 'availableParallelism').mockReturnValue(cores);
+    syncBuiltinESMExports();
+    subscribe('child_process', onSpawn);
+    onTestFinished(() => {
+      unsubscribe('child_process', onSpawn);
+      spy.mockRestore();
+      syncBuiltinESMExports();
+    });
+    return () => onSpawn.mock.calls.length;
+  }
 
-  for (let i = 0; i < 3; i++) await run(pid);
+  it('and a spare one per core', async () => {
+    const spawns = countSpawns(9);
+    const { run } = await start({ concurrency: 20 });
 
-  expect(onSpawn).toHaveBeenCalledTimes(1 + 8);
+    for (let i = 0; i < 3; i++) await run(pid);
+
+    expect(spawns()).toBe(1 + 9);
+  });
+
+  it('and at least eight spare ones, which exclude the replacements of used processes', async () => {
+    const spawns = countSpawns(1);
+    const onlyTwoLoad = moduleOf(`import { mkdirSync } from 'node:fs';
+      const wins = (name) => { try { mkdirSync(new URL(name, import.meta.url)); return true; } catch {} };
+      if (!wins('first') && !wins('second')) await new Promise(() => setInterval(() => {}, 1_000));
+      ${interpreter}`);
+    const { run } = await start({ concurrency: 20, maxJobsPerProcess: 1 }, onlyTwoLoad);
+
+    for (let i = 0; i < 2; i++) await run(pid);
+
+    await expect.poll(spawns, { timeout: 10_000 }).toBe(2 + 2 + 8); // used, their replacements, and spare
+  });
 });
 
 describe('a handler in a child process', () => {
