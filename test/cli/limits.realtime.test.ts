@@ -58,9 +58,11 @@ const uses: Readonly<Record<string, string | ((count: number) => readonly Use[])
   'member-bytes': 'no command joins a group',
   'job-bytes': (count) => [
     [words('queue push q -'), repeated('x', count)],
-    [words('queue push q - --as json'), jsonString(count)],
-    [words('queue push q - --as json'), repeated('{},', count, ['[', '{}]'])],
-    [words('config set c -'), jsonString(count)],
+    // 100 times the limit is also beyond `stdin-bytes`, so these stay just below that.
+    [words('queue push q - --as json'), jsonString(count / 3)],
+    [words('queue push q - --as json'), repeated('{},', count / 3, ['[', '{}]'])],
+    [words('config set c -'), jsonString(count / 3, '\\n')],
+    [words('config set c -'), repeated('x', count / 3, ['"€', '"'])],
   ],
   'job-page': 'queue jobs reads as many pages as --limit needs',
   'schedule-bytes': 'no command creates a schedule',
@@ -73,7 +75,9 @@ const uses: Readonly<Record<string, string | ((count: number) => readonly Use[])
     [words('config set c -'), jsonString(count, ' ')],
     [words('queue push q - --as json'), jsonString(count, ' ')],
   ],
-  'json-characters': (count) => [[words('kv txn'), repeated('{"del":"k"},', count, ['{"then":[', '{}]}'])]],
+  'json-punctuation': (count) => [
+    [words('kv txn'), repeated('{"del":"k"},', count / 3, ['{"then":[', '{}]}'])],
+  ],
   'file-bytes': (count) => {
     writeFileSync(sparseFile, '');
     truncateSync(sparseFile, count);
@@ -143,14 +147,14 @@ describe('in a heap of 256 MB, input of 100 times the limit is rejected and chan
 });
 
 if (isFullSize) {
-  // The first is the deepest value that is parsed, and the second would be if brackets counted as one character.
-  it.each([771_000, 2_690_000])('a value nested %i deep is rejected', async (depth) => {
+  // The first is the deepest value that is parsed.
+  it.each([450_000, 16_000_000])('a value nested %i deep is rejected', async (depth) => {
     for (const line of ['config set c -', 'queue push q - --as json'])
-      await expectRejection([words(line), ['['.repeat(depth), ']'.repeat(depth)]], 900_000);
+      await expectRejection([words(line), ['['.repeat(depth), '0', ']'.repeat(depth)]], 900_000);
   });
 
   // limits.md: limits
-  it.each([1_600_000, 10_000_000])("kv put of %i bytes names etcd's request limit", (bytes) =>
+  it.each([1_600_000, 33_000_000])("kv put of %i bytes names etcd's request limit", (bytes) =>
     expectRejection([words('kv put k -'), repeated('x', bytes)], 1_572_864),
   );
 

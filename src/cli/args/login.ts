@@ -1,11 +1,11 @@
 import { closeSync, openSync, readSync } from 'node:fs';
+import { maxSendableBytes } from '../../base/bytes.js';
 import { binaryProblem, containsPem } from '../../transport/etcd/pem.js';
 import { checkedTls } from '../../transport/etcd/tls.js';
 import type { ConnectOptions } from '../../index.js';
 import { exitStatus, Failure, oneLine, usageError } from '../failure.js';
 import { promptForPassword } from '../io/password.js';
 import { warn } from '../io/printing.js';
-import { maxInputBytes } from '../io/stdin.js';
 import { readText } from '../io/text-reader.js';
 import { defined } from './option.js';
 import { isRereadable, rereading } from './rereading.js';
@@ -93,8 +93,8 @@ function readBytes(path: string, source: string): Uint8Array {
   let bytes = 0;
   for (const chunk of chunksOf(path, source)) {
     bytes += chunk.length;
-    if (bytes > maxInputBytes)
-      throw usageError(`${source} ${path} exceeds the limit of ${maxInputBytes} bytes. Check the path`);
+    if (bytes > maxSendableBytes)
+      throw usageError(`${source} ${path} exceeds the limit of ${maxSendableBytes} bytes. Check the path`);
     chunks.push(chunk);
   }
   return Buffer.concat(chunks);

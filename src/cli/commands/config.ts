@@ -1,4 +1,3 @@
-import { maxJsonBytes } from '../../base/json.js';
 import { type Conclave, isConclaveError, type LiveValue, toText } from '../../index.js';
 import { type Command, command } from '../command.js';
 import { exitStatus, Failure } from '../failure.js';
@@ -6,7 +5,7 @@ import { compactJson, parseJson } from '../io/json.js';
 import type { ValueOption } from '../args/option.js';
 import { parseInt64 } from '../args/option-values.js';
 import { nameOf, warn } from '../io/printing.js';
-import { readStdinJson } from '../io/stdin.js';
+import { readStdinText } from '../io/stdin.js';
 import { namespaceHint } from '../hints/other-namespaces.js';
 import { warnIfSetting, warnIfUnknown } from '../hints/unknown-resource.js';
 import { retrying } from '../retrying.js';
@@ -63,7 +62,7 @@ Running applications that watch the value receive the update. VALUE must be JSON
   statuses: { 65: 'VALUE is not valid JSON', ...writing.statuses },
   failures: writing.failures,
   async prepare({ operands: [place, text], options }) {
-    const [json, source] = text === '-' ? [await readStdinJson(maxJsonBytes), 'stdin'] : [text, 'VALUE'];
+    const [json, source] = text === '-' ? [await readStdinText(), 'stdin'] : [text, 'VALUE'];
     return { place, value: parseJson(json, source, exitStatus.badData), options };
   },
   async run(conclave, { place, value, options }, { print }) {

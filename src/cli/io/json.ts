@@ -1,15 +1,18 @@
+import { maxJsonBytes } from '../../base/json.js';
 import { exitStatus, Failure, oneLine } from '../failure.js';
-
-/** Matches the strings, numbers and whitespace in valid JSON. */
-const parts = /"(?:[^"\\]+|\\.)*"|-?\d[\d.e+-]*|\s+/gi;
+import { tooLong } from './stdin.js';
 
 /**
  * Parses JSON from the command line or stdin.
  *
  * @param what the source, for error messages: `VALUE` for an argument, otherwise `stdin` or `line 7`
- * @throws Failure with `status` if the JSON is invalid, or has a number that JavaScript cannot represent
+ * @throws Failure with `status` if the JSON is invalid, or has a number that JavaScript cannot represent; a usage
+ *   error if it is far too large
  */
 export function parseJson(text: string, what: string, status: number = exitStatus.usage): unknown {
+  // Parsing can take dozens of times as much heap as the text. Each of these characters is a byte of the stored value.
+  const [excess] = outsideStrings(text, /[[\]{},:]/).drop(maxJsonBytes);
+  if (excess) throw tooLong(what, maxJsonBytes);
   let value: unknown;
   try {
     value = JSON.parse(text.trim()); // also removes a byte order mark
@@ -18,7 +21,7 @@ export function parseJson(text: string, what: string, status: number = exitStatu
       cause: error,
     });
   }
-  const changed = text.match(parts)?.find((part) => /^[-\d]/.test(part) && !isRepresentable(part));
+  const changed = outsideStrings(text, /-?\d[\d.eE+-]*/).find((number) => !isRepresentable(number));
   if (changed === undefined) return value;
   const advice = 'Put it in double quotes to pass it as a string';
   const shown = changed.length > 100 ? `${changed.slice(0, 100)}...` : changed;
@@ -26,6 +29,15 @@ export function parseJson(text: string, what: string, status: number = exitStatu
     status,
     `${what} contains the number ${shown}, which JavaScript would read as ${Number(changed)}. ${advice}`,
   );
+}
+
+/** Yields the matches of `pattern` that are not in a string. The JSON may be invalid, and of any length. */
+function* outsideStrings(json: string, pattern: RegExp): Generator<string, undefined> {
+  let isInString = false;
+  for (const [match] of json.matchAll(new RegExp(`\\\\.|"|${pattern.source}`, 'g'))) {
+    if (match === '"') isInString = !isInString;
+    else if (!isInString && !match.startsWith('\\')) yield match;
+  }
 }
 
 /** Returns whether a number survives parsing. Losing precision after the decimal point is accepted. */
@@ -54,8 +66,5 @@ function quotingHint(text: string): string | undefined {
 
 /** Compacts JSON to one line, preserving its numbers exactly as written. */
 export function compactJson(json: string): string {
-  return json.replace(parts, (part) => {
-    if (part.startsWith('"')) return JSON.stringify(JSON.parse(part));
-    return part.trim();
-  });
+  return json.replace(/"(?:[^"\\]+|\\.)*"|\s+/g, (part) => part.trim() && JSON.stringify(JSON.parse(part)));
 }

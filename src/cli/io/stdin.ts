@@ -1,19 +1,8 @@
 import { fstatSync } from 'node:fs';
-import { maxJsonBytes } from '../../base/json.js';
+import { maxSendableBytes } from '../../base/bytes.js';
 import { readUpTo } from '../../base/read-up-to.js';
 import { type Failure, usageError } from '../failure.js';
 import { TextReader } from './text-reader.js';
-
-/**
- * The most that is read for one value, whitespace included. etcd's request limit is a setting that a client cannot read,
- * and this is the highest that etcd accepts without a warning.
- */
-export const maxInputBytes: number = 10 * 1024 * 1024;
-/**
- * The most characters of JSON that are parsed. A stored value fits even if each byte is escaped.
- * Parsing can take dozens of times as much heap, so `maxInputBytes` alone could exhaust a small one.
- */
-const maxJsonCharacters = 6 * maxJsonBytes;
 
 /** Returns whether stdin is a pipe or a non-empty file. It reads nothing, because a read could block. */
 export function isStdinRedirected(): boolean {
@@ -29,25 +18,17 @@ export function isStdinRedirected(): boolean {
  * Reads all of stdin as raw bytes. Call this before connecting, while a signal still terminates the process.
  */
 export async function readStdin(): Promise<Buffer> {
-  const bytes = await readUpTo(process.stdin, maxInputBytes);
-  if (!bytes) throw tooLong('stdin', maxInputBytes);
+  const bytes = await readUpTo(process.stdin, maxSendableBytes);
+  if (!bytes) throw tooLong('stdin', maxSendableBytes);
   return bytes;
 }
 
-/**
- * Reads all of stdin as the text of one JSON value.
- *
- * @param valueLimit the limit in bytes that an error reports for JSON that is too long to parse
- * @throws Failure as soon as it is too long, or if `TextReader` cannot decode it
- */
-export async function readStdinJson(valueLimit: number = maxJsonCharacters): Promise<string> {
+/** Reads all of stdin as text. @throws Failure as soon as it is too long, or if `TextReader` cannot decode it */
+export async function readStdinText(): Promise<string> {
   let text = '';
-  let characters = 0;
   for await (const piece of stdinText()) {
     text += piece;
-    characters += countCharacters(piece);
-    if (characters > maxJsonCharacters) throw tooLong('stdin', valueLimit);
-    if (text.length > maxInputBytes) throw tooLong('stdin', maxInputBytes);
+    if (text.length > maxSendableBytes) throw tooLong('stdin', maxSendableBytes);
   }
   return text;
 }
@@ -56,13 +37,12 @@ export async function readStdinJson(valueLimit: number = maxJsonCharacters): Pro
  * Yields the lines that each chunk of stdin completes. A blank line becomes an empty string. A line's leading byte
  * order marks, which concatenated files contain, are dropped.
  *
- * @throws Failure as soon as a line exceeds `maxLength` or cannot fit in a job, or if `TextReader` cannot decode it
+ * @throws Failure as soon as a line exceeds `maxLength`, or if `TextReader` cannot decode it
  */
 export async function* stdinLines(
-  maxLength: number = maxInputBytes,
+  maxLength: number = maxSendableBytes,
 ): AsyncGenerator<string[], void, undefined> {
   let line = '';
-  let characters = 0;
   let lineNumber = 1;
   let isAfterReturn = false;
   for await (const text of stdinText()) {
@@ -71,19 +51,16 @@ export async function* stdinLines(
     if (text !== '') isAfterReturn = text.endsWith('\r');
     for (const [index, piece] of pieces.entries()) {
       if (index > 0) {
-        lines.push(characters === 0 ? '' : line);
+        lines.push(line.trim() && line);
         line = '';
-        characters = 0;
         lineNumber++;
       }
       line += line === '' ? piece.replace(/^\ufeff+/, '') : piece;
-      characters += countCharacters(piece);
-      if (characters > maxJsonCharacters) throw tooLong(`line ${lineNumber}`, maxJsonBytes);
       if (line.length > maxLength) throw tooLong(`line ${lineNumber}`, maxLength);
     }
     yield lines;
   }
-  if (characters > 0) yield [line];
+  if (line.trim() !== '') yield [line];
 }
 
 /** Yields the text of stdin as it arrives. @throws Failure if `TextReader` cannot decode it */
@@ -93,12 +70,8 @@ async function* stdinText(): AsyncGenerator<string, void, undefined> {
   yield reader.end();
 }
 
-/** Counts the characters besides whitespace. An opening bracket takes the most heap, so it counts like an escaped byte. */
-function countCharacters(text: string): number {
-  return text.replace(/\s+/g, '').length + 5 * text.replace(/[^[{]+/g, '').length;
-}
-
-function tooLong(what: string, limit: number): Failure {
+/** Creates the failure for input that exceeds a limit in bytes. */
+export function tooLong(what: string, limit: number): Failure {
   const advice = 'Split it, or store large data elsewhere and pass a reference to it';
   return usageError(`${what} exceeds the limit of ${limit} bytes. ${advice}`);
 }

@@ -43,7 +43,7 @@ export class TextReader {
   #decode(decoder: TextDecoder, bytes: Uint8Array, options?: { readonly stream: boolean }): string {
     try {
       const text = decoder.decode(bytes, options);
-      this.#line += text.split('\n').length - 1;
+      for (let at = text.indexOf('\n'); at >= 0; at = text.indexOf('\n', at + 1)) this.#line++;
       return text;
     } catch (cause) {
       const lines = Buffer.from(bytes).toString('latin1').split('\n');

@@ -1,5 +1,5 @@
 import * as fc from 'fast-check';
-import { afterEach, describe, expect, it, vi } from 'vitest';
+import { afterEach, expect, it, vi } from 'vitest';
 import { findCommand } from '../../../src/cli/commands.js';
 import { readStdin, stdinLines } from '../../../src/cli/io/stdin.js';
 
@@ -61,23 +61,15 @@ function prepare(...words: string[]): Promise<unknown> {
 
 const prepareConfigSet = (): Promise<unknown> => prepare('config', 'set', 'limits', '-');
 
-describe.each([
-  ['a line of JSON', () => readLines()],
-  ['config set', prepareConfigSet],
-])('%s', (_, read) => {
-  it('stops reading a value that is far too large to store', async () => {
-    const stdin = pipe(Array<Buffer>(10).fill(Buffer.alloc(1_000_000, '1,')));
-    await expect(read()).rejects.toMatchObject({
-      status: 64,
-      message: expect.stringContaining('900000') as unknown,
-    });
-    expect(stdin.reads).toBe(6);
-  });
+const prepareTxn = (): Promise<unknown> => prepare('kv', 'txn');
 
-  it('accepts the largest value, even if it is escaped and padded', async () => {
-    pipe([Buffer.alloc(1_000_000, ' '), Buffer.from(`"${'\\u0061'.repeat(899_998)}"`)]);
-    await expect(read()).resolves.toBeDefined();
-  });
+it.each([
+  ['escaped', `"${'\\u0061'.repeat(899_998)}"`],
+  ['indented', JSON.stringify([[[[[Array(449_000).fill(0)]]]]], undefined, 4)],
+  ['nested', `${'['.repeat(450_000)}${']'.repeat(450_000)}`],
+])('config set accepts the largest value, even if it is %s', async (_, json) => {
+  pipe([Buffer.from(json)]);
+  await expect(prepareConfigSet().then(() => 'accepted')).resolves.toBe('accepted');
 });
 
 it('does not limit the total size of the lines', async () => {
@@ -87,25 +79,32 @@ it('does not limit the total size of the lines', async () => {
 
 it.each([
   ['kv put', async () => (await readStdin()).length],
-  ['kv txn', () => prepare('kv', 'txn')],
+  ['kv txn', prepareTxn],
   ['config set', prepareConfigSet],
   ['a line of JSON', () => readLines()],
-])('%s stops reading after 10 MiB, even of whitespace', async (_, read) => {
-  const stdin = pipe(Array<Buffer>(20).fill(Buffer.alloc(2 ** 20, ' ')));
+])('%s stops reading after 32 MiB, even of whitespace', async (_, read) => {
+  const stdin = pipe(Array<Buffer>(40).fill(Buffer.alloc(2 ** 20, ' ')));
   await expect(read()).rejects.toMatchObject({
     status: 64,
-    message: expect.stringContaining('10485760') as unknown,
+    message: expect.stringContaining('33554432') as unknown,
   });
-  expect(stdin.reads).toBe(11);
+  expect(stdin.reads).toBe(33);
 });
 
-it('kv put accepts 10 MiB, for an etcd with a raised request limit', async () => {
-  pipe(Array<Buffer>(10).fill(Buffer.alloc(2 ** 20)));
-  expect((await readStdin()).length).toBe(10 * 2 ** 20);
+it('kv put accepts as much as the library, for an etcd with a raised request limit', async () => {
+  pipe(Array<Buffer>(32).fill(Buffer.alloc(2 ** 20)));
+  expect((await readStdin()).length).toBe(32 * 2 ** 20);
 });
 
-it('kv txn stops reading JSON that is too long to parse', async () => {
-  const stdin = pipe(Array<Buffer>(10).fill(Buffer.alloc(160_000, '[')));
-  await expect(prepare('kv', 'txn')).rejects.toThrow('5400000');
-  expect(stdin.reads).toBe(6);
+it('kv txn accepts a value that is full of punctuation', async () => {
+  pipe([Buffer.from(JSON.stringify({ then: [{ put: 'k', value: `"${'['.repeat(1_500_000)}` }] }))]);
+  await expect(prepareTxn().then(() => 'accepted')).resolves.toBe('accepted');
+});
+
+it('rejects JSON with too much punctuation before it parses it', async () => {
+  pipe([Buffer.alloc(900_001, '[')]);
+  await expect(prepareConfigSet()).rejects.toMatchObject({
+    status: 64,
+    message: expect.stringContaining('900000') as unknown,
+  });
 });

@@ -9,7 +9,7 @@ export const kvPut: Command = command({
   name: 'kv put',
   description: `Write a value to a key.
 
-${keyHelp} If VALUE is -, the value is read from stdin byte for byte, up to 10 MiB. Prints the new revision.`,
+${keyHelp} If VALUE is -, the value is read from stdin byte for byte. Prints the new revision.`,
   examples: ['conclave kv put app/color green', 'conclave kv put app/logo - < logo.png'],
   operands: ['KEY', 'VALUE'],
   options: {

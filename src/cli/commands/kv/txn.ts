@@ -2,7 +2,7 @@ import type { OpResult } from '../../../index.js';
 import { type Command, command } from '../../command.js';
 import { exitStatus } from '../../failure.js';
 import { printJson } from '../../io/printing.js';
-import { readStdinJson } from '../../io/stdin.js';
+import { readStdinText } from '../../io/stdin.js';
 import { parseTxn } from './parse-txn.js';
 import { pairAsJson } from './printing.js';
 
@@ -37,7 +37,7 @@ Prints a JSON object with succeeded, revision and the result of each operation.`
     65: 'stdin is not valid UTF-8',
     66: 'lease not found',
   },
-  prepare: async ({ operands: [text] }) => parseTxn(text ?? (await readStdinJson())),
+  prepare: async ({ operands: [text] }) => parseTxn(text ?? (await readStdinText())),
   async run({ store }, parts, { signals }) {
     const { succeeded, header, responses } = await store.txn(parts, { signal: signals.interruption() });
     printJson({ succeeded, revision: header.revision, responses: responses.map(asJson) });
