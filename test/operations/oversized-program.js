@@ -205,6 +205,10 @@ const others = {
       () => queue.scheduleAll(huge, []),
       () => client.requestRelease('mutex', 'm', { reason: huge }),
     ),
+  bulk: () => {
+    const value = text(890_000);
+    return rejections(() => queue.enqueueAll([...Array(330).fill({ value }), { value, priority: 10 }]));
+  },
   option: () =>
     rejections(
       () => queue.enqueue(1, { priority: huge }),

@@ -66,6 +66,10 @@ it('fails a job whose handler throws a huge value, and stores a short text', () 
   expectOutcomes('thrown', /^dead: (?!.*handler process)/, 1_020);
 });
 
+it('validates a bulk call whose values together exceed the heap', () => {
+  expectOutcomes('bulk', /^RangeError: .*priority/);
+});
+
 it('does not repeat a huge invalid option in its error', () => {
   expectOutcomes('option', /^(Type|Range)Error: .*a string of 400,000,000 characters/);
 });
