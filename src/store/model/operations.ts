@@ -340,3 +340,10 @@ export function hasWrites({ then, else: otherwise }: TxnOp): boolean {
   const writes = (op: Op): boolean => (op.kind === 'txn' ? hasWrites(op) : op.kind !== 'get');
   return then.some(writes) || otherwise.some(writes);
 }
+
+/** Returns the total size of the values that an operation may put, in all its branches. */
+export function putBytesOf(op: Op): number {
+  if (op.kind !== 'txn') return op.kind === 'put' ? op.value.length : 0;
+  const add = (bytes: number, each: Op): number => bytes + putBytesOf(each);
+  return op.else.reduce(add, op.then.reduce(add, 0));
+}

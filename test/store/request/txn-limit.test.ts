@@ -56,6 +56,22 @@ it('does not lower the estimate for a transaction that exceeds the default limit
   expect(store.txnLimit.maxOps).toBe(128);
 });
 
+it('rejects a transaction whose values total more than 32 MiB without sending it', async () => {
+  await using world = await World.open({ trace: false });
+  const client = await world.client();
+  const hold = await client.mutex('m').acquire();
+  const unary = vi.spyOn(client.store.context.transport, 'unary');
+  const large = put('k', Buffer.alloc(2 ** 20));
+  const then = times(33, (i) => ({ ...large, key: Buffer.from(`k${i}`) }));
+  const error = { code: 'INVALID_REQUEST', message: expect.stringContaining('at least 346') };
+
+  await expect(client.store.txn({ then })).rejects.toMatchObject(error);
+  await expect(client.store.do(txn({ else: [txn({ then })] }))).rejects.toMatchObject(error);
+  await expect(hold.commit(then)).rejects.toMatchObject(error);
+  expect(unary).not.toHaveBeenCalled();
+  await hold.commit([put('k', 'small')]);
+});
+
 it("sends the application's write as it is, even if it exceeds the estimate", async () => {
   await using world = await worldWith(100);
   const { store } = await world.client();
