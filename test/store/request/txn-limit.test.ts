@@ -63,7 +63,7 @@ it('rejects a transaction whose values total more than 32 MiB without sending it
   const unary = vi.spyOn(client.store.context.transport, 'unary');
   const large = put('k', Buffer.alloc(2 ** 20));
   const then = times(33, (i) => ({ ...large, key: Buffer.from(`k${i}`) }));
-  const error = { code: 'INVALID_REQUEST', message: expect.stringContaining('at least 346') };
+  const error = { code: 'INVALID_REQUEST', message: expect.stringContaining('at least 346') as string };
 
   await expect(client.store.txn({ then })).rejects.toMatchObject(error);
   await expect(client.store.do(txn({ else: [txn({ then })] }))).rejects.toMatchObject(error);
