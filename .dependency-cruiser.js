@@ -38,6 +38,7 @@ const layers = {
   testing: ['index.ts', ...library, 'transport', 'dev-server'],
   cli: [
     'index.ts',
+    'base/bytes.ts',
     'base/cancellation.ts',
     'base/etcd-versions.ts',
     'base/did-you-mean.ts',
