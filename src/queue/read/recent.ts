@@ -91,12 +91,12 @@ export async function listRecent(
     total += all?.count ?? 0;
   }
   const newest = found.sort((a, b) => (a.name < b.name ? -1 : 1)).slice(0, limit);
-  const jobs = newest.flatMap(({ name, kv }) => jobIn(name, kv) ?? []);
+  const jobs = newest.flatMap(({ name, kv }) => recentJobIn(name, kv) ?? []);
   return { jobs, total, next: remaining > limit ? newest.at(-1)?.name : undefined };
 }
 
-/** @returns undefined if another application wrote the key */
-function jobIn(name: string, kv: KeyValue): RecentJob | undefined {
+/** Decodes the record with this name. @returns undefined if another application wrote the key */
+export function recentJobIn(name: string, kv: KeyValue): RecentJob | undefined {
   const { at, startedAt, enqueuedAt, ...job }: Partial<RecentRecord> = decode(kv) ?? {};
   if (!isTime(at)) return undefined;
   return {
