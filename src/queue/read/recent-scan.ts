@@ -60,7 +60,8 @@ export class RecentScan {
    */
   async nextPage(signal?: AbortSignal): Promise<readonly RecentKey[]> {
     signal?.throwIfAborted();
-    const parts = (this.#parts ??= await raceSignal(this.#start(signal), signal));
+    this.#parts ??= await raceSignal(this.#start(signal), signal);
+    const parts = this.#parts;
     const paging = { pageSize: keysPerRead, keysOnly: true, signal };
     for (const part of parts)
       while (part.keys.length === 0 && part.next) {
@@ -93,7 +94,8 @@ function progressOf(
   { kvs, next }: Omit<ScanPage, 'revision'>,
 ): Pick<Part, 'keys' | 'next'> {
   const keys = kvs.map((kv) => ({ key: toText(kv.key), name: list.nameOf(kv), id: idIn(list.nameOf(kv)) }));
-  const [first, last] = [kvs[0], kvs.at(-1)];
+  const first = kvs[0];
+  const last = kvs.at(-1);
   if (!next || !first || !last || kvs.length < keysPerRead) return { keys, next };
   // All names start alike. `scanPage` would spend a read of the whole rest on each character that they share.
   return { keys, next: { ...next, depth: sharedLength(first.key, last.key) + 1 } };
