@@ -11,6 +11,8 @@ const foundation = [
   'lock',
 ];
 const library = ['client', ...primitives, ...foundation];
+/** Only the queue knows its keys. The dashboard and the CLI get plain data from this file. */
+const queueData = 'queue/read/index.ts';
 
 /** The layers and single files that each layer may import besides itself. */
 const layers = {
@@ -33,7 +35,7 @@ const layers = {
   'integrations/otel': ['index.ts', 'base'],
   'integrations/node-cron': ['client/conclave.ts', ...foundation],
   'integrations/outbox': ['queue', 'election', ...foundation],
-  'dashboard/overview': library,
+  'dashboard/overview': [...library.filter((layer) => layer !== 'queue'), queueData],
   'dashboard/ui': ['dashboard/overview', 'index.ts', ...foundation],
   testing: ['index.ts', ...library, 'transport', 'dev-server'],
   cli: [
@@ -56,11 +58,8 @@ const layers = {
     'base/wait.ts',
     'core/wait-queue/rules.ts',
     'queue/manage/bulk-writer.ts',
-    'queue/model/keys.ts',
-    'queue/model/records.ts',
-    'queue/read/job-search.ts',
     'queue/queue.ts',
-    'queue/read/observe.ts',
+    queueData,
     'transport/etcd/address.ts',
     'transport/etcd/dial.ts',
     'transport/etcd/pem.ts',

@@ -68,3 +68,9 @@ export class RecentMap<Value> {
     if (this.#entries.size > this.#capacity) this.#entries.delete(this.#entries.keys().next().value ?? key);
   }
 }
+
+/** Orders strings by code unit, as `sort` does by default. */
+export function compareStrings(a: string, b: string): number {
+  if (a === b) return 0;
+  return a < b ? -1 : 1;
+}

@@ -279,3 +279,24 @@ export function placeName(place: NameOrPath): string {
 export function placeText(place: NameOrPath): string {
   return quoted(placeName(place));
 }
+
+/** Checks a segment of a key, which another application may have written. */
+export function isValidName(encoded: string): boolean {
+  try {
+    return encodeName(decodeName(encoded)) === encoded;
+  } catch {
+    return false;
+  }
+}
+
+/** @param what names the value in the error @throws TypeError, RangeError */
+export function checkName(name: string, what: string): void {
+  try {
+    encodeName(name);
+  } catch (error) {
+    const { message } = error as Error;
+    throw error instanceof RangeError
+      ? new RangeError(`${what}: ${message}`)
+      : new TypeError(`${what}: ${message}`);
+  }
+}

@@ -1,7 +1,7 @@
 // What the dashboard and the CLI make etcd visit, in two queues whose sizes are ten times apart.
 import { expect, it, vi } from 'vitest';
 import { commands, findCommand } from '../../src/cli/commands.js';
-import { estimateQueues } from '../../src/cli/commands/doctor/queue-usage.js';
+import { estimateQueues } from '../../src/queue/read/usage.js';
 import { Failure } from '../../src/cli/failure.js';
 import type { Signals } from '../../src/cli/signals.js';
 import type { ViewRequest } from '../../src/dashboard/overview/views.js';
@@ -161,7 +161,9 @@ async function measure(backlog: Backlog): Promise<ReadonlyMap<string, readonly V
   };
 
   await recordCommands(readingCommands);
-  await record('doctor', () => world.run(estimateQueues(client, 2 ** 31)));
+  await record('doctor', () =>
+    world.run(estimateQueues(client.store, [{ namespace: 'conclave', name: 'q' }], 2 ** 31)),
+  );
   {
     await using ui = new Routes(client, { allowChanges: true });
     const send = (path: string, init?: RequestInit): Promise<Response> =>

@@ -5,7 +5,7 @@ import { scanNames } from '../../store/read/skip-scan.js';
 import { warn } from '../io/printing.js';
 
 /** The search for the names under a prefix stops once it has read this many keys. */
-const maxKeys = 6_400;
+export const maxKeys = 6_400;
 
 /**
  * Finds names that look identical but refer to different locks. For example, `é` can be one character, or an
@@ -40,26 +40,22 @@ export async function lookAlikesOf(conclave: Conclave, name: string): Promise<re
   return lookAlikes(names);
 }
 
-/**
- * Returns a sentence to append to a message about an unknown name, or an empty string if no similar name is in
- * use. Never rejects.
- *
- * @param prefixes the key prefixes under which resources are stored by name
- */
-export async function similarNameHint(
-  conclave: Conclave,
-  name: string,
-  prefixes: readonly string[],
-): Promise<string> {
-  const found = await Promise.all(prefixes.map((start) => namesUnder(conclave, start).catch(() => [])));
-  const others = found.flat().filter((other) => other !== name);
+/** Returns a sentence to append to a message about an unknown name, or an empty string if no name is similar. */
+export function similarNameHint(name: string, names: readonly string[]): string {
+  const others = names.filter((other) => other !== name);
   const [lookAlike] = lookAlikes([name, ...others.filter((other) => other.normalize() === name.normalize())]);
   return lookAlike === undefined ? didYouMean(name, others) : `. ${lookAlike}`;
 }
 
-async function namesUnder({ store }: Conclave, start: string): Promise<readonly string[]> {
-  const names = await scanNames(store, start, { maxKeys });
-  return names.map((name) => decodeName(name.replace(/\/$/, '')));
+/** Lists the names of the resources under some key prefixes. Never rejects. */
+export async function namesUnder(
+  { store }: Conclave,
+  prefixes: readonly string[],
+): Promise<readonly string[]> {
+  const found = await Promise.all(
+    prefixes.map((start) => scanNames(store, start, { maxKeys }).catch(() => [])),
+  );
+  return found.flat().map((name) => decodeName(name.replace(/\/$/, '')));
 }
 
 /** Quotes a name with `\u` escapes, as in JSON and most languages, to make the difference visible. */

@@ -1,26 +1,16 @@
 import { shellWord } from '../../base/format.js';
 import { configKey, folderPrefix, gateKey, waitQueuePrefix } from '../../base/keys.js';
-import { type Conclave, type KeyRange, type NameOrPath, prefix, range } from '../../index.js';
-import { QueueLayout } from '../../queue/model/keys.js';
+import { type Conclave, type KeyRange, type NameOrPath, prefix } from '../../index.js';
+import { groupNames, isGroupInUse, isQueueInUse } from '../../queue/read/index.js';
 import { exitStatus, Failure } from '../failure.js';
 import { nameOf, warn } from '../io/printing.js';
 import { namespaceHint, notFoundFailure } from './other-namespaces.js';
-import { similarNameHint } from './similar-names.js';
+import { maxKeys, namesUnder, similarNameHint } from './similar-names.js';
 
 /** A resource that a command changes, and that is expected to exist already. */
 export type Resource =
   | { readonly kind: 'queue'; readonly name: string; readonly group?: string | undefined }
   | { readonly kind: 'semaphore' | 'latch' | 'gate' | 'config'; readonly place: NameOrPath };
-
-/** How to find out whether a resource exists, and what to report if it does not. */
-interface Lookup {
-  readonly place: NameOrPath;
-  /** The resource exists if there is a key in any of these. etcd visits a whole range, so the small ones come first. */
-  readonly ranges: readonly (string | KeyRange)[];
-  /** The prefix under which resources of this kind are stored by name. */
-  readonly siblings: string;
-  readonly nothing: string;
-}
 
 /**
  * Warns on stderr if a resource does not exist, which usually means a typo or the wrong namespace. Never
@@ -47,8 +37,8 @@ async function treeMeantBy(conclave: Conclave, name: string): Promise<string | u
   const keyOf = (each: string): string => configKey(conclave.namespace, each);
   const parents = [...name.matchAll(/(?<=.)\/(?=.)/g)].map(({ index }) => name.slice(0, index));
   for (const tree of [name, ...parents.toReversed()])
-    if (!(await areEmpty(conclave, [prefix(`${keyOf(tree)}/`)]))) return tree;
-  return parents.length > 0 && (await areEmpty(conclave, [keyOf(name)])) ? parents[0] : undefined;
+    if (await hasKey(conclave, prefix(`${keyOf(tree)}/`))) return tree;
+  return parents.length > 0 && !(await hasKey(conclave, keyOf(name))) ? parents[0] : undefined;
 }
 
 /** Like `notFoundFailure`, for a job or schedule. It also reports if the whole queue is unknown. */
@@ -65,79 +55,59 @@ export async function withHints(
   { place, siblings }: { readonly place: NameOrPath; readonly siblings: readonly string[] },
 ): Promise<string> {
   if (typeof place !== 'string') return nothing;
-  return `${nothing} ${await namespaceHint(conclave)}${await similarNameHint(conclave, place, siblings)}`;
+  return `${nothing} ${await namespaceHint(conclave)}${similarNameHint(place, await namesUnder(conclave, siblings))}`;
 }
 
 async function describeIfUnknown(conclave: Conclave, resource: Resource): Promise<string | undefined> {
   try {
-    for (const { place, ranges, siblings, nothing } of lookupsOf(conclave.namespace, resource))
-      if (await areEmpty(conclave, ranges))
-        return await withHints(conclave, nothing, { place, siblings: [siblings] });
+    if (resource.kind === 'queue') return await describeUnknownQueue(conclave, resource);
+    const { kind, place } = resource;
+    const [keys, noun, state] = lookupOf(conclave.namespace, resource);
+    if (await hasKey(conclave, keys)) return undefined;
+    const siblings = [`${conclave.namespace}/${kind}/`];
+    return await withHints(conclave, `${noun} ${JSON.stringify(nameOf(place))} ${state}`, {
+      place,
+      siblings,
+    });
   } catch {
-    // The command itself reports an invalid name or an outage.
+    return undefined; // the command itself reports an invalid name or an outage
   }
-  return undefined;
 }
 
-async function areEmpty({ store }: Conclave, ranges: Lookup['ranges']): Promise<boolean> {
-  for (const keys of ranges)
-    if ((await store.get(keys, { limit: 1, keysOnly: true })).kvs.length > 0) return false;
-  return true;
+async function describeUnknownQueue(
+  conclave: Conclave,
+  { name, group }: Resource & { readonly kind: 'queue' },
+): Promise<string | undefined> {
+  const { store, namespace } = conclave;
+  const queue = { namespace, name };
+  const title = `queue ${JSON.stringify(name)}`;
+  if (!(await isQueueInUse(store, queue)))
+    return withHints(conclave, `${title} has no jobs or workers`, {
+      place: name,
+      siblings: [folderPrefix(namespace, 'queue')],
+    });
+  if (group === undefined || (await isGroupInUse(store, queue, group))) return undefined;
+  const similar = similarNameHint(group, await groupNames(store, queue, maxKeys).catch(() => []));
+  return `group ${JSON.stringify(group)} of ${title} has no ready or running jobs ${await namespaceHint(conclave)}${similar}`;
 }
 
-function lookupsOf(namespace: string, resource: Resource): readonly Lookup[] {
-  if (resource.kind === 'queue') {
-    const layout = new QueueLayout(namespace, resource.name);
-    const { group } = resource;
-    return [queueLookup(namespace, layout), ...(group === undefined ? [] : [groupLookup(layout, group)])];
-  }
-  const { kind, place } = resource;
-  const lookup = (keys: string | KeyRange, noun: string, state: string): readonly Lookup[] => {
-    const nothing = `${noun} ${JSON.stringify(nameOf(place))} ${state}`;
-    return [{ place, ranges: [keys], siblings: `${namespace}/${kind}/`, nothing }];
-  };
+async function hasKey({ store }: Conclave, keys: string | KeyRange): Promise<boolean> {
+  return (await store.get(keys, { limit: 1, keysOnly: true })).kvs.length > 0;
+}
+
+/** Returns the keys of a resource, and the words that report their absence. */
+function lookupOf(
+  namespace: string,
+  { kind, place }: Exclude<Resource, { readonly kind: 'queue' }>,
+): readonly [keys: string | KeyRange, noun: string, state: string] {
   switch (kind) {
     case 'semaphore':
-      return lookup(
-        prefix(waitQueuePrefix(namespace, kind, place)),
-        kind,
-        'was unused and had no stored limit',
-      );
+      return [prefix(waitQueuePrefix(namespace, kind, place)), kind, 'was unused and had no stored limit'];
     case 'latch':
-      return lookup(prefix(waitQueuePrefix(namespace, kind, place)), kind, 'has no arrivals');
+      return [prefix(waitQueuePrefix(namespace, kind, place)), kind, 'has no arrivals'];
     case 'gate':
-      return lookup(gateKey(namespace, place), kind, 'is not closed');
+      return [gateKey(namespace, place), kind, 'is not closed'];
     case 'config':
-      return lookup(configKey(namespace, place), 'configuration value', 'not found');
+      return [configKey(namespace, place), 'configuration value', 'not found'];
   }
-}
-
-/** Pauses and limits do not count, because an earlier command with the same mistake may have stored them. */
-function queueLookup(namespace: string, layout: QueueLayout): Lookup {
-  const { name, title, groupLimits, controls } = layout;
-  const endOf = ({ key, end = key }: KeyRange): Uint8Array => end;
-  return {
-    place: name,
-    ranges: [
-      prefix(layout.ready.floors),
-      range(layout.prefix, groupLimits),
-      range(endOf(prefix(groupLimits)), controls.key),
-      range(endOf(controls), endOf(prefix(layout.prefix))),
-    ],
-    siblings: folderPrefix(namespace, 'queue'),
-    nothing: `${title} has no jobs or workers`,
-  };
-}
-
-/** Delayed, held and dead jobs do not count, because finding them takes a scan of all groups. */
-function groupLookup(layout: QueueLayout, group: string): Lookup {
-  const lanes = layout.group(group);
-  return {
-    place: group,
-    ranges: [layout.slotsOf(group), lanes.floors, lanes.prefix, layout.limitsOf(group)].map((start) =>
-      prefix(start),
-    ),
-    siblings: layout.groups,
-    nothing: `group ${JSON.stringify(group)} of ${layout.title} has no ready or running jobs`,
-  };
 }

@@ -25,3 +25,8 @@ export function checkRate(rate: Rate, what: string): Rate {
     throw new RangeError(`${what}: perMs must be from 1 to ${maxPerMs} (one week), got ${perMs}`);
   return { max, perMs };
 }
+
+/** The owner of a ticket rewrites it when it gets its tokens, in every release. */
+export function isWaitingForTokens({ version }: { readonly version: bigint }): boolean {
+  return version === 1n;
+}

@@ -22,3 +22,8 @@ export function isHolder(holder: unknown): holder is Holder {
     typeof name === 'string' && typeof host === 'string' && typeof pid === 'number' && typeof ns === 'string'
   );
 }
+
+/** Returns a unique string for a process. Such strings sort by name. */
+export function processKey({ name, host, pid }: Omit<Holder, 'ns'>): string {
+  return `${name}\n${host}\n${pid}`;
+}

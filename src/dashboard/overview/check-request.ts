@@ -1,6 +1,5 @@
-import { checkNamespace, encodeName } from '../../base/keys.js';
-import { checkOptions } from '../../base/wait.js';
-import { checkChoice, checkName } from '../../queue/model/options.js';
+import { checkName, checkNamespace, encodeName } from '../../base/keys.js';
+import { checkChoice, checkOptions } from '../../base/wait.js';
 import type { ProcessId, QueueRequest, ResourceId, ResourceKind, ViewRequest } from './views.js';
 
 interface Shape {

@@ -9,7 +9,7 @@ import { checkViewRequest } from './check-request.js';
 import type { ConnectionState, OpenOverview, Overview, OverviewOptions } from './overview.js';
 import { viewOf } from './pages/pages.js';
 import { QueuePages } from './pages/queue-pages.js';
-import { Histories } from './queues/history.js';
+import { Histories } from './history.js';
 import type { Snapshot } from './snapshot.js';
 import type { View, ViewRequest } from './views.js';
 

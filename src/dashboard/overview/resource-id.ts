@@ -1,3 +1,4 @@
+import { compareStrings } from '../../base/collections.js';
 import type { ProcessId, ResourceId } from './views.js';
 
 /** Returns a unique string for a resource. It is also the cursor of a list. */
@@ -23,16 +24,6 @@ export function isSameResource(a: ResourceId, b: ResourceId): boolean {
   return a.name === b.name && a.kind === b.kind && a.namespace === b.namespace;
 }
 
-/** Returns a unique string for a process. Such strings sort by name. */
-export function processKey({ name, host, pid }: ProcessId): string {
-  return `${name}\n${host}\n${pid}`;
-}
-
 export function isSameProcess(a: ProcessId | undefined, b: ProcessId): boolean {
   return a?.name === b.name && a.host === b.host && a.pid === b.pid;
-}
-
-export function compareStrings(a: string, b: string): number {
-  if (a === b) return 0;
-  return a < b ? -1 : 1;
 }

@@ -1,8 +1,9 @@
 import { isDeepStrictEqual } from 'node:util';
-import { type AbortOptions } from '../../base/abort-options.js';
+import type { AbortOptions } from '../../base/abort-options.js';
 import { toText } from '../../base/bytes.js';
 import { isConclaveError } from '../../base/errors.js';
 import { mapInTurns } from '../../base/in-turns.js';
+import { checkName } from '../../base/keys.js';
 import { namedCall } from '../../base/name-call.js';
 import { checkDelay, checkIntegerRange } from '../../base/numbers.js';
 import type { PointInTime } from '../../base/runtime.js';
@@ -22,8 +23,8 @@ import { retry } from '../../store/request/retry.js';
 import { enableLimits, type LimitOverrides, overridesIn } from '../limits/limits.js';
 import { type PauseInfo, pauseInfoIn, pauseOps, type PauseRequest } from '../limits/pause.js';
 import type { QueueContext } from '../model/context.js';
-import { type GroupFilter, checkScope } from '../model/group-filter.js';
-import { checkName, checkTime, groupToChange } from '../model/options.js';
+import { checkScope, type GroupFilter } from '../model/group-filter.js';
+import { checkTime, groupToChange } from '../model/options.js';
 import { decode, encode } from '../model/records.js';
 import { announceLimits } from '../worker/idle/wake-up.js';
 

@@ -1,5 +1,6 @@
 import { type AbortOptions, checkAbortOptions } from '../../base/abort-options.js';
-import { checkName, groupToChange } from './options.js';
+import { checkName } from '../../base/keys.js';
+import { groupToChange } from './options.js';
 
 /** Restricts a read to one group of a queue. */
 export interface GroupFilter extends AbortOptions {

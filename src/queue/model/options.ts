@@ -1,10 +1,9 @@
 import { inspect } from 'node:util';
-import { quoted } from '../../base/format.js';
-import { encodeName } from '../../base/keys.js';
+import { checkName } from '../../base/keys.js';
 import { checkDelay, checkDuration, checkIntegerRange } from '../../base/numbers.js';
 import { isoTime, type PointInTime, toWallMs } from '../../base/runtime.js';
-import { tagOf } from '../../base/tag.js';
 import { checkSchema, type StandardSchema } from '../../base/schema.js';
+import { tagOf } from '../../base/tag.js';
 import { checkOptions, checkTimeout } from '../../base/wait.js';
 import type { WithDefaults } from '../../base/with-defaults.js';
 import { checkRate, type Rate } from '../../core/rate-tokens/rate.js';
@@ -366,22 +365,6 @@ function checkFinite(timeoutMs: number, what: string): number {
 function checkTimeLimit(timeoutMs: number, what: string): number {
   if (timeoutMs === 0) throw new RangeError(`${what}: timeoutMs must be greater than 0, got 0`);
   return checkTimeout(timeoutMs, `${what}: timeoutMs`);
-}
-
-export function checkChoice(value: unknown, choices: readonly unknown[], what: string): void {
-  if (!choices.includes(value))
-    throw new RangeError(`${what} must be one of ${choices.join(', ')}; got ${quoted(value)}`);
-}
-
-export function checkName(name: string, what: string): void {
-  try {
-    encodeName(name);
-  } catch (error) {
-    const { message } = error as Error;
-    throw error instanceof RangeError
-      ? new RangeError(`${what}: ${message}`)
-      : new TypeError(`${what}: ${message}`);
-  }
 }
 
 /** Returns the group that a call changes, or undefined if the option is absent. @throws TypeError, RangeError */

@@ -10,14 +10,15 @@ import { ifReadable } from '../model/if-readable.js';
 import type { QueueLayout } from '../model/keys.js';
 import {
   jobIn,
-  type JobValues,
   jobsPerRead,
+  type JobValues,
   type ListableState,
   type ListedJob,
   rangesOf,
   readsOf,
 } from './jobs.js';
 import { type ListedKeys, listKeys, parseCursor } from './list-keys.js';
+import { layoutOf, type QueueId } from './queue-id.js';
 
 /** An unfinished job or a dead letter. Other jobs no longer have their value. */
 export type SearchedJob = Extract<ListedJob, { readonly value: unknown }>;
@@ -69,7 +70,8 @@ export class JobSearch {
   readonly #pacer: ReadPacer;
   #pageSize = 4;
 
-  constructor(store: Store, layout: QueueLayout, options: JobSearchOptions) {
+  constructor(store: Store, queue: QueueId, options: JobSearchOptions) {
+    const layout = layoutOf(queue);
     this.#store = store;
     this.#layout = layout;
     this.#options = options;

@@ -1,8 +1,9 @@
 import { toText } from '../../base/bytes.js';
 import { chunks } from '../../base/collections.js';
 import { isConclaveError } from '../../base/errors.js';
+import { checkName } from '../../base/keys.js';
 import { checkIntegerRange } from '../../base/numbers.js';
-import { checkOptions } from '../../base/wait.js';
+import { checkChoice, checkOptions } from '../../base/wait.js';
 import { get, type GetOp, type KeyRange, prefix } from '../../store/model/operations.js';
 import type { KeyValue } from '../../store/model/results.js';
 import { ReadPacer } from '../../store/read/read-pacer.js';
@@ -11,7 +12,6 @@ import { ifReadable } from '../model/if-readable.js';
 import type { QueueLayout } from '../model/keys.js';
 import { idIn } from '../model/lane.js';
 import { nextRunIn, outcomeAt, runningAt, waitingAt, withBody } from '../model/location.js';
-import { checkChoice, checkName } from '../model/options.js';
 import { resultIn } from '../model/records.js';
 import type { JobState } from '../model/state.js';
 import { type DeadLetterOf, letterIn } from './dead-letter.js';

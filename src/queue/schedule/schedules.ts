@@ -5,34 +5,34 @@ import { checkSendable } from '../../base/bytes.js';
 import { quoted } from '../../base/format.js';
 import { encodeName } from '../../base/keys.js';
 import { timestampMistake } from '../../base/numbers.js';
-import { checkOptions, checkSignal, type Wait } from '../../base/wait.js';
+import { checkChoice, checkOptions, checkSignal, type Wait } from '../../base/wait.js';
 import { warnOnce } from '../../base/warnings.js';
 import { commitExactlyOnceAcrossSessions, removeExactlyOnce } from '../../core/commit/exactly-once.js';
 import { writeInOrder, writeValidatedInOrder } from '../../core/commit/write-in-order.js';
 import { prefix } from '../../store/model/operations.js';
 import { scan } from '../../store/read/scan.js';
-import { calendarOf, type CheckedTiming, checkTiming, type Timing } from './calendar.js';
-import { checkCron, loadCronParser, withRanges } from './cron.js';
+import type { QueueContext } from '../model/context.js';
+import { settingsFor } from '../model/job-settings.js';
+import { type CheckedQueueOptions, checkEnqueueOptions } from '../model/options.js';
 import { snapshotValue } from '../model/prepare-job.js';
 import type { Backoff } from '../model/records.js';
-import { settingsFor } from '../model/job-settings.js';
-import { checkChoice, type CheckedQueueOptions, checkEnqueueOptions } from '../model/options.js';
+import { calendarOf, type CheckedTiming, checkTiming, type Timing } from './calendar.js';
+import { checkCron, loadCronParser, withRanges } from './cron.js';
 import {
   type CatchUp,
   catchUps,
-  type Overlap,
-  overlaps,
-  type ScheduleDefinition,
   firedId,
   nameIn,
+  type Overlap,
+  overlaps,
   type Schedule,
+  type ScheduleDefinition,
   scheduleIn,
   type ScheduleRecord,
   toSchedule,
 } from './schedule.js';
 import { pageSize, ScheduleSnapshot } from './snapshot.js';
 import { type Definitions, planWrite, SetReplacement } from './write-schedules.js';
-import type { QueueContext } from '../model/context.js';
 
 export interface ScheduleOptions {
   /** How to handle occurrences that were missed because no process was running. @default 'last' */

@@ -1,6 +1,5 @@
 import { expect, it } from 'vitest';
 import type { JobInfo, Queue, RunningJob } from '../../../src/index.js';
-import { QueueLayout } from '../../../src/queue/model/keys.js';
 import { JobSearch } from '../../../src/queue/read/job-search.js';
 import { World } from '../../../src/testing/index.js';
 import { visitsDuring } from '../../support/visits.js';
@@ -15,10 +14,14 @@ async function flagsOf(world: World, queue: Queue): Promise<unknown[][]> {
     for await (const event of queue.events({ id })) if (event.kind === 'state') return event.job;
     return undefined;
   };
-  const search = new JobSearch(world.store, new QueueLayout('conclave', 'q'), {
-    states: ['running'],
-    limit: 9,
-  });
+  const search = new JobSearch(
+    world.store,
+    { namespace: 'conclave', name: 'q' },
+    {
+      states: ['running'],
+      limit: 9,
+    },
+  );
   const lists = [
     await Promise.all(ids.map((id) => queue.get(id))),
     await Promise.all(ids.map(stateEvent)),

@@ -19,11 +19,15 @@ beforeEach(async () => {
 afterEach(() => world[Symbol.asyncDispose]());
 
 function searchFor(options: Partial<JobSearchOptions>): JobSearch {
-  return new JobSearch(reader.store, layout, {
-    states: ['waiting', 'running', 'dead'],
-    limit: 100,
-    ...options,
-  });
+  return new JobSearch(
+    reader.store,
+    { namespace: 'conclave', name: layout.name },
+    {
+      states: ['waiting', 'running', 'dead'],
+      limit: 100,
+      ...options,
+    },
+  );
 }
 
 async function matchesOf(search: JobSearch): Promise<string[]> {

@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto';
 import { expect, it } from 'vitest';
-import { similarNameHint } from '../../../src/cli/hints/similar-names.js';
+import { namesUnder, similarNameHint } from '../../../src/cli/hints/similar-names.js';
 import { discoverNamespaces } from '../../../src/dashboard/overview/discover.js';
 import { put } from '../../../src/index.js';
 import { scanNames } from '../../../src/store/read/skip-scan.js';
@@ -66,7 +66,7 @@ it('a hint reaches the last of 32 large resources with long names', async () => 
   await using world = await worldWith(names.flatMap((name) => times(60).map((n) => `p/${name}/${n}`)));
   world.engine.maxTxnOps = 32;
 
-  const hint = await world.run(similarNameHint(await world.client(), `${names[31]}x`, ['p/']));
+  const hint = similarNameHint(`${names[31]}x`, await world.run(namesUnder(await world.client(), ['p/'])));
 
   expect(hint).toContain(names[31]);
 });

@@ -1,10 +1,10 @@
 import { bytesText, counted, shellWord } from '../../../base/format.js';
 import type { Conclave } from '../../../index.js';
+import { estimateQueues, type QueueUsage } from '../../../queue/read/index.js';
 import { isSpaceExceeded } from '../../../store/request/outcome.js';
 import { oneLine } from '../../failure.js';
 import { evaluateSpace, isShortOfSpace } from './cluster.js';
 import { type CheckContext, type CheckResult, note } from './finding.js';
-import { estimateQueues, type QueueUsage } from './queue-usage.js';
 
 const maxListed = 10;
 /** The size to assume if etcd reports none: its default quota. */
@@ -28,7 +28,9 @@ export async function checkSpace({ conclave, reachable }: CheckContext): Promise
   const inUse = Math.max(0, ...reachable.map(({ status }) => Number(status.dbSizeInUseBytes)));
   let usages: readonly QueueUsage[];
   try {
-    usages = await estimateQueues(conclave, inUse || unknownBytes);
+    const { store, namespace } = conclave;
+    const queues = await Array.fromAsync(conclave.queues(), (name) => ({ namespace, name }));
+    usages = await estimateQueues(store, queues, inUse || unknownBytes);
   } catch (error) {
     return [...evaluateSpace(reachable), note('space', `the queues were not measured: ${oneLine(error)}`)];
   }

@@ -1,6 +1,6 @@
 import { counted, shellWord } from '../../../base/format.js';
+import { typeIn } from '../../../queue/read/index.js';
 import { integerFrom, oneOf, parseLongDuration } from '../../args/option-values.js';
-import { typeIn } from '../../../queue/read/job-search.js';
 import { defined } from '../../args/option.js';
 import { type Command, command } from '../../command.js';
 import { warnIfUnknown } from '../../hints/unknown-resource.js';

@@ -1,17 +1,20 @@
 import { counted, errorDetailLines, numberText, truncate } from '../../../base/format.js';
 import { stringifyDeep } from '../../../base/json.js';
 import type { Conclave, JobInfo, JobsByState } from '../../../index.js';
-import { QueueLayout } from '../../../queue/model/keys.js';
-import type { StoredResult } from '../../../queue/model/records.js';
-import { JobSearch, type JobSearchOptions, typeIn } from '../../../queue/read/job-search.js';
-import { remaining } from '../../../queue/read/observe.js';
+import {
+  JobSearch,
+  type JobSearchOptions,
+  remaining,
+  type StoredResult,
+  typeIn,
+} from '../../../queue/read/index.js';
 import { oneOf, parseCount } from '../../args/option-values.js';
 import { type Command, command, type Context } from '../../command.js';
 import { oneLine, usageError } from '../../failure.js';
 import { notFoundFailure } from '../../hints/other-namespaces.js';
 import { formatHolder, printJson, printLine, printTable, warn } from '../../io/printing.js';
 import { StatusLine } from '../../io/status-line.js';
-import { deadColumns, deadCells } from './dead.js';
+import { deadCells, deadColumns } from './dead.js';
 import { groupOption, inGroup } from './group-option.js';
 import { summary } from './stat.js';
 
@@ -159,7 +162,7 @@ async function printMatches(
   { isJson, signals, reportEmpty }: Context,
 ): Promise<void> {
   const after = options.after && Buffer.from(options.after, 'base64url').toString();
-  const search = new JobSearch(store, new QueueLayout(namespace, name), { ...options, after });
+  const search = new JobSearch(store, { namespace, name }, { ...options, after });
   const scope = `${inGroup(options.group)} (${options.states.join(', ')})`;
   const progress = (): string =>
     `searched ${counted(search.searched, 'job')}${scope} and found ${numberText(search.found)}`;

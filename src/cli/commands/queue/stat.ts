@@ -2,7 +2,7 @@ import { plural } from '../../../base/format.js';
 import { stringifyDeep } from '../../../base/json.js';
 import type { QueueState, RunningJob } from '../../../index.js';
 import { Queue } from '../../../queue/queue.js';
-import { observeQueue, type QueueProgress, remaining } from '../../../queue/read/observe.js';
+import { observeQueue, type QueueProgress, remaining } from '../../../queue/read/index.js';
 import { type Command, command, type Context } from '../../command.js';
 import { formatHolder, printTable } from '../../io/printing.js';
 import { progressBar, StatusLine } from '../../io/status-line.js';

@@ -4,9 +4,9 @@ import { isoTime, type Runtime, sleep, type Timer } from '../../../base/runtime.
 import { raceSignal, settledWithin } from '../../../base/wait.js';
 import { isAwaitingCredentials, isDenied } from '../../../store/request/rejections.js';
 import type { Store } from '../../../store/store.js';
-import { FirstSeen } from '../first-seen.js';
+import { FirstSeen } from '../../../base/first-seen.js';
 import { readEtcdState, unknownEtcd } from '../etcd-members.js';
-import type { Histories } from '../queues/history.js';
+import type { Histories } from '../history.js';
 import { type Snapshot, snapshotOf } from '../snapshot.js';
 import { predecodeMembers } from '../resources/groups.js';
 import { predecodeWaitQueues } from '../resources/wait-queues.js';

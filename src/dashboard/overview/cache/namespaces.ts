@@ -1,10 +1,10 @@
 import { whenAborted } from '../../../base/cancellation.js';
+import { NamespaceQueues } from '../../../queue/read/index.js';
 import { type KeyRange, prefix } from '../../../store/model/operations.js';
 import { isDenied } from '../../../store/request/rejections.js';
 import type { Store } from '../../../store/store.js';
 import type { Unread } from '../diagnosis/etcd.js';
 import { NamespaceSearch, type ResourceNames } from '../discover.js';
-import { NamespaceQueues } from '../queues/namespace-queues.js';
 import type { NamespaceState } from '../snapshot.js';
 import { folders, NamespaceCache, type WatchContext } from './namespace-cache.js';
 

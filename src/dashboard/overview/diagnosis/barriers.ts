@@ -5,7 +5,7 @@ import type { Barrier } from '../resources/barriers.js';
 import { holdersOf, sinceOf } from '../resources/tickets.js';
 import type { GateView } from '../views.js';
 import { ageText, type Finding, listText, longWaitMs, ownerName } from './finding.js';
-import type { FirstSeen } from '../first-seen.js';
+import type { FirstSeen } from '../../../base/first-seen.js';
 import { resourceText } from './waits.js';
 
 /** Reports a barrier or latch at which no party has arrived for a long time. */

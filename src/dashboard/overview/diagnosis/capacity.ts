@@ -1,13 +1,18 @@
 import { counted, durationText, exactDurationText, numberText } from '../../../base/format.js';
-import { limitingFactor, limitsOfQueue, runnersOf } from '../queues/limits.js';
-import { backlogOf, type PolledQueue } from '../queues/queue-state.js';
+import {
+  backlogOf,
+  limitingFactor,
+  limitsOfQueue,
+  type QueueSample,
+  runnersOf,
+} from '../../../queue/read/index.js';
 import { idOf } from '../resource-id.js';
 import type { RateView, ResourceId } from '../views.js';
 import { ageText, backlogText, type Finding, longBacklogMs } from './finding.js';
 import { blockageBy, resourceText, type Waits, waitsAfter } from './waits.js';
 
 /** Reports the limit that has kept jobs waiting for a long time, although the queue's handlers are healthy. */
-export function checkCapacity(queue: PolledQueue, waits: Waits): Finding | undefined {
+export function checkCapacity(queue: QueueSample, waits: Waits): Finding | undefined {
   const { name, jobs, countedAt, oldestSince = countedAt } = queue;
   // Only a few jobs of a group are ready at a time, so the age of an overloaded queue shows in its groups.
   const group = queue.groups.longest.find(
@@ -36,12 +41,12 @@ interface Limits {
   readonly runners: number;
 }
 
-function limitsOf(queue: PolledQueue): Limits {
+function limitsOf(queue: QueueSample): Limits {
   const { rate, concurrency } = limitsOfQueue(queue);
   return { rate: rate?.value, maxRunning: concurrency?.value ?? Infinity, runners: runnersOf(queue) };
 }
 
-function rateLimit(queue: PolledQueue, { rate, maxRunning, runners }: Limits): Limit | undefined {
+function rateLimit(queue: QueueSample, { rate, maxRunning, runners }: Limits): Limit | undefined {
   const { durations, activity, overrides } = queue;
   // Every worker with a rate has a token ticket for a moment, so tickets decide only if the figures are missing.
   const possiblePerMs = Math.min(runners, maxRunning) / (durations?.usualMs ?? NaN);
@@ -59,7 +64,7 @@ function rateLimit(queue: PolledQueue, { rate, maxRunning, runners }: Limits): L
 }
 
 /** Finds a resource for which at least half of the workers have started to wait during their current jobs. */
-function contention({ activity: { workers } }: PolledQueue, waits: Waits): Limit | undefined {
+function contention({ activity: { workers } }: QueueSample, waits: Waits): Limit | undefined {
   const waiting = new Map<ResourceId, number>();
   for (const {
     holder,
@@ -80,7 +85,7 @@ function contention({ activity: { workers } }: PolledQueue, waits: Waits): Limit
 }
 
 function runningLimit(
-  { activity, overrides }: PolledQueue,
+  { activity, overrides }: QueueSample,
   { maxRunning, runners }: Limits,
 ): Limit | undefined {
   if (!(runners >= maxRunning || activity.claimCount >= maxRunning || activity.permits > maxRunning))
@@ -95,7 +100,7 @@ function runningLimit(
 }
 
 function workerLimit(
-  { activity: { workers, claimCount }, perMinute }: PolledQueue,
+  { activity: { workers, claimCount }, perMinute }: QueueSample,
   { runners }: Limits,
 ): Limit {
   if (claimCount > 0 || (perMinute?.ended ?? 0) > 0) {

@@ -1,8 +1,8 @@
-import type { PolledQueue } from '../queues/queue-state.js';
+import type { FirstSeen } from '../../../base/first-seen.js';
+import type { QueueSample } from '../../../queue/read/index.js';
 import type { GateView, GroupView, WaitCycle } from '../views.js';
 import { checkBarrier, checkGate } from './barriers.js';
 import type { Finding } from './finding.js';
-import type { FirstSeen } from '../first-seen.js';
 import { checkLocks } from './locks.js';
 import { checkQueues } from './queues.js';
 import { checkRateLimiter } from './rate-limiters.js';
@@ -10,11 +10,11 @@ import { type Diagnosis, groupFindings } from './root-causes.js';
 import { type StalledJob, stalledJobs } from './stalled-jobs.js';
 import { checkShards } from './unowned-shards.js';
 import { findCycles } from './wait-cycles.js';
-import { type WaitTargets, type Waits, waitsByProcess } from './waits.js';
+import { type Waits, waitsByProcess, type WaitTargets } from './waits.js';
 
 /** The resources of one namespace, or of all. */
 export interface Resources extends WaitTargets {
-  readonly queues: readonly PolledQueue[];
+  readonly queues: readonly QueueSample[];
   readonly groups: readonly GroupView[];
   readonly gates: readonly GateView[];
 }

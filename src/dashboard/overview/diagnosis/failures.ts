@@ -1,8 +1,12 @@
 import { counted, numberText, plural } from '../../../base/format.js';
-import type { WorkerProfile } from '../../../queue/model/worker-profile.js';
-import { maxRetries, type Retry } from '../queues/activity.js';
-import { groupByPattern, shortError } from '../queues/error-groups.js';
-import type { PolledQueue } from '../queues/queue-state.js';
+import {
+  groupByPattern,
+  maxRetries,
+  type QueueSample,
+  type Retry,
+  shortError,
+  type WorkerProfile,
+} from '../../../queue/read/index.js';
 import { idOf } from '../resource-id.js';
 import { type Finding, groupsOf, groupsText, listText, longBacklogMs } from './finding.js';
 
@@ -17,7 +21,7 @@ const maxIsolatedShare = 0.1;
 const failingAdvice = 'Fix the cause of this error. More workers would only fail faster.';
 
 /** Reports repeated failures, jobs that depend on a dead letter, and dead letters. */
-export function checkFailures(queue: PolledQueue): readonly Finding[] {
+export function checkFailures(queue: QueueSample): readonly Finding[] {
   const failing = checkFailureStreaks(queue) ?? checkRetries(queue);
   const consequences = [checkDeadDependencies(queue), checkDeadLetters(queue)];
   return [
@@ -27,11 +31,11 @@ export function checkFailures(queue: PolledQueue): readonly Finding[] {
 }
 
 /** Returns the condition that all jobs of a queue are failing. */
-export function failingCondition(queue: PolledQueue): string {
+export function failingCondition(queue: QueueSample): string {
   return `failing ${idOf(queue)}`;
 }
 
-function checkFailureStreaks(queue: PolledQueue): Finding | undefined {
+function checkFailureStreaks(queue: QueueSample): Finding | undefined {
   const { jobs, activity, deadLetters, countedAt } = queue;
   const profiles = activity.workers.map(({ profile }) => profile);
   // A worker that has not finished an attempt yet is no evidence either way, but one without a profile may be healthy.
@@ -59,7 +63,7 @@ function checkFailureStreaks(queue: PolledQueue): Finding | undefined {
   };
 }
 
-function checkRetries(queue: PolledQueue): Finding | undefined {
+function checkRetries(queue: QueueSample): Finding | undefined {
   const { retries } = queue.activity;
   // With occasional random failures, most of the jobs in backoff have failed only once or twice.
   const repeated = retries.jobs.filter(({ failures }) => failures >= repeatedFailures);
@@ -92,7 +96,7 @@ function checkRetries(queue: PolledQueue): Finding | undefined {
 }
 
 /** Checks whether the rest of the queue is healthy. @param failing a sample, if many jobs are delayed */
-function areIsolated({ jobs, completions, activity }: PolledQueue, failing: readonly Retry[]): boolean {
+function areIsolated({ jobs, completions, activity }: QueueSample, failing: readonly Retry[]): boolean {
   const hasSuccesses =
     completions.recent > 0 ||
     activity.workers.some(
@@ -104,7 +108,7 @@ function areIsolated({ jobs, completions, activity }: PolledQueue, failing: read
   return hasSuccesses && (areFew || (groups > 0 && groups <= maxIsolatedGroups));
 }
 
-function checkDeadDependencies(queue: PolledQueue): Finding | undefined {
+function checkDeadDependencies(queue: QueueSample): Finding | undefined {
   const { blocked, summaries } = queue.deadLetters;
   if (!blocked || queue.jobs.dead === 0 || queue.jobs.held === 0) return undefined;
   const { ids, deadIds } = blocked;
@@ -122,7 +126,7 @@ function checkDeadDependencies(queue: PolledQueue): Finding | undefined {
   };
 }
 
-function checkDeadLetters(queue: PolledQueue): Finding | undefined {
+function checkDeadLetters(queue: QueueSample): Finding | undefined {
   const { dead, held } = queue.jobs;
   const { groups, summaries, blocked } = queue.deadLetters;
   if (dead === 0 || (held > 0 && blocked?.deadIds.length === dead)) return undefined;

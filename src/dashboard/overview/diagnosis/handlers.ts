@@ -1,16 +1,15 @@
 import { counted, durationText, numberText, plural } from '../../../base/format.js';
-import { maxTickets } from '../queues/activity.js';
-import { backlogOf, type PolledQueue } from '../queues/queue-state.js';
+import { backlogOf, maxTickets, type QueueSample } from '../../../queue/read/index.js';
 import { idOf } from '../resource-id.js';
 import { holdersOf } from '../resources/tickets.js';
 import { ageText, type Finding, listText, longBacklogMs, ownerName } from './finding.js';
 import type { StalledJob } from './stalled-jobs.js';
-import { blockageBy, resourceText, type ObservedWait } from './waits.js';
+import { blockageBy, type ObservedWait, resourceText } from './waits.js';
 
 type Jobs = readonly [StalledJob, ...StalledJob[]];
 
 /** Returns the condition that the handlers of a queue are hung. */
-export function hungCondition(queue: PolledQueue): string {
+export function hungCondition(queue: QueueSample): string {
   return `hung ${idOf(queue)}`;
 }
 
@@ -24,7 +23,7 @@ export function blocksSchedule({ queue, id, activeAt }: StalledJob): boolean {
  *
  * @param stalled the stalled jobs of this queue, oldest first
  */
-export function checkHandlers(queue: PolledQueue, stalled: readonly StalledJob[], now: number): Finding[] {
+export function checkHandlers(queue: QueueSample, stalled: readonly StalledJob[], now: number): Finding[] {
   const byResource = new Map<string | undefined, Jobs>();
   for (const job of stalled) {
     // Without a duration to compare with, a long job is reported only if it delays others.
@@ -95,7 +94,7 @@ function jobsText(jobs: Jobs): string {
   return `${queue.activity.claimCount > maxTickets ? 'at least ' : ''}${numberText(jobs.length)} jobs`;
 }
 
-function backlogText(queue: PolledQueue): string {
+function backlogText(queue: QueueSample): string {
   const backlog = backlogOf(queue);
   return backlog === 0 ? '' : `; ${counted(backlog, 'more job is', 'more jobs are')} waiting`;
 }

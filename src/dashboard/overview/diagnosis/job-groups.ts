@@ -1,10 +1,13 @@
 import { counted, numberText, plural } from '../../../base/format.js';
-import { awaitingAfterMs, deadlockAdvice } from '../../../queue/model/awaiting.js';
-import type { WaitingGroup } from '../queues/job-groups.js';
-import { limitingFactor, limitsOfGroup } from '../queues/limits.js';
-import type { PolledQueue } from '../queues/queue-state.js';
+import {
+  awaitingAfterMs,
+  deadlockAdvice,
+  limitingFactor,
+  limitsOfGroup,
+  type QueueSample,
+  type WaitingGroup,
+} from '../../../queue/read/index.js';
 import { idOf } from '../resource-id.js';
-import { holdersOf } from '../resources/tickets.js';
 import { rateText } from './capacity.js';
 import { ageText, type Finding, longBacklogMs } from './finding.js';
 import { pauseAdvice, pauseText } from './pauses.js';
@@ -13,7 +16,7 @@ import { pauseAdvice, pauseText } from './pauses.js';
 type Limit = Omit<Finding, 'severity' | 'about' | 'ageMs'>;
 
 /** Reports, for each kind of limit, the group that it has held back longest. */
-export function checkJobGroups(queue: PolledQueue): readonly Finding[] {
+export function checkJobGroups(queue: QueueSample): readonly Finding[] {
   const late = queue.groups.longest.filter(
     ({ name, waitMs }) =>
       waitMs >= longBacklogMs && !queue.groupDeadlocks.some(({ group }) => group === name),
@@ -36,7 +39,7 @@ export function checkJobGroups(queue: PolledQueue): readonly Finding[] {
 }
 
 /** Reports the group that has been deadlocked longest. */
-export function checkGroupDeadlocks(queue: PolledQueue): Finding | undefined {
+export function checkGroupDeadlocks(queue: QueueSample): Finding | undefined {
   const [first, ...others] = queue.groupDeadlocks.toSorted((a, b) => a.since - b.since);
   if (!first) return undefined;
   const { id, group, awaits, concurrency: limit, since } = first;
@@ -55,22 +58,22 @@ export function checkGroupDeadlocks(queue: PolledQueue): Finding | undefined {
 }
 
 /** Returns the condition that a group of the queue is deadlocked. */
-export function deadlockCondition(queue: PolledQueue): string {
+export function deadlockCondition(queue: QueueSample): string {
   return `group deadlock ${idOf(queue)}`;
 }
 
-function pause({ countedAt }: PolledQueue, { stored }: WaitingGroup): Limit | undefined {
-  if (!stored.pause) return undefined;
+function pause({ countedAt }: QueueSample, { paused }: WaitingGroup): Limit | undefined {
+  if (!paused) return undefined;
   return {
     cause: 'group-paused',
     title: 'Group paused',
-    processes: holdersOf([stored.pause]),
-    text: pauseText(stored.pause, countedAt),
-    advice: pauseAdvice(stored.pause, 'group'),
+    processes: paused.by ? [paused.by] : [],
+    text: pauseText(paused, countedAt),
+    advice: pauseAdvice(paused, 'group'),
   };
 }
 
-function rate(queue: PolledQueue, group: WaitingGroup): Limit | undefined {
+function rate(queue: QueueSample, group: WaitingGroup): Limit | undefined {
   const limit = limitsOfGroup(queue, group).rate;
   if (!limit) return undefined;
   return {
@@ -81,7 +84,7 @@ function rate(queue: PolledQueue, group: WaitingGroup): Limit | undefined {
   };
 }
 
-function concurrency(queue: PolledQueue, group: WaitingGroup): Limit {
+function concurrency(queue: QueueSample, group: WaitingGroup): Limit {
   const limit = limitsOfGroup(queue, group).concurrency;
   return {
     cause: 'group-concurrency',

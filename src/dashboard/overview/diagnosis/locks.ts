@@ -1,9 +1,10 @@
 import { counted, durationText } from '../../../base/format.js';
+import { processKey } from '../../../core/session/holder.js';
 import { contentOf, reservationOf } from '../../../core/wait-queue/ticket-value.js';
 import type { KeyValue } from '../../../store/model/results.js';
-import { idOf, isSameResource, processKey } from '../resource-id.js';
-import type { DecodedWaitQueue } from '../resources/wait-queues.js';
+import { idOf, isSameResource } from '../resource-id.js';
 import { holderOf, holdersOf, leaseOf, sinceOf } from '../resources/tickets.js';
+import type { DecodedWaitQueue } from '../resources/wait-queues.js';
 import type { ResourceId } from '../views.js';
 import { ageText, type Finding, listText, longWaitMs, ownerName } from './finding.js';
 import { hungCondition } from './handlers.js';

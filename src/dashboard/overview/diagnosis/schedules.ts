@@ -1,7 +1,6 @@
 import { counted, plural } from '../../../base/format.js';
 import { isoTime } from '../../../base/runtime.js';
-import { aheadAdvice } from '../../../queue/schedule/schedule.js';
-import type { PolledQueue } from '../queues/queue-state.js';
+import { aheadAdvice, type QueueSample } from '../../../queue/read/index.js';
 import { idOf } from '../resource-id.js';
 import { failingCondition } from './failures.js';
 import { ageText, type Finding } from './finding.js';
@@ -15,7 +14,7 @@ type Blocker = Pick<Finding, 'text' | 'advice' | 'causedBy'>;
  * Reports the schedule that a stalled or delayed job has blocked for longest. A ready or grouped job is a
  * backlog, for which the other checks find the cause.
  */
-export function checkSchedules(queue: PolledQueue, stalled: readonly StalledJob[]): Finding | undefined {
+export function checkSchedules(queue: QueueSample, stalled: readonly StalledJob[]): Finding | undefined {
   const [first, ...others] = queue.blockedSchedules.flatMap((schedule) => {
     const blocker = blockerOf(queue, schedule.jobId, stalled);
     return blocker ? { ...schedule, blocker } : [];
@@ -35,7 +34,7 @@ export function checkSchedules(queue: PolledQueue, stalled: readonly StalledJob[
 }
 
 /** Reports the schedules that a wrong clock has advanced. */
-export function checkAheadSchedules(queue: PolledQueue): Finding | undefined {
+export function checkAheadSchedules(queue: QueueSample): Finding | undefined {
   const [first, ...others] = queue.aheadSchedules;
   if (!first) return undefined;
   const more = `; at least ${counted(others.length, 'more schedule')} ${plural(others.length, 'is', 'are')} ahead`;
@@ -50,7 +49,7 @@ export function checkAheadSchedules(queue: PolledQueue): Finding | undefined {
   };
 }
 
-function blockerOf(queue: PolledQueue, id: string, stalled: readonly StalledJob[]): Blocker | undefined {
+function blockerOf(queue: QueueSample, id: string, stalled: readonly StalledJob[]): Blocker | undefined {
   const { retries, postponed } = queue.activity;
   const cancel = `Cancel job ${id} to let the next occurrence fire.`;
   const running = stalled.find((job) => job.id === id && blocksSchedule(job));

@@ -2,7 +2,7 @@ import { counted, plural } from '../../../base/format.js';
 import { idOf } from '../resource-id.js';
 import type { GroupView } from '../views.js';
 import { ageText, type Finding, handoverMs } from './finding.js';
-import type { FirstSeen } from '../first-seen.js';
+import type { FirstSeen } from '../../../base/first-seen.js';
 
 /** Reports shards without an owner. Each shard has its own age, because a rebalance moves them one by one. */
 export function checkShards(group: GroupView, firstSeen: FirstSeen, now: number): Finding | undefined {

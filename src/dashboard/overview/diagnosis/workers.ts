@@ -1,13 +1,13 @@
 import { didYouMean } from '../../../base/did-you-mean.js';
 import { counted, plural } from '../../../base/format.js';
-import type { PolledQueue } from '../queues/queue-state.js';
+import type { QueueSample } from '../../../queue/read/index.js';
 import { ageText, backlogText, type Finding, handoverMs, longWaitMs } from './finding.js';
 
 /** The number of idle queues whose names are compared with that of a queue without workers. */
 const maxComparedNames = 20;
 
 /** Reports jobs or schedules for which no process is running. */
-export function checkMissingWorkers(queue: PolledQueue, now: number): Finding | undefined {
+export function checkMissingWorkers(queue: QueueSample, now: number): Finding | undefined {
   const { name, jobs, paused, maintainers, schedules, activity } = queue;
   const { oldestSince = now, oldestEnqueuedAt = now, due = now } = queue;
   const finding = { cause: 'no-worker', title: 'No worker', about: queue, severity: 'critical' } as const;
@@ -16,8 +16,7 @@ export function checkMissingWorkers(queue: PolledQueue, now: number): Finding | 
   const hasNoWorker =
     activity.workers.length === 0 && !paused && (maintainers === 0 || queue.unattendedMs >= handoverMs);
   // A group that is at its rate has no ready job, and only a worker can give it one.
-  const groupWaitMs =
-    queue.groups.longest.find(({ stored, slots }) => !stored.pause && slots === 0)?.waitMs ?? 0;
+  const groupWaitMs = queue.groups.longest.find(({ paused, slots }) => !paused && slots === 0)?.waitMs ?? 0;
   if (hasNoWorker && Math.max(now - oldestEnqueuedAt, groupWaitMs) >= handoverMs) {
     const ageMs = Math.max(now - oldestSince, groupWaitMs);
     const oldest = ageMs < handoverMs ? '' : ` (oldest: ${ageText(ageMs)})`;
@@ -54,8 +53,8 @@ export function checkMissingWorkers(queue: PolledQueue, now: number): Finding | 
  */
 export function withSimilarQueue(
   finding: Finding,
-  queue: PolledQueue,
-  idle: readonly PolledQueue[],
+  queue: QueueSample,
+  idle: readonly QueueSample[],
 ): Finding {
   const withoutDigits = (name: string): string => name.replace(/\d+/g, '');
   const similar = idle

@@ -1,6 +1,5 @@
 import { isoTime } from '../../../base/runtime.js';
-import { QueueLayout } from '../../../queue/model/keys.js';
-import { JobSearch, type JobSearchOptions } from '../../../queue/read/job-search.js';
+import { JobSearch, type JobSearchOptions } from '../../../queue/read/index.js';
 import type { Store } from '../../../store/store.js';
 import { maxDutyCycle } from '../cache/cache.js';
 import type { ResourceId, SearchProgress } from '../views.js';
@@ -38,7 +37,7 @@ export function searchReader(store: Store, nextPage: NextPage): PageReader<Searc
     }
     readAt = startedAt;
     if (finished && startedAt < repeatAt) return finished;
-    scan ??= { search: new JobSearch(store, new QueueLayout(namespace, name), options), keys: [], tookMs: 0 };
+    scan ??= { search: new JobSearch(store, { namespace, name }, options), keys: [], tookMs: 0 };
     const { search, keys } = scan;
     while (!search.isDone && runtime.now() - startedAt < sliceMs)
       keys.push(...(await nextPage(search)).keys());

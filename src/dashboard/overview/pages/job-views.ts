@@ -2,11 +2,15 @@ import { isConclaveError } from '../../../base/errors.js';
 import { errorDetailLines, truncate } from '../../../base/format.js';
 import { stringifyDeep } from '../../../base/json.js';
 import { toDate } from '../../../base/runtime.js';
-import type { FailedAttempt } from '../../../queue/model/attempts.js';
-import type { OutcomeLocation } from '../../../queue/model/location.js';
-import type { DeadLetter } from '../../../queue/read/dead-letter.js';
-import type { JobInfo } from '../../../queue/read/job-info.js';
-import { type SearchedJob, typeIn } from '../../../queue/read/job-search.js';
+import {
+  type DeadLetter,
+  type FailedAttempt,
+  type JobInfo,
+  type Outcome,
+  type SearchedJob,
+  type StoredJob,
+  typeIn,
+} from '../../../queue/read/index.js';
 import type { JobView } from '../views.js';
 
 /** The length to which values are truncated in a list, and on the page of a job. */
@@ -21,7 +25,12 @@ export function visibleLength(job: SearchedJob): number {
   return job.state === 'dead' && job.diedAt.getTime() === 0 ? maxListedLength : maxValueLength;
 }
 
-export function jobView(job: JobInfo, maxLength: number = maxListedLength): JobView {
+export function storedJobView(job: StoredJob, maxLength: number = maxListedLength): JobView {
+  if (job.state === 'dead') return deadLetterView(job, maxLength);
+  return 'value' in job ? jobView(job, maxLength) : outcomeView(job, maxLength);
+}
+
+function jobView(job: JobInfo, maxLength: number): JobView {
   const { id, state, value, priority, group, enqueuedAt, runAt, after, running } = job;
   const { attempts, failures, crashes, errors, nextRun } = job;
   return {
@@ -45,7 +54,7 @@ export function jobView(job: JobInfo, maxLength: number = maxListedLength): JobV
   };
 }
 
-export function deadLetterView(letter: DeadLetter, maxLength: number = maxListedLength): JobView {
+function deadLetterView(letter: DeadLetter, maxLength: number): JobView {
   const { id, value, group, reason, error, errors, attempts, enqueuedAt, diedAt } = letter;
   const known = errors.length > 0 ? errors.map(errorView) : [{ attempt: attempts, error: error ?? reason }];
   return {
@@ -64,7 +73,7 @@ export function deadLetterView(letter: DeadLetter, maxLength: number = maxListed
 }
 
 /** The value and the errors of a finished job are not retained. */
-export function outcomeView(outcome: OutcomeLocation, maxLength: number = maxListedLength): JobView {
+function outcomeView(outcome: Outcome, maxLength: number): JobView {
   const { id, state, result, group, attempts = 0, enqueuedAt = 0, finishedAt = 0 } = outcome;
   return {
     id,

@@ -1,10 +1,12 @@
+import { compareStrings } from '../../../base/collections.js';
+import { processKey } from '../../../core/session/holder.js';
 import { reservationOf } from '../../../core/wait-queue/ticket-value.js';
 import type { KeyValue } from '../../../store/model/results.js';
-import { compareIds, compareStrings, idOf, processKey } from '../resource-id.js';
+import { compareIds, idOf } from '../resource-id.js';
 import { barrierView } from '../resources/barriers.js';
-import { lockView } from '../resources/wait-queues.js';
 import { rateLimiterView } from '../resources/rate-limiters.js';
 import { holderOf } from '../resources/tickets.js';
+import { lockView } from '../resources/wait-queues.js';
 import type { Snapshot } from '../snapshot.js';
 import type { ListName, ListRequest, ListRows, Page, ResourceId, TopRows } from '../views.js';
 import { processesIn } from './processes.js';
@@ -107,7 +109,7 @@ function listsOf(snapshot: Snapshot, { namespace, search = '' }: ListRequest, se
     queues: () =>
       resources(snapshot.queues, {
         namesOf: ({ paused, activity }) => [
-          paused && holderOf(paused)?.name,
+          paused?.by?.name,
           ...activity.workers.map(({ holder }) => holder?.name),
         ],
         sizeOf: ({ jobs }) => Object.values(jobs).reduce((sum, count) => sum + count, 0),

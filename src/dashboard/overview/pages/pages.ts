@@ -1,7 +1,7 @@
 import { fromIsoTime } from '../../../base/runtime.js';
 import type { WaitQueueKind } from '../../../core/wait-queue/kinds.js';
 import type { KeyValue } from '../../../store/model/results.js';
-import type { Histories } from '../queues/history.js';
+import type { Histories } from '../history.js';
 import { isSameResource, resourceOf } from '../resource-id.js';
 import { barrierView } from '../resources/barriers.js';
 import { rateLimiterView } from '../resources/rate-limiters.js';

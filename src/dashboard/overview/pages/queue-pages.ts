@@ -2,11 +2,15 @@ import { CallOrder } from '../../../base/call-order.js';
 import { encodeName } from '../../../base/keys.js';
 import { isoTime } from '../../../base/runtime.js';
 import type { Conclave } from '../../../client/conclave.js';
-import { QueueLayout } from '../../../queue/model/keys.js';
-import { readTogether } from '../../../store/read/read-together.js';
-import type { Worker } from '../queues/activity.js';
-import { groupIn, groupReads, type JobGroup } from '../queues/job-groups.js';
-import { backlogOf, type PolledQueue } from '../queues/queue-state.js';
+import {
+  backlogOf,
+  type JobGroup,
+  jobsPerPage,
+  type QueueSample,
+  readJobGroup,
+  readJobLinks,
+  type Worker,
+} from '../../../queue/read/index.js';
 import { idOf, isSameResource, resourceOf } from '../resource-id.js';
 import type { Snapshot } from '../snapshot.js';
 import type {
@@ -25,9 +29,8 @@ import type {
   View,
   WorkerView,
 } from '../views.js';
-import { type JobPageData, JobReader, type JobRequest } from './job-details.js';
-import { readJobLinks } from './job-links.js';
-import { type JobListData, JobListReader, type JobListRequest, jobsPerPage } from './job-list.js';
+import { type JobPageData, jobReader, type JobRequest } from './job-details.js';
+import { type JobListData, JobListReader, type JobListRequest } from './job-list.js';
 import { type NextPage, searchReader, type SearchRequest, type SearchResult } from './job-search.js';
 import { unlessNewerVersion, visibleLength } from './job-views.js';
 import { PageCache, type PageReader } from './page-cache.js';
@@ -82,10 +85,10 @@ export class QueuePages {
       read: (jobs) => readJobLinks(store, jobs),
     };
     this.#lists = new PageCache(store.runtime, () => new JobListReader(conclave));
-    this.#jobs = new PageCache(store.runtime, () => new JobReader(store, closing));
-    this.#groups = new PageCache(store.runtime, () => ({ read: (input) => readJobGroup(conclave, input) }));
+    this.#jobs = new PageCache(store.runtime, () => jobReader(store, closing));
+    this.#groups = new PageCache(store.runtime, () => ({ read: (input) => countJobGroup(conclave, input) }));
     this.#searches = new PageCache(store.runtime, () => search);
-    this.#recent = new PageCache(store.runtime, () => ({ read: (input) => readRecentJobs(store, input) }));
+    this.#recent = new PageCache(store.runtime, () => ({ read: (input) => readRecentJobs(conclave, input) }));
     // The scans take turns, so that more viewers do not put more load on etcd.
     const turns = new CallOrder();
     const nextPage: NextPage = (scan) => turns.run('scan', closing, () => scan.nextPage(closing));
@@ -181,7 +184,7 @@ export class QueuePages {
 
   async #jobGroup(
     snapshot: Snapshot,
-    queue: PolledQueue,
+    queue: QueueSample,
     group: string | undefined,
   ): Promise<JobGroupDetails | undefined> {
     if (group === undefined) return undefined;
@@ -216,7 +219,7 @@ export class QueuePages {
     const input = snapshot.queues
       .filter((queue) => namespace === undefined || queue.namespace === namespace)
       .slice(0, maxSearchedQueues)
-      .map((queue) => ({ queue, id }));
+      .map((queue) => ({ queue: resourceOf(queue), id }));
     const jobs = await read(this.#searches, snapshot, { id: JSON.stringify([namespace, id]), input });
     return jobs?.filter(({ state }) => state !== 'unknown') ?? [];
   }
@@ -237,20 +240,19 @@ async function read<Input, Page>(
  * @returns undefined if a newer version wrote its jobs
  * @throws the same errors as `Queue.inspect`
  */
-async function readJobGroup(
+async function countJobGroup(
   conclave: Conclave,
   { queue, group }: JobGroupRequest,
 ): Promise<CountedGroup | undefined> {
-  const layout = new QueueLayout(queue.namespace, queue.name);
   await using client = conclave.inNamespace(queue.namespace);
-  const [state, { results }] = await Promise.all([
+  const [state, jobGroup] = await Promise.all([
     client.queue(queue.name).inspect({ group }).catch(unlessNewerVersion),
-    readTogether(client.store, groupReads(layout, group)),
+    readJobGroup(client.store, queue, group),
   ]);
   if (!state) return undefined;
   const { ready, grouped, delayed, held, running, dead } = state;
   return {
-    ...groupIn(layout, group, results),
+    ...jobGroup,
     jobs: { ready, grouped, delayed, held, running: running.length, dead },
   };
 }
@@ -263,7 +265,7 @@ function mayBeMissing({ unread }: Snapshot, queue: ResourceId): boolean {
 }
 
 /** Returns the state that shows the queue's problem, or else the first state that has jobs. */
-function relevantState(queue: PolledQueue, [problem]: readonly Problem[]): JobTab | undefined {
+function relevantState(queue: QueueSample, [problem]: readonly Problem[]): JobTab | undefined {
   const states = [...((problem && statesByCause[problem.cause]) ?? []), ...usualStates];
   // Without a backlog, a job that is running now has probably finished before its page is shown.
   const isBrief = backlogOf(queue) === 0 && (queue.durations?.usualMs ?? Infinity) < 1_000 && !problem;

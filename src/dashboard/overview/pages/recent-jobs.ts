@@ -1,21 +1,16 @@
-import { QueueLayout } from '../../../queue/model/keys.js';
-import { listRecent, type RecentJob } from '../../../queue/read/recent.js';
-import type { Store } from '../../../store/store.js';
+import type { Conclave } from '../../../client/conclave.js';
+import { jobsPerPage, type RecentJob } from '../../../queue/read/index.js';
 import type { Page, QueueRequest, RecentJobView } from '../views.js';
-import { jobsPerPage } from './job-list.js';
 import { maxValueLength, timeField, truncatedJson } from './job-views.js';
 
 /** @throws the same errors as `Queue.recent` */
 export async function readRecentJobs(
-  store: Store,
+  conclave: Conclave,
   { thing, recent, after }: QueueRequest,
 ): Promise<Page<RecentJobView>> {
   const options = { state: recent === 'all' ? undefined : recent, after, limit: jobsPerPage };
-  const { jobs, total, next } = await listRecent(
-    store,
-    new QueueLayout(thing.namespace, thing.name),
-    options,
-  );
+  await using client = conclave.inNamespace(thing.namespace);
+  const { jobs, total, next } = await client.queue(thing.name).recent(options);
   return { rows: jobs.map(recentJobView), count: total, ...(next !== undefined && { next }) };
 }
 

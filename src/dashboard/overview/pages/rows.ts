@@ -1,10 +1,12 @@
 import { isoTime } from '../../../base/runtime.js';
-import { pauseInfoIn } from '../../../queue/limits/pause.js';
-import type { KeyValue } from '../../../store/model/results.js';
-import { isTimed } from '../diagnosis/pauses.js';
-import type { JobGroup } from '../queues/job-groups.js';
-import { limitingFactor, limitsOfGroup, limitsOfQueue } from '../queues/limits.js';
-import type { PolledQueue } from '../queues/queue-state.js';
+import {
+  type JobGroup,
+  limitingFactor,
+  limitsOfGroup,
+  limitsOfQueue,
+  type PauseInfo,
+  type QueueSample,
+} from '../../../queue/read/index.js';
 import { resourceOf } from '../resource-id.js';
 import type { Snapshot } from '../snapshot.js';
 import type { JobGroupView, PauseView, Problem, QueueView, ResourceId } from '../views.js';
@@ -23,9 +25,9 @@ export function withProblem<Row extends ResourceId>(
   return problem ? { ...row, problem } : row;
 }
 
-export function queueView(queue: PolledQueue): QueueView {
+export function queueView(queue: QueueSample): QueueView {
   const { jobs, idleWorkers, activity, paused, oldestSince, perMinute, due = Infinity } = queue;
-  const group = queue.groups.longest.find(({ stored: { pause } }) => !pause || isTimed(pause));
+  const group = queue.groups.longest.find((each) => !each.paused || each.paused.until);
   const limits = limitsOfQueue(queue);
   return {
     ...resourceOf(queue),
@@ -44,28 +46,28 @@ export function queueView(queue: PolledQueue): QueueView {
   };
 }
 
-function pauseNote({ paused, groups }: PolledQueue): Pick<QueueView, 'note'> {
+function pauseNote({ paused, groups }: QueueSample): Pick<QueueView, 'note'> {
   if (paused) return { note: 'Paused' };
-  const [first, second] = groups.longest.filter(({ stored }) => stored.pause);
+  const [first, second] = groups.longest.filter((group) => group.paused);
   return first ? { note: `Group ${first.name}${second ? ' and others' : ''} paused` } : {};
 }
 
-export function jobGroupView(queue: PolledQueue, group: JobGroup): JobGroupView {
-  const { name, grouped, stored } = group;
+export function jobGroupView(queue: QueueSample, group: JobGroup): JobGroupView {
+  const { name, grouped, paused } = group;
   const since = queue.groups.longest.find((each) => each.name === name)?.since;
   return {
     name,
     grouped,
     limits: limitsOfGroup(queue, group),
-    ...pauseView(stored.pause),
+    ...pauseView(paused),
     ...(grouped > 0 && { limitedBy: limitingFactor(queue, group) }),
     ...(grouped > 0 && since !== undefined && { oldestSince: isoTime(since) }),
   };
 }
 
-function pauseView(pause: KeyValue | undefined): PauseView {
+function pauseView(pause: PauseInfo | undefined): PauseView {
   if (!pause) return { isPaused: false };
-  const { by, since, until } = pauseInfoIn(pause);
+  const { by, since, until } = pause;
   return {
     isPaused: true,
     ...(by && { pausedBy: by }),

@@ -1,4 +1,4 @@
-import { decodeName, encodeName } from '../../../base/keys.js';
+import { decodeName, isValidName } from '../../../base/keys.js';
 import type { KeyValue } from '../../../store/model/results.js';
 import type { CacheEntry, Folder, NamespaceCache } from '../cache/namespace-cache.js';
 
@@ -22,13 +22,4 @@ export function decodeEntries<T>(
     if (resource !== undefined) resources.push(resource);
   }
   return resources;
-}
-
-/** Checks a segment of a key, which another application may have written. */
-export function isValidName(encoded: string): boolean {
-  try {
-    return encodeName(decodeName(encoded)) === encoded;
-  } catch {
-    return false;
-  }
 }

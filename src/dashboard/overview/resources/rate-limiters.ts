@@ -1,10 +1,11 @@
-import { compareTickets } from '../../../core/wait-queue/wait-queue.js';
+import { isWaitingForTokens } from '../../../core/rate-tokens/rate.js';
 import { contentOf } from '../../../core/wait-queue/ticket-value.js';
+import { compareTickets } from '../../../core/wait-queue/wait-queue.js';
 import type { KeyValue } from '../../../store/model/results.js';
 import type { NamespaceCache } from '../cache/namespace-cache.js';
 import type { RateLimiterView, ResourceId } from '../views.js';
 import { decodeEntries } from './decode-entries.js';
-import { ticketView, permitsOf } from './tickets.js';
+import { permitsOf, ticketView } from './tickets.js';
 
 /** See `RateLimiterView`. */
 export interface DecodedRateLimiter extends ResourceId, Pick<RateLimiterView, 'kind' | 'rate' | 'used'> {
@@ -25,11 +26,6 @@ export function rateLimitersIn(cache: NamespaceCache): readonly DecodedRateLimit
       waiters: tickets.filter(isWaitingForTokens),
     };
   });
-}
-
-/** The owner of a ticket rewrites it when it gets its tokens, in every release. */
-export function isWaitingForTokens({ version }: KeyValue): boolean {
-  return version === 1n;
 }
 
 export function rateLimiterView({ waiters, ...limiter }: DecodedRateLimiter, limit: number): RateLimiterView {

@@ -1,7 +1,7 @@
 import { expect, it, vi } from 'vitest';
 import { shellWord } from '../../../../src/base/format.js';
 import type { CheckContext } from '../../../../src/cli/commands/doctor/finding.js';
-import { estimateQueues } from '../../../../src/cli/commands/doctor/queue-usage.js';
+import { estimateQueues } from '../../../../src/queue/read/usage.js';
 import { checkSpace } from '../../../../src/cli/commands/doctor/space.js';
 import { type Conclave, type MemberStatus, put, UnavailableError } from '../../../../src/index.js';
 import { World } from '../../../../src/testing/index.js';
@@ -121,7 +121,9 @@ it.each<[string, (index: number) => string, (index: number) => boolean]>([
   while (puts.length > 0) await conclave.store.txn({ then: puts.splice(0, 25) });
   const reads = vi.spyOn(conclave.store, 'get');
 
-  const [largest] = await world.run(estimateQueues(conclave, 1_024 * mebibyte));
+  const [largest] = await world.run(
+    estimateQueues(conclave.store, [{ namespace: 'conclave', name: 'q' }], 1_024 * mebibyte),
+  );
 
   expect(largest).toMatchObject({ queue: 'q', kind: 'results', count: 10_000 });
   expect(Math.abs(largest!.bytes / 11.5e6 - 1)).toBeLessThan(0.25);

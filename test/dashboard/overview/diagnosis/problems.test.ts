@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { describe, expect, it, vi } from 'vitest';
 import { type Conclave, UnavailableError } from '../../../../src/index.js';
-import { FirstSeen } from '../../../../src/dashboard/overview/first-seen.js';
+import { FirstSeen } from '../../../../src/base/first-seen.js';
 import { checkShards } from '../../../../src/dashboard/overview/diagnosis/unowned-shards.js';
 import { checkEtcd } from '../../../../src/dashboard/overview/diagnosis/etcd.js';
 import type { StoreView } from '../../../../src/dashboard/overview/views.js';

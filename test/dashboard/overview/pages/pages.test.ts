@@ -1,7 +1,7 @@
 import { describe, expect, it, vi } from 'vitest';
 import { FailJob, toText, UnavailableError } from '../../../../src/index.js';
-import { patternOf } from '../../../../src/dashboard/overview/queues/error-groups.js';
-import { maxScannedKeys } from '../../../../src/dashboard/overview/queues/job-keys.js';
+import { patternOf } from '../../../../src/queue/read/sample/error-groups.js';
+import { maxScannedKeys } from '../../../../src/queue/read/job-keys.js';
 import type { ViewRequest } from '../../../../src/dashboard/overview/views.js';
 import type { Op, TxnOp } from '../../../../src/store/model/operations.js';
 import type { GetResult } from '../../../../src/store/model/results.js';

@@ -1,8 +1,8 @@
-import type { QueueLayout } from '../../../queue/model/keys.js';
-import { bodyIn } from '../../../queue/model/records.js';
+import type { QueueLayout } from '../../model/keys.js';
+import { bodyIn } from '../../model/records.js';
 import type { Store } from '../../../store/store.js';
-import type { PolledQueue } from './queue-state.js';
-import { tryDecode } from './try-decode.js';
+import type { QueueSample } from './queue-sample.js';
+import { tryDecode } from '../try-decode.js';
 
 /** Fewer postponed jobs than this are assumed to be polling. */
 const minJobs = 10;
@@ -24,26 +24,28 @@ export class PostponedJobs {
   }
 
   /** @throws the same errors as `Store.get` */
-  async refresh(queue: PolledQueue, signal: AbortSignal): Promise<void> {
+  async refresh(queue: QueueSample, signal: AbortSignal): Promise<void> {
     const jobs = queue.activity.postponed.filter(({ delayMs }) => delayMs <= longMs);
     const suspect = jobs.length >= minJobs && completesNothing(queue) ? jobs[0] : undefined;
     const now = this.#store.runtime.now();
     if (suspect && now - this.#sample.readAt >= rereadMs)
-      this.#sample = { dueAt: await this.#firstDueAt(suspect.key, signal), readAt: now };
+      this.#sample = { dueAt: await this.#firstDueAt(suspect.id, signal), readAt: now };
     const { dueAt } = this.#sample;
     this.since = suspect && queue.countedAt - dueAt >= longMs ? dueAt : undefined;
   }
 
-  async #firstDueAt(key: string, signal: AbortSignal): Promise<number> {
+  async #firstDueAt(id: string, signal: AbortSignal): Promise<number> {
     const layout = this.#layout;
-    const { kvs } = await this.#store.get(layout.relatedTo(key).body, { signal });
+    const body = tryDecode(() => layout.job(id));
+    if (body === undefined) return NaN;
+    const { kvs } = await this.#store.get(body, { signal });
     const { place, enqueuedAt = NaN } = tryDecode(() => bodyIn(kvs[0])) ?? {};
     const wasDelayed = typeof place === 'string' && place.startsWith(layout.delayed);
     return Math.max(enqueuedAt, wasDelayed ? layout.dueIn(place) : 0);
   }
 }
 
-function completesNothing({ completions, durations, activity: { workers } }: PolledQueue): boolean {
+function completesNothing({ completions, durations, activity: { workers } }: QueueSample): boolean {
   const hasNeverCompleted = !durations && workers.length > 0 && workers.every(({ profile }) => profile);
   return completions.noneForMs >= longMs || (hasNeverCompleted && completions.recent === 0);
 }

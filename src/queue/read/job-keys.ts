@@ -1,11 +1,11 @@
-import { toText } from '../../../base/bytes.js';
-import { slicesById } from '../../../queue/model/id-slices.js';
-import { get } from '../../../store/model/operations.js';
-import type { KeyValue } from '../../../store/model/results.js';
-import { readInBatches } from '../../../store/read/read-together.js';
-import { scan } from '../../../store/read/scan.js';
-import type { Store } from '../../../store/store.js';
-import { compareStrings } from '../resource-id.js';
+import { toText } from '../../base/bytes.js';
+import { compareStrings } from '../../base/collections.js';
+import { get } from '../../store/model/operations.js';
+import type { KeyValue } from '../../store/model/results.js';
+import { readInBatches } from '../../store/read/read-together.js';
+import { scan } from '../../store/read/scan.js';
+import type { Store } from '../../store/store.js';
+import { slicesById } from '../model/id-slices.js';
 
 /** The maximum number of keys that are ordered by time. A scan of this many takes etcd about half a second. */
 export const maxScannedKeys = 20_000;

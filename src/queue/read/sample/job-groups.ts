@@ -1,14 +1,17 @@
 import { toText } from '../../../base/bytes.js';
-import { type GroupLimitState, groupLimitStateIn } from '../../../queue/limits/group-state.js';
-import type { QueueLayout } from '../../../queue/model/keys.js';
-import { bodyIn, recordIn } from '../../../queue/model/records.js';
 import { get, type GetOp, prefix } from '../../../store/model/operations.js';
 import type { GetResult, KeyValue } from '../../../store/model/results.js';
-import { readInBatches } from '../../../store/read/read-together.js';
+import { readInBatches, readTogether } from '../../../store/read/read-together.js';
 import type { Store } from '../../../store/store.js';
+import { type GroupLimitState, groupLimitStateIn } from '../../limits/group-state.js';
+import { type PauseInfo, pauseInfoIn } from '../../limits/pause.js';
+import type { QueueLayout } from '../../model/keys.js';
+import { bodyIn, recordIn } from '../../model/records.js';
+import { layoutOf, type QueueId } from '../queue-id.js';
+import { tryDecode } from '../try-decode.js';
 import { BacklogAges } from './backlog-ages.js';
 import { LaneSweep } from './lane-sweep.js';
-import { tryDecode } from './try-decode.js';
+import { stored } from './stored.js';
 
 /** A group has one limit key per slot, and three more. */
 const maxLimitKeys = 200;
@@ -22,7 +25,8 @@ export interface JobGroup {
   readonly grouped: number;
   /** The number of its occupied slots. */
   readonly slots: number;
-  readonly stored: GroupLimitState;
+  readonly paused: PauseInfo | undefined;
+  readonly [stored]: GroupLimitState;
 }
 
 export interface WaitingGroup extends JobGroup {
@@ -37,8 +41,14 @@ export interface JobGroups {
   readonly longest: readonly WaitingGroup[];
 }
 
+/** Reads one group. @throws the same errors as `Store.txn` */
+export async function readJobGroup(store: Store, queue: QueueId, name: string): Promise<JobGroup> {
+  const layout = layoutOf(queue);
+  return groupIn(layout, name, (await readTogether(store, groupReads(layout, name))).results);
+}
+
 /** @param revision 0 for the latest */
-export function groupReads(layout: QueueLayout, name: string, revision: bigint = 0n): readonly GetOp[] {
+function groupReads(layout: QueueLayout, name: string, revision: bigint = 0n): readonly GetOp[] {
   return [
     get(prefix(layout.group(name).prefix), { countOnly: true, revision }),
     get(prefix(layout.slotsOf(name)), { countOnly: true, revision }),
@@ -47,13 +57,10 @@ export function groupReads(layout: QueueLayout, name: string, revision: bigint =
 }
 
 /** Decodes the responses to `groupReads`. */
-export function groupIn(
-  layout: QueueLayout,
-  name: string,
-  [jobs, slots, limits]: readonly GetResult[],
-): JobGroup {
-  const stored = groupLimitStateIn(layout, limits?.kvs ?? []);
-  return { name, grouped: jobs?.count ?? 0, slots: slots?.count ?? 0, stored };
+function groupIn(layout: QueueLayout, name: string, [jobs, slots, limits]: readonly GetResult[]): JobGroup {
+  const state = groupLimitStateIn(layout, limits?.kvs ?? []);
+  const paused = state.pause && pauseInfoIn(state.pause);
+  return { name, grouped: jobs?.count ?? 0, slots: slots?.count ?? 0, paused, [stored]: state };
 }
 
 /** The oldest job of a group. */

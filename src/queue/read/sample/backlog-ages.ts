@@ -1,4 +1,4 @@
-import { hex16 } from '../../../queue/model/lane.js';
+import { hex16 } from '../../model/lane.js';
 
 /**
  * Samples are this share of the backlog's age apart. An age is therefore too low by at most that share, and a

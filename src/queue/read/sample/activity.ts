@@ -1,19 +1,17 @@
 import { toText } from '../../../base/bytes.js';
+import { FirstSeen } from '../../../base/first-seen.js';
 import { isTime } from '../../../base/runtime.js';
+import { isWaitingForTokens } from '../../../core/rate-tokens/rate.js';
+import { type Holder, processKey } from '../../../core/session/holder.js';
 import { contentOf } from '../../../core/wait-queue/ticket-value.js';
-import type { QueueLayout } from '../../../queue/model/keys.js';
-import { runningAt, waitingAt, type WaitingLocation } from '../../../queue/model/location.js';
-import { type WorkerProfile, workerProfileIn } from '../../../queue/model/worker-profile.js';
-import type { Holder } from '../../../core/session/holder.js';
 import { get, type GetOp, prefix } from '../../../store/model/operations.js';
 import type { GetResult, KeyValue } from '../../../store/model/results.js';
-import { FirstSeen } from '../first-seen.js';
-import { processKey } from '../resource-id.js';
-import { isWaitingForTokens } from '../resources/rate-limiters.js';
-import { holderOf, leaseOf, sinceOf } from '../resources/tickets.js';
+import { VersionCache, versionId } from '../../../store/read/version-cache.js';
+import type { QueueLayout } from '../../model/keys.js';
+import { runningAt, waitingAt, type WaitingLocation } from '../../model/location.js';
+import { type WorkerProfile, workerProfileIn } from '../../model/worker-profile.js';
+import { tryDecode } from '../try-decode.js';
 import { patternOf, shortError } from './error-groups.js';
-import { VersionCache, versionId } from './version-cache.js';
-import { tryDecode } from './try-decode.js';
 
 /** Each running job has two keys. Beyond this many keys, jobs are only counted. */
 const maxActiveKeys = 2_000;
@@ -41,6 +39,7 @@ export interface Claim {
 
 /** A process that works on the queue. */
 export interface Worker {
+  /** Identifies the process. */
   readonly key: string;
   readonly holder: Holder | undefined;
   /** Oldest first. */
@@ -63,7 +62,6 @@ export interface Retry {
 /** A job that its handler has postponed. */
 export interface Postponed {
   readonly id: string;
-  readonly key: string;
   readonly group: string | undefined;
   /** Infinity if it waits for a fixed time. */
   readonly delayMs: number;
@@ -133,7 +131,7 @@ export class ActivityReader {
     const wanted = new Set([...checked.map(({ claim }) => claim), ...records, ...newest, ...delayed]);
     const missing = this.#values.retain([...wanted]);
     const old = checked.filter(
-      ({ claim }) => now - (sinceOf(this.#values.get(claim) ?? claim) ?? 0) >= minStepCheckAgeMs,
+      ({ claim }) => now - (contentOf(this.#values.get(claim) ?? claim)?.since ?? 0) >= minStepCheckAgeMs,
     );
     const reads = [
       ...missing.map(({ key }) => get(key, { revision })),
@@ -237,8 +235,8 @@ function workersOf(tickets: readonly KeyValue[], claims: readonly Claim[]): read
   for (const claim of claims) byLease.get(claim.lease)?.push(claim);
   const workers = new Map<string, Worker>();
   for (const ticket of tickets.toSorted(byLastWrite)) {
-    const holder = holderOf(ticket);
-    const key = holder ? processKey(holder) : leaseOf(ticket);
+    const holder = contentOf(ticket)?.holder;
+    const key = holder ? processKey(holder) : String(ticket.lease);
     const own = [...(workers.get(key)?.claims ?? []), ...(byLease.get(leaseInKey(ticket)) ?? [])];
     own.sort((a, b) => Number(a.revision - b.revision));
     workers.set(key, {
@@ -267,7 +265,7 @@ function retryIn({ id, record, routing: { group } }: WaitingLocation): readonly 
   return [{ id, group, failures: record.failures, error, pattern: patternOf(error) }];
 }
 
-function postponedIn({ id, key, record, routing: { group } }: WaitingLocation): readonly Postponed[] {
+function postponedIn({ id, record, routing: { group } }: WaitingLocation): readonly Postponed[] {
   const isPostponed = record.because === 'returned' || record.because === 'unknown type';
-  return isPostponed ? [{ id, key, group, delayMs: record.delay?.ms ?? Infinity }] : [];
+  return isPostponed ? [{ id, group, delayMs: record.delay?.ms ?? Infinity }] : [];
 }

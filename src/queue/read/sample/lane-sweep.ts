@@ -1,11 +1,11 @@
 import { toText } from '../../../base/bytes.js';
-import { priorities, type QueueLayout } from '../../../queue/model/keys.js';
-import type { Lane } from '../../../queue/model/lane.js';
+import { compareStrings } from '../../../base/collections.js';
 import { get, prefix } from '../../../store/model/operations.js';
 import { readInBatches } from '../../../store/read/read-together.js';
 import type { Store } from '../../../store/store.js';
-import { compareStrings } from '../resource-id.js';
-import { tryDecode } from './try-decode.js';
+import { priorities, type QueueLayout } from '../../model/keys.js';
+import type { Lane } from '../../model/lane.js';
+import { tryDecode } from '../try-decode.js';
 
 /** The number of groups that are kept. */
 const maxGroups = 20;

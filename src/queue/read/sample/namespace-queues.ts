@@ -1,16 +1,15 @@
 import { whenAborted } from '../../../base/cancellation.js';
-import { decodeName } from '../../../base/keys.js';
-import type { QueueLayout } from '../../../queue/model/keys.js';
-import { readQueues } from '../../../queue/read/slicer.js';
+import { decodeName, isValidName } from '../../../base/keys.js';
 import { get, prefix } from '../../../store/model/operations.js';
 import { readInBatches } from '../../../store/read/read-together.js';
 import { scanNames } from '../../../store/read/skip-scan.js';
 import { isDenied } from '../../../store/request/rejections.js';
 import type { Store } from '../../../store/store.js';
 import type { Watch } from '../../../store/watch/watch.js';
-import { isValidName } from '../resources/decode-entries.js';
+import type { QueueLayout } from '../../model/keys.js';
+import { readQueues } from '../slicer.js';
 import { ObservedQueue } from './observed-queue.js';
-import type { PolledQueue } from './queue-state.js';
+import type { QueueSample } from './queue-sample.js';
 import { Rates } from './rates.js';
 
 /** The number of queues that share a read of their floors, which fits the lowest supported `--max-txn-ops`. */
@@ -41,7 +40,7 @@ export class NamespaceQueues {
     whenAborted(signal, () => this.#forget(this.#queues.values()));
   }
 
-  get states(): readonly PolledQueue[] {
+  get states(): readonly QueueSample[] {
     return [...this.#queues.values()].flatMap(({ state }) => state ?? []);
   }
 
@@ -154,7 +153,7 @@ export class NamespaceQueues {
   }
 }
 
-function isEmpty({ jobs, idleWorkers, maintainers, schedules, paused }: PolledQueue): boolean {
+function isEmpty({ jobs, idleWorkers, maintainers, schedules, paused }: QueueSample): boolean {
   return (
     !paused && [...Object.values(jobs), idleWorkers, maintainers, schedules].every((count) => count === 0)
   );

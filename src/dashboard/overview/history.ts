@@ -1,7 +1,7 @@
-import { isoTime } from '../../../base/runtime.js';
-import { idOf } from '../resource-id.js';
-import type { History, ResourceId } from '../views.js';
-import { backlogOf, type Interval, maxIntervalMs, type PolledQueue } from './queue-state.js';
+import { isoTime } from '../../base/runtime.js';
+import { backlogOf, type Interval, maxIntervalMs, type QueueSample } from '../../queue/read/index.js';
+import { idOf } from './resource-id.js';
+import type { History, ResourceId } from './views.js';
 
 /** The charts cover 30 minutes. */
 const stepMs = 5_000;
@@ -29,7 +29,7 @@ export class Histories {
   readonly #series = new Map<string, Series>();
 
   /** Adds the latest interval of each queue, unless it was added before. */
-  record(queues: readonly PolledQueue[], now: number): void {
+  record(queues: readonly QueueSample[], now: number): void {
     for (const queue of queues) {
       const { interval } = queue;
       const id = idOf(queue);

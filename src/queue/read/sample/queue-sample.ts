@@ -1,20 +1,23 @@
-import type { LimitOverrides } from '../../../queue/limits/limits.js';
-import type { AwaitingRecord } from '../../../queue/model/awaiting.js';
-import type { KeyValue } from '../../../store/model/results.js';
-import type { QueueView, ResourceId } from '../views.js';
+import type { LimitOverrides } from '../../limits/limits.js';
+import type { PauseInfo } from '../../limits/pause.js';
+import type { AwaitingRecord } from '../../model/awaiting.js';
+import type { JobState } from '../../model/state.js';
+import type { QueueId } from '../queue-id.js';
 import type { WorkerActivity } from './activity.js';
 import type { AheadSchedule } from './ahead-schedules.js';
 import type { BlockedSchedule } from './blocked-schedules.js';
 import type { IndexedDeadLetters } from './dead-letter-index.js';
 import type { JobGroups } from './job-groups.js';
+import type { PerMinute } from './rates.js';
+import type { stored } from './stored.js';
 import type { DefaultLimits, Durations } from './worker-statistics.js';
 
 /** What is known about a queue. Times are wall-clock milliseconds since the Unix epoch. */
-export interface PolledQueue extends ResourceId {
+export interface QueueSample extends QueueId {
   readonly kind: 'queue';
   /** When it was read. Ages are measured up to this time, because a slow etcd is polled rarely. */
   readonly countedAt: number;
-  readonly jobs: QueueView['jobs'];
+  readonly jobs: JobCounts;
   /** The number of processes that are waiting for a job. */
   readonly idleWorkers: number;
   /** The number of live processes that can run maintenance, because they have claimed or scheduled a job. */
@@ -25,7 +28,7 @@ export interface PolledQueue extends ResourceId {
   readonly aheadSchedules: readonly AheadSchedule[];
   /** One record for each deadlocked job group. */
   readonly groupDeadlocks: readonly AwaitingRecord[];
-  readonly paused: KeyValue | undefined;
+  readonly paused: PauseInfo | undefined;
   /** Undefined if no limit was ever stored for the queue or any of its groups. */
   readonly overrides: LimitOverrides | undefined;
   readonly defaults: DefaultLimits;
@@ -39,7 +42,7 @@ export interface PolledQueue extends ResourceId {
   readonly oldestEnqueuedAt: number | undefined;
   /** When the first delayed job is due. */
   readonly due: number | undefined;
-  readonly perMinute: QueueView['perMinute'];
+  readonly perMinute: PerMinute | undefined;
   /** For how long every count has found ready jobs and no worker. */
   readonly unattendedMs: number;
   readonly activity: WorkerActivity;
@@ -47,11 +50,13 @@ export interface PolledQueue extends ResourceId {
   /** Whether a job was seen completing after the last failure, which the workers may not have reported yet. */
   readonly hasRecovered: boolean;
   readonly deadLetters: IndexedDeadLetters;
-  /** The body keys of the jobs that finished last. */
-  readonly recentlyFinished: readonly Uint8Array[];
+  /** `finished` has the body keys of the jobs that finished last. */
+  readonly [stored]: { readonly finished: readonly Uint8Array[] };
   /** What happened since the previous count. Undefined for the first count. */
   readonly interval: Interval | undefined;
 }
+
+export type JobCounts = Readonly<Record<JobState | 'dead', number>>;
 
 /** The jobs that were seen completing. */
 export interface Completions {
@@ -73,6 +78,6 @@ export interface Interval {
 export const maxIntervalMs = 60_000;
 
 /** Returns the number of jobs that only need a worker, or a slot in their group. */
-export function backlogOf({ jobs }: Pick<PolledQueue, 'jobs'>): number {
+export function backlogOf({ jobs }: Pick<QueueSample, 'jobs'>): number {
   return jobs.ready + jobs.grouped;
 }

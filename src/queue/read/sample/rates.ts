@@ -1,9 +1,12 @@
-import type { QueueView } from '../views.js';
-
 /** Rates cover the last minute, and are reported once part of it has been observed. */
 const windowMs = 60_000;
 const minWindowMs = 10_000;
 const maxRecentIds = 100;
+
+export interface PerMinute {
+  readonly enqueued: number;
+  readonly ended: number;
+}
 
 /**
  * Measures how many jobs of a queue are enqueued and finish. Only finishing jobs are watched, because those
@@ -23,7 +26,7 @@ export class Rates {
   }
 
   /** @param jobs the current number of unfinished jobs */
-  sample(now: number, jobs: number): QueueView['perMinute'] {
+  sample(now: number, jobs: number): PerMinute | undefined {
     this.#samples.push({ at: now, jobs, finished: this.finished });
     while ((this.#samples[1]?.at ?? now) <= now - windowMs) this.#samples.shift();
     const [first] = this.#samples;

@@ -1,5 +1,5 @@
-import { type AwaitingRecord, awaitingAfterMs, deadlocksIn } from '../../../queue/model/awaiting.js';
-import type { QueueLayout } from '../../../queue/model/keys.js';
+import { type AwaitingRecord, awaitingAfterMs, deadlocksIn } from '../../model/awaiting.js';
+import type { QueueLayout } from '../../model/keys.js';
 import { get, prefix } from '../../../store/model/operations.js';
 import { readTogether } from '../../../store/read/read-together.js';
 import type { Store } from '../../../store/store.js';

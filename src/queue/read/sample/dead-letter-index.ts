@@ -1,14 +1,14 @@
 import { toBytes } from '../../../base/bytes.js';
 import { isoTime } from '../../../base/runtime.js';
-import type { QueueLayout } from '../../../queue/model/keys.js';
-import { letterIn } from '../../../queue/read/dead-letter.js';
 import type { KeyValue } from '../../../store/model/results.js';
+import { VersionCache } from '../../../store/read/version-cache.js';
 import type { Store } from '../../../store/store.js';
-import type { ErrorGroup } from '../views.js';
-import { type BlockedJobs, blockedJobsIn, HeldJobs } from './held-jobs.js';
+import type { QueueLayout } from '../../model/keys.js';
+import { letterIn } from '../dead-letter.js';
+import { type BlockedJobs, blockedJobsIn, HeldJobs } from '../held-jobs.js';
+import { type DatedKey, newestKeys } from '../job-keys.js';
 import { groupByPattern, patternOf, shortError } from './error-groups.js';
-import { type DatedKey, newestKeys } from './job-keys.js';
-import { VersionCache } from './version-cache.js';
+import { stored } from './stored.js';
 
 /** The number of dead letters that are read, once each, and grouped by error: the newest of those listed. */
 const maxSummaries = 1_000;
@@ -24,16 +24,31 @@ interface Summary {
   readonly diedAt: number | undefined;
 }
 
+/** The dead letters of a queue whose errors have the same pattern. */
+export interface ErrorGroup {
+  /** The value to pass as `errorGroup`. */
+  readonly id: string;
+  /** The error of the newest one. */
+  readonly error: string;
+  readonly count: number;
+  readonly newestAt?: string;
+}
+
 /** The dead letters of a queue, newest first. */
 export interface IndexedDeadLetters {
-  readonly keys: readonly DatedKey[];
-  readonly summaries: readonly (Summary & DatedKey)[];
+  readonly [stored]: readonly DatedKey[];
+  readonly summaries: readonly (Summary & { readonly [stored]: DatedKey })[];
   /** The groups of `summaries`, largest first. */
   readonly groups: readonly ErrorGroup[];
   readonly blocked: BlockedJobs | undefined;
 }
 
-export const noDeadLetters: IndexedDeadLetters = { keys: [], summaries: [], groups: [], blocked: undefined };
+export const noDeadLetters: IndexedDeadLetters = {
+  [stored]: [],
+  summaries: [],
+  groups: [],
+  blocked: undefined,
+};
 
 /** Orders the dead letters of a queue by time, groups them by error, and finds the jobs that they block. */
 export class DeadLetterIndex {
@@ -54,11 +69,11 @@ export class DeadLetterIndex {
   async refresh({ dead, held }: { dead: number; held: number }, signal: AbortSignal): Promise<void> {
     const now = this.#store.runtime.now();
     const isStale = dead !== this.#listed.count || (dead > 0 && now - this.#listed.at >= relistMs);
-    const keys = isStale ? await newestKeys(this.#store, this.#layout.dead, signal) : this.current.keys;
+    const keys = isStale ? await newestKeys(this.#store, this.#layout.dead, signal) : this.current[stored];
     const isComplete = this.current.summaries.length === Math.min(keys.length, maxSummaries);
     const summarized = isStale || !isComplete ? await this.#summarize(keys, signal) : this.current;
     const dependents = dead > 0 && held > 0 ? await this.#held.read(signal) : [];
-    this.current = { ...summarized, keys, blocked: blockedJobsIn(dependents, keys) };
+    this.current = { ...summarized, [stored]: keys, blocked: blockedJobsIn(dependents, keys) };
     if (isStale) this.#listed = { count: dead, at: now };
   }
 
@@ -70,7 +85,7 @@ export class DeadLetterIndex {
     await this.#summaries.load(this.#store, newest, signal);
     const summaries = newest.flatMap((version) => {
       const summary = this.#summaries.get(version);
-      return summary ? [{ ...summary, ...version.dated }] : [];
+      return summary ? [{ ...summary, [stored]: version.dated }] : [];
     });
     const groups = groupByPattern(summaries).map((group) => {
       const [{ pattern, error, diedAt }] = group;

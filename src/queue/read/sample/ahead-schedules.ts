@@ -1,10 +1,10 @@
-import type { QueueLayout } from '../../../queue/model/keys.js';
-import { isAhead, nameIn, scheduleIn } from '../../../queue/schedule/schedule.js';
+import type { QueueLayout } from '../../model/keys.js';
+import { isAhead, nameIn, scheduleIn } from '../../schedule/schedule.js';
 import { get, prefix } from '../../../store/model/operations.js';
 import { readTogether } from '../../../store/read/read-together.js';
 import type { Store } from '../../../store/store.js';
-import { tryDecode } from './try-decode.js';
-import { VersionCache } from './version-cache.js';
+import { tryDecode } from '../try-decode.js';
+import { VersionCache } from '../../../store/read/version-cache.js';
 
 /** A wrong clock advances every schedule that becomes due, so a sample finds it. */
 const maxSchedules = 100;

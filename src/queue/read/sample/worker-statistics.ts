@@ -1,5 +1,5 @@
 import type { Rate } from '../../../core/rate-tokens/rate.js';
-import type { WorkerProfile } from '../../../queue/model/worker-profile.js';
+import type { WorkerProfile } from '../../model/worker-profile.js';
 import type { Worker } from './activity.js';
 
 /** A worker has no ticket for a moment between two jobs, so its count is kept for a while. */

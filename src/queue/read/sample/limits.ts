@@ -1,20 +1,32 @@
-import { isExhausted } from '../../../queue/limits/group-state.js';
-import type { GroupLimitName, LimitsView, LimitView } from '../views.js';
+import type { Rate } from '../../../core/rate-tokens/rate.js';
+import { isExhausted } from '../../limits/group-state.js';
 import type { JobGroup } from './job-groups.js';
-import type { PolledQueue } from './queue-state.js';
+import type { QueueSample } from './queue-sample.js';
+import { stored } from './stored.js';
+
+/** A limit, and where it was set. */
+export interface AppliedLimit<Value> {
+  readonly value: Value;
+  readonly source: 'override' | 'default' | 'strictGroupOrder';
+}
+
+export interface AppliedLimits {
+  readonly concurrency?: AppliedLimit<number>;
+  readonly rate?: AppliedLimit<Rate>;
+}
 
 /** Returns the limits that apply to a queue. */
-export function limitsOfQueue({ overrides, defaults }: PolledQueue): LimitsView {
-  return limitsView(
+export function limitsOfQueue({ overrides, defaults }: QueueSample): AppliedLimits {
+  return appliedLimits(
     limitOf(overrides?.concurrency, defaults.maxRunning),
     limitOf(overrides?.rate, defaults.rate),
   );
 }
 
 /** Returns the limits that apply to a group. */
-export function limitsOfGroup({ defaults }: PolledQueue, group: JobGroup): LimitsView {
-  const { overrides, workerRate } = group.stored;
-  return limitsView(
+export function limitsOfGroup({ defaults }: QueueSample, group: JobGroup): AppliedLimits {
+  const { overrides, workerRate } = group[stored];
+  return appliedLimits(
     defaults.strictGroupOrder
       ? { value: 1, source: 'strictGroupOrder' }
       : limitOf(overrides.concurrency, defaults.groupConcurrency),
@@ -23,22 +35,25 @@ export function limitsOfGroup({ defaults }: PolledQueue, group: JobGroup): Limit
 }
 
 /** Returns the limit that holds back the `grouped` jobs of a group. */
-export function limitingFactor(queue: PolledQueue, group: JobGroup): GroupLimitName {
-  if (group.stored.pause) return 'pause';
+export function limitingFactor(
+  queue: QueueSample,
+  group: JobGroup,
+): 'pause' | 'queue' | 'rate' | 'concurrency' {
+  if (group.paused) return 'pause';
   if (queue.paused) return 'queue';
   const { concurrency, rate } = limitsOfGroup(queue, group);
   if (rate && group.slots < (concurrency?.value ?? 1)) return 'rate';
   if (isSaturated(queue)) return 'queue';
-  return rate && isExhausted(group.stored, rate.value) ? 'rate' : 'concurrency';
+  return rate && isExhausted(group[stored], rate.value) ? 'rate' : 'concurrency';
 }
 
 /** Returns the total concurrency of the workers, or NaN if one of them does not report it. */
-export function runnersOf({ activity }: PolledQueue): number {
+export function runnersOf({ activity }: QueueSample): number {
   return activity.workers.reduce((sum, { profile }) => sum + (profile?.concurrency ?? NaN), 0) || NaN;
 }
 
 /** Checks whether more jobs are ready than can start, so that a further slot would not help a group. */
-function isSaturated(queue: PolledQueue): boolean {
+function isSaturated(queue: QueueSample): boolean {
   const { jobs, activity, idleWorkers } = queue;
   if (jobs.ready === 0) return false;
   const capacity = Math.min(runnersOf(queue), limitsOfQueue(queue).concurrency?.value ?? Infinity);
@@ -49,11 +64,14 @@ function isSaturated(queue: PolledQueue): boolean {
 function limitOf<Value>(
   override: Value | undefined,
   fromCode: Value | undefined,
-): LimitView<Value> | undefined {
+): AppliedLimit<Value> | undefined {
   if (override !== undefined) return { value: override, source: 'override' };
   return fromCode === undefined ? undefined : { value: fromCode, source: 'default' };
 }
 
-function limitsView(concurrency: LimitsView['concurrency'], rate: LimitsView['rate']): LimitsView {
+function appliedLimits(
+  concurrency: AppliedLimits['concurrency'],
+  rate: AppliedLimits['rate'],
+): AppliedLimits {
   return { ...(concurrency && { concurrency }), ...(rate && { rate }) };
 }

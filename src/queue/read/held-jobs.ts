@@ -1,11 +1,11 @@
-import { toText } from '../../../base/bytes.js';
-import type { QueueLayout } from '../../../queue/model/keys.js';
-import { idIn } from '../../../queue/model/lane.js';
-import { waitingAt } from '../../../queue/model/location.js';
-import type { KeyValue } from '../../../store/model/results.js';
-import type { Store } from '../../../store/store.js';
+import { toText } from '../../base/bytes.js';
+import type { QueueLayout } from '../model/keys.js';
+import { idIn } from '../model/lane.js';
+import { waitingAt } from '../model/location.js';
+import type { KeyValue } from '../../store/model/results.js';
+import type { Store } from '../../store/store.js';
 import { type DatedKey, firstKeys } from './job-keys.js';
-import { VersionCache } from './version-cache.js';
+import { VersionCache } from '../../store/read/version-cache.js';
 
 /** The number of held jobs per queue whose dependencies are read. */
 const maxHeldJobs = 1_000;

@@ -1,8 +1,8 @@
-import { keyText } from '../../../store/model/key-text.js';
-import { get } from '../../../store/model/operations.js';
-import type { KeyValue } from '../../../store/model/results.js';
-import { readTogether } from '../../../store/read/read-together.js';
-import type { Store } from '../../../store/store.js';
+import { keyText } from '../model/key-text.js';
+import { get } from '../model/operations.js';
+import type { KeyValue } from '../model/results.js';
+import { readTogether } from './read-together.js';
+import type { Store } from '../store.js';
 
 /** A version of a key, as a read without values returns it. */
 export type KeyVersion = Pick<KeyValue, 'key' | 'modRevision'>;

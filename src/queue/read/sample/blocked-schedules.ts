@@ -1,14 +1,14 @@
-import { blockedAt } from '../../../queue/maintenance/fire-schedules.js';
-import type { QueueLayout } from '../../../queue/model/keys.js';
-import { calendarOf } from '../../../queue/schedule/calendar.js';
-import { firedId, nameIn, parseFiredId, scheduleIn } from '../../../queue/schedule/schedule.js';
+import { blockedAt } from '../../maintenance/fire-schedules.js';
+import type { QueueLayout } from '../../model/keys.js';
+import { calendarOf } from '../../schedule/calendar.js';
+import { firedId, nameIn, parseFiredId, scheduleIn } from '../../schedule/schedule.js';
 import { get } from '../../../store/model/operations.js';
 import type { KeyValue } from '../../../store/model/results.js';
 import { readInBatches } from '../../../store/read/read-together.js';
 import type { Store } from '../../../store/store.js';
 import type { WorkerActivity } from './activity.js';
-import { tryDecode } from './try-decode.js';
-import { VersionCache } from './version-cache.js';
+import { tryDecode } from '../try-decode.js';
+import { VersionCache } from '../../../store/read/version-cache.js';
 
 /** Younger jobs cannot count as blocking, so their schedules are not read. */
 const minAgeMs = 60_000;

@@ -1,12 +1,13 @@
 import { toText } from '../../../base/bytes.js';
-import { overridesIn } from '../../../queue/limits/limits.js';
-import { QueueLayout } from '../../../queue/model/keys.js';
-import { bodyIn } from '../../../queue/model/records.js';
-import { countReads, countsIn } from '../../../queue/read/counts.js';
-import { Slicer } from '../../../queue/read/slicer.js';
 import { get, type GetOp, prefix } from '../../../store/model/operations.js';
 import type { GetResult, KeyValue } from '../../../store/model/results.js';
 import type { Store } from '../../../store/store.js';
+import { overridesIn } from '../../limits/limits.js';
+import { pauseInfoIn } from '../../limits/pause.js';
+import { QueueLayout } from '../../model/keys.js';
+import { bodyIn } from '../../model/records.js';
+import { countReads, countsIn } from '../counts.js';
+import { Slicer } from '../slicer.js';
 import { ActivityReader } from './activity.js';
 import { AheadSchedules } from './ahead-schedules.js';
 import { BacklogAges } from './backlog-ages.js';
@@ -15,8 +16,9 @@ import { DeadLetterIndex } from './dead-letter-index.js';
 import { readGroupDeadlocks } from './group-deadlocks.js';
 import { JobGroupIndex } from './job-groups.js';
 import { PostponedJobs } from './postponed-jobs.js';
-import { type Completions, type Interval, maxIntervalMs, type PolledQueue } from './queue-state.js';
+import { type Completions, type Interval, maxIntervalMs, type QueueSample } from './queue-sample.js';
 import type { Rates } from './rates.js';
+import { stored } from './stored.js';
 import { WorkerStatistics } from './worker-statistics.js';
 
 /** The period that `Completions.recent` covers. */
@@ -50,7 +52,7 @@ export class ObservedQueue {
   /** Undefined while the queue's finishing jobs are not watched. */
   rates: Rates | undefined;
   /** Undefined before the first count. */
-  state: PolledQueue | undefined;
+  state: QueueSample | undefined;
   readonly #store: Store;
   readonly #namespace: string;
   readonly #ages = new BacklogAges();
@@ -61,7 +63,7 @@ export class ObservedQueue {
   readonly #postponed: PostponedJobs;
   readonly #schedules: BlockedSchedules;
   readonly #ahead: AheadSchedules;
-  #deadlocks: PolledQueue['groupDeadlocks'] = [];
+  #deadlocks: QueueSample['groupDeadlocks'] = [];
   #oldest: Oldest | undefined;
   #unattendedSince: number | undefined;
   #totals: Totals | undefined;
@@ -122,7 +124,7 @@ export class ObservedQueue {
         namespace: this.#namespace,
         kind: 'queue',
         name: layout.name,
-        paused,
+        paused: paused && pauseInfoIn(paused),
         interval,
         countedAt: now,
         jobs: { ready, grouped, delayed, held, running: current.runningCount, dead },
@@ -141,7 +143,7 @@ export class ObservedQueue {
         defaults: this.#statistics.defaults,
         completions: completionsAfter(this.state, interval),
         ...this.#indexed(),
-        recentlyFinished: this.rates?.recent ?? [],
+        [stored]: { finished: this.rates?.recent ?? [] },
       };
     };
     return { reads: [...bodyReads, ...activity.reads], finish };
@@ -161,7 +163,7 @@ export class ObservedQueue {
   }
 
   #indexed(): Pick<
-    PolledQueue,
+    QueueSample,
     'deadLetters' | 'groups' | 'postponedSince' | 'blockedSchedules' | 'aheadSchedules' | 'groupDeadlocks'
   > {
     return {
@@ -193,7 +195,7 @@ export class ObservedQueue {
 
 /** While jobs are being dead-lettered, some count as completed, because the watch runs ahead of the count. */
 function hasRecovered(
-  previous: PolledQueue | undefined,
+  previous: QueueSample | undefined,
   interval: Interval | undefined,
   dead: number,
 ): boolean {
@@ -201,7 +203,7 @@ function hasRecovered(
   return Boolean(interval?.completed) || (previous.hasRecovered && !interval?.failed);
 }
 
-function completionsAfter(previous: PolledQueue | undefined, interval: Interval | undefined): Completions {
+function completionsAfter(previous: QueueSample | undefined, interval: Interval | undefined): Completions {
   const before = previous?.completions ?? { recent: 0, noneForMs: 0 };
   if (interval?.completed === undefined) return before;
   const ms = interval.to - interval.from;

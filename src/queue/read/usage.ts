@@ -1,8 +1,10 @@
-import { type Conclave, get, type KeyRange, prefix, range } from '../../../index.js';
-import { QueueLayout } from '../../../queue/model/keys.js';
-import { readSliced } from '../../../store/read/read-sliced.js';
-import { scan } from '../../../store/read/scan.js';
-import { jsonOf } from '../../io/printing.js';
+import { stringifyDeep } from '../../base/json.js';
+import { get, type KeyRange, prefix, range } from '../../store/model/operations.js';
+import { readSliced } from '../../store/read/read-sliced.js';
+import { scan } from '../../store/read/scan.js';
+import type { Store } from '../../store/store.js';
+import { layoutOf, type QueueId } from './queue-id.js';
+import { listRecent } from './recent.js';
 
 /** The size of the sample, if all of the database is live. It has over 40 values, even of the largest size. */
 const sampleBytes = 64 * 2 ** 20;
@@ -24,11 +26,14 @@ export interface QueueUsage {
 }
 
 /**
- * Estimates the space that the live keys of a namespace's queues use, largest first. etcd cannot report the size of
+ * Estimates the space that the live keys of queues use, largest first. etcd cannot report the size of
  * a value, so this reads the same share of all keys: a fixed number per queue would miss a few huge values.
  */
-export async function estimateQueues(conclave: Conclave, inUseBytes: number): Promise<readonly QueueUsage[]> {
-  const { store, namespace } = conclave;
+export async function estimateQueues(
+  store: Store,
+  queues: readonly QueueId[],
+  inUseBytes: number,
+): Promise<readonly QueueUsage[]> {
   const share = Math.min(1, sampleBytes / inUseBytes);
   const sampled = { count: 0, bytes: 0 };
 
@@ -63,8 +68,8 @@ export async function estimateQueues(conclave: Conclave, inUseBytes: number): Pr
   }
 
   const usages: QueueUsage[] = [];
-  for await (const queue of conclave.queues()) {
-    const layout = new QueueLayout(namespace, queue);
+  for (const layout of queues.map(layoutOf)) {
+    const queue = layout.name;
     for (const kind of ['results', 'kept', 'cancelled', 'dead', 'jobs'] as const) {
       const usage = { queue, kind, count: 0, bytes: 0 };
       for await (const [keys, count] of slicesOf(layout[kind])) {
@@ -75,8 +80,8 @@ export async function estimateQueues(conclave: Conclave, inUseBytes: number): Pr
       usages.push(usage);
     }
     // Records are few and limited in size, so the newest page represents them.
-    const { jobs, total } = await conclave.queue(queue).recent({ limit: 100 });
-    const recordBytes = Buffer.byteLength(jsonOf(jobs)) / (jobs.length || 1) + overheadBytes;
+    const { jobs, total } = await listRecent(store, layout, { limit: 100 });
+    const recordBytes = Buffer.byteLength(stringifyDeep(jobs)) / (jobs.length || 1) + overheadBytes;
     usages.push({ queue, kind: 'recent', count: total, bytes: total * recordBytes });
   }
   return usages.sort((a, b) => b.bytes - a.bytes);

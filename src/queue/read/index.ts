@@ -1,0 +1,32 @@
+// What the dashboard and the CLI may know about queues. Everything here is plain data, or reads or explains it. No
+// signature has a key or a stored record, so the stored format can change behind this file. Cursors are opaque.
+
+export type { PauseInfo } from '../limits/pause.js';
+export type { FailedAttempt } from '../model/attempts.js';
+export { awaitingAfterMs, deadlockAdvice } from '../model/awaiting.js';
+export type { StoredResult } from '../model/records.js';
+export type { WorkerProfile } from '../model/worker-profile.js';
+export { aheadAdvice, type Schedule } from '../schedule/schedule.js';
+
+// The sample of a queue
+export { type Claim, maxRetries, maxTickets, type Retry, type Worker } from './sample/activity.js';
+export { groupByPattern, shortError } from './sample/error-groups.js';
+export { type JobGroup, readJobGroup, type WaitingGroup } from './sample/job-groups.js';
+export { limitingFactor, limitsOfGroup, limitsOfQueue, runnersOf } from './sample/limits.js';
+export { NamespaceQueues } from './sample/namespace-queues.js';
+export { backlogOf, type Interval, maxIntervalMs, type QueueSample } from './sample/queue-sample.js';
+
+// Jobs
+export type { DeadLetter } from './dead-letter.js';
+export { JobDetailsReader, type StoredDetails } from './job-details.js';
+export type { JobInfo } from './job-info.js';
+export { readJobLinks } from './job-links.js';
+export { countOutcomes, JobPageReader, jobsPerPage, listsDeadLettersByTime } from './job-pages.js';
+export { JobSearch, type JobSearchOptions, type SearchedJob, typeIn } from './job-search.js';
+export type { RecentJob } from './recent.js';
+export type { Outcome, StoredJob } from './stored-job.js';
+
+// Whole queues
+export { observeQueue, type QueueProgress, remaining } from './observe.js';
+export { groupNames, isGroupInUse, isQueueInUse } from './presence.js';
+export { estimateQueues, type QueueUsage } from './usage.js';

@@ -1,0 +1,32 @@
+import { get } from '../../store/model/operations.js';
+import { readInBatches } from '../../store/read/read-together.js';
+import type { Store } from '../../store/store.js';
+import { type KnownJobState, knownStateIn, knownStateReads } from '../model/locate.js';
+import { layoutOf, type QueueId } from './queue-id.js';
+
+/** A job, and what the keys alone say about its state. */
+export interface JobLink<Queue extends QueueId = QueueId> {
+  readonly queue: Queue;
+  readonly id: string;
+  readonly state: KnownJobState | 'unknown';
+}
+
+/** Looks up the states of jobs, without transferring their values. @throws TypeError, RangeError for an invalid id */
+export async function readJobLinks<Queue extends QueueId>(
+  store: Store,
+  jobs: readonly Omit<JobLink<Queue>, 'state'>[],
+): Promise<JobLink<Queue>[]> {
+  const reads = jobs.map(({ queue, id }) => {
+    const layout = layoutOf(queue);
+    const outcomes = [layout.result(id), layout.cancelledOf(id), layout.keptOf(id)].map((key) =>
+      get(key, { keysOnly: true }),
+    );
+    return [...knownStateReads(layout, id), ...outcomes];
+  });
+  const responses = await readInBatches(store, reads.flat());
+  return jobs.map(({ queue, id }, i) => {
+    const results = responses.splice(0, reads[i]?.length ?? 0);
+    const state = results.some(({ kvs }) => kvs.length > 0) ? knownStateIn(results) : 'unknown';
+    return { queue, id, state };
+  });
+}

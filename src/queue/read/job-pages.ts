@@ -1,0 +1,190 @@
+import { toText } from '../../base/bytes.js';
+import { get, type GetOp } from '../../store/model/operations.js';
+import type { KeyValue } from '../../store/model/results.js';
+import { readInBatches } from '../../store/read/read-together.js';
+import { versionId } from '../../store/read/version-cache.js';
+import type { Store } from '../../store/store.js';
+import type { QueueLayout } from '../model/keys.js';
+import { outcomeAt } from '../model/location.js';
+import type { JobState } from '../model/state.js';
+import { letterIn } from './dead-letter.js';
+import { countKeys, type DatedKey, maxScannedKeys, newestFirst, newestKeys } from './job-keys.js';
+import { checkJob, type JobFilter } from './job-search.js';
+import { type JobValues, listJobs, readsOf, readValues } from './jobs.js';
+import { layoutOf, type QueueId } from './queue-id.js';
+import type { QueueSample } from './sample/queue-sample.js';
+import { stored } from './sample/stored.js';
+import { outcomeOf, type StoredJob } from './stored-job.js';
+
+export const jobsPerPage = 20;
+/** A page ends once its values have this many bytes. */
+const maxPageBytes = 1_000_000;
+/** etcd does not report the size of a value without sending it, so only a few jobs are read at a time. */
+const jobsPerRead = 3;
+/** Matches the cursor of a list that is ordered by time: a mod revision and a key. */
+const timeCursor = /^(\d{1,19}) (.+)$/s;
+
+export interface JobPageRequest extends JobFilter {
+  readonly queue: QueueSample;
+  /** `all` lists only the jobs in `found`. */
+  readonly state: JobState | 'dead' | 'completed' | 'all';
+  readonly after?: string | undefined;
+  /** Lists dead letters by time, where that is possible. */
+  readonly order?: 'newest' | undefined;
+  /** Lists only the dead letters of this `ErrorGroup`. */
+  readonly errorGroup?: string | undefined;
+  /** The matches of a `JobSearch` to list, and the cursor that follows them. */
+  readonly found?: Found | undefined;
+}
+
+interface Found {
+  readonly keys: readonly string[];
+  readonly next?: string | undefined;
+}
+
+export interface JobRows {
+  readonly rows: readonly StoredJob[];
+  readonly next?: string;
+}
+
+/** Reads one page of the jobs of a queue repeatedly. A refresh transfers only the values that have changed. */
+export class JobPageReader {
+  readonly #store: Store;
+  /** The stored values of the last page that was read, by key version. */
+  #values = new Map<string, KeyValue>();
+
+  constructor(store: Store) {
+    this.#store = store;
+  }
+
+  /** @throws the same errors as `Queue.jobs`; RangeError for an `after` of another list */
+  async read(request: JobPageRequest): Promise<JobRows> {
+    const { queue, state, after, errorGroup, group, found } = request;
+    const layout = layoutOf(queue);
+    if (found) return this.#matches(layout, request, found);
+    if (state === 'all') return { rows: [] }; // only a search has this state
+    if (state === 'completed' && group === undefined)
+      return this.#page(await this.#newestOutcomes(layout, queue), after, (kv) => outcomeOf(outcomeAt(kv)));
+    if (listsDeadLettersByTime(request)) {
+      const { [stored]: keys, summaries } = queue.deadLetters;
+      const listed =
+        errorGroup === undefined
+          ? keys
+          : summaries.filter(({ pattern }) => pattern === errorGroup).map((each) => each[stored]);
+      return this.#page(listed, after, (kv) => ({ state: 'dead', ...letterIn(kv) }));
+    }
+    const options = { state, group, after, limit: jobsPerPage };
+    let values: readonly JobValues[] = [];
+    const { jobs, next } = await listJobs(this.#store, layout, options, async (_, reads) => {
+      values = await this.#readValues(reads);
+      return values;
+    });
+    // A listed outcome lacks the times that are stored with it.
+    const rows =
+      state === 'completed'
+        ? values.flatMap(([kv]) => (kv ? outcomeOf(outcomeAt(kv)) : []))
+        : jobs.filter((job) => 'value' in job);
+    return { rows, ...(next !== undefined && { next }) };
+  }
+
+  /** Omits the jobs that have moved, or no longer match, since the search found them. */
+  async #matches(layout: QueueLayout, request: JobPageRequest, found: Found): Promise<JobRows> {
+    const reads = found.keys.map((key) => readsOf(layout, key, 0n));
+    const values = await this.#readValues(reads);
+    const rows = values.flatMap((each) => checkJob(layout, each, request).job ?? []);
+    const next = values.length < reads.length ? found.keys[values.length - 1] : found.next;
+    return { rows, ...(next !== undefined && { next }) };
+  }
+
+  /** The scan may not cover all outcomes, so the jobs that were seen finishing are looked up as well. */
+  async #newestOutcomes(layout: QueueLayout, queue: QueueSample): Promise<readonly DatedKey[]> {
+    const store = this.#store;
+    const scanned = await newestKeys(store, layout.results);
+    const unscanned = new Set(
+      queue[stored].finished.map((body) => layout.results + toText(body).slice(layout.jobs.length)),
+    );
+    for (const { key } of scanned) unscanned.delete(key);
+    const found = await readInBatches(
+      store,
+      [...unscanned].map((key) => get(key, { keysOnly: true })),
+    );
+    const recent = found
+      .flatMap(({ kvs }) => kvs)
+      .map(({ key, modRevision }) => ({ key: toText(key), modRevision }));
+    return [...recent, ...scanned].sort(newestFirst);
+  }
+
+  /** @param keys newest first. Keys that have been deleted since are skipped */
+  async #page(
+    keys: readonly DatedKey[],
+    after: string | undefined,
+    rowOf: (kv: KeyValue) => StoredJob,
+  ): Promise<JobRows> {
+    const cursor = after === undefined ? undefined : parseCursor(after);
+    const rest = cursor ? keys.filter((key) => newestFirst(key, cursor) > 0) : keys;
+    const reads = rest.slice(0, jobsPerPage).map(({ key }) => [get(key)]);
+    const values = await this.#readValues(reads);
+    const last = values.length < rest.length ? rest[values.length - 1] : undefined;
+    return {
+      rows: values.flatMap(([kv]) => (kv ? rowOf(kv) : [])),
+      ...(last && { next: `${last.modRevision} ${last.key}` }),
+    };
+  }
+
+  /** Reads the values that are not cached, and stops at the page's size limit. */
+  async #readValues(jobs: readonly (readonly GetOp[])[]): Promise<readonly JobValues[]> {
+    const store = this.#store;
+    const keysOnly = jobs.map((reads) => reads.map((op) => ({ ...op, keysOnly: true })));
+    const keys = await readValues(store, keysOnly);
+    const revision = jobs[0]?.[0]?.revision ?? 0n;
+    const values = new Map<string, KeyValue>();
+    const page: JobValues[] = [];
+    let bytes = 0;
+    while (page.length < keys.length && bytes < maxPageBytes) {
+      const batch = keys.slice(page.length, page.length + jobsPerRead);
+      const wanted = batch.flat().filter((kv) => kv !== undefined);
+      const known = wanted.map((kv) => this.#values.get(versionId(kv)));
+      const reads = wanted.filter((_, i) => !known[i]).map(({ key }) => get(key, { revision }));
+      const [fetched = []] = reads.length > 0 ? await readValues(store, [reads]) : [];
+      for (const kv of [...known, ...fetched].filter((each) => each !== undefined)) {
+        values.set(versionId(kv), kv);
+        bytes += kv.value.length;
+      }
+      page.push(...batch.map((job) => job.map((kv) => kv && values.get(versionId(kv)))));
+    }
+    this.#values = values;
+    return page;
+  }
+}
+
+/**
+ * The list by id reaches all jobs, so it replaces the list by time if there are too many to order, or if they
+ * have not been ordered yet.
+ */
+export function listsDeadLettersByTime({
+  queue,
+  state,
+  after,
+  order,
+  errorGroup,
+  group,
+}: JobPageRequest): boolean {
+  if (state !== 'dead' || group !== undefined) return false;
+  if (errorGroup !== undefined) return true;
+  if (order !== 'newest') return false;
+  // A later page keeps the order of its cursor.
+  if (after !== undefined) return timeCursor.test(after);
+  return queue.jobs.dead <= maxScannedKeys && queue.deadLetters[stored].length > 0;
+}
+
+function parseCursor(after: string): DatedKey {
+  const [, revision, key] = timeCursor.exec(after) ?? [];
+  if (revision === undefined || key === undefined)
+    throw new RangeError('after must be the `next` value of a previous page of the same list');
+  return { key, modRevision: BigInt(revision) };
+}
+
+/** Counts the retained outcomes of a queue. @throws the same errors as `Store.txn` */
+export function countOutcomes(store: Store, queue: QueueId): Promise<number> {
+  return countKeys(store, layoutOf(queue).results);
+}

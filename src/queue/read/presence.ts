@@ -1,0 +1,48 @@
+import { decodeName } from '../../base/keys.js';
+import { type KeyRange, prefix, range } from '../../store/model/operations.js';
+import { scanNames } from '../../store/read/skip-scan.js';
+import type { Store } from '../../store/store.js';
+import { layoutOf, type QueueId } from './queue-id.js';
+
+/**
+ * Checks whether a queue has, or has had, jobs or workers. Pauses and limits do not count, because a command with a
+ * mistyped name may have stored them.
+ */
+export function isQueueInUse(store: Store, queue: QueueId): Promise<boolean> {
+  const layout = layoutOf(queue);
+  const { groupLimits, controls } = layout;
+  const endOf = ({ key, end = key }: KeyRange): Uint8Array => end;
+  return hasKeyIn(store, [
+    prefix(layout.ready.floors),
+    range(layout.prefix, groupLimits),
+    range(endOf(prefix(groupLimits)), controls.key),
+    range(endOf(controls), endOf(prefix(layout.prefix))),
+  ]);
+}
+
+/**
+ * Checks whether a group has limits, or ready or running jobs. Delayed, held and dead jobs do not count, because
+ * finding them takes a scan of all groups.
+ */
+export function isGroupInUse(store: Store, queue: QueueId, group: string): Promise<boolean> {
+  const layout = layoutOf(queue);
+  const lanes = layout.group(group);
+  const starts = [layout.slotsOf(group), lanes.floors, lanes.prefix, layout.limitsOf(group)];
+  return hasKeyIn(
+    store,
+    starts.map((start) => prefix(start)),
+  );
+}
+
+/** Lists the groups that have waiting jobs, until it has read `maxKeys` keys. */
+export async function groupNames(store: Store, queue: QueueId, maxKeys: number): Promise<readonly string[]> {
+  const names = await scanNames(store, layoutOf(queue).groups, { maxKeys });
+  return names.map((name) => decodeName(name.replace(/\/$/, '')));
+}
+
+/** etcd visits a whole range, so the small ones come first. */
+async function hasKeyIn(store: Store, ranges: readonly KeyRange[]): Promise<boolean> {
+  for (const keys of ranges)
+    if ((await store.get(keys, { limit: 1, keysOnly: true })).kvs.length > 0) return true;
+  return false;
+}

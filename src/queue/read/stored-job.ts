@@ -1,0 +1,19 @@
+import type { OutcomeLocation } from '../model/location.js';
+import { type JobSummary, resultIn, type StoredResult } from '../model/records.js';
+import type { DeadLetter } from './dead-letter.js';
+import type { JobInfo } from './job-info.js';
+
+/** A job in any state, with everything that is retained about it. */
+export type StoredJob = JobInfo | (DeadLetter & { readonly state: 'dead' }) | Outcome;
+
+/** What is retained of a completed or canceled job. Times are milliseconds since the Unix epoch. */
+export interface Outcome extends JobSummary, StoredResult {
+  readonly id: string;
+  readonly state: 'completed' | 'cancelled';
+  readonly finishedAt?: number | undefined;
+}
+
+export function outcomeOf(location: OutcomeLocation): Outcome {
+  const { id, state, group, attempts, enqueuedAt, finishedAt } = location;
+  return { id, state, group, attempts, enqueuedAt, finishedAt, ...resultIn(location) };
+}
