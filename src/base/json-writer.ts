@@ -134,7 +134,7 @@ class JsonWriter {
     return text.length < 50 && !needsEscaping.test(text) ? `"${text}"` : JSON.stringify(text);
   }
 
-  /** Stops before a part that is too long by itself is copied or expanded. */
+  /** Stops before a part that is too long alone is copied or expanded. */
   #checkLength(minLength: number): void {
     if (minLength > this.#maxLength) throw new JsonOverflow(this.#text.length + minLength, this.#text);
   }
