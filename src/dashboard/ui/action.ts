@@ -47,5 +47,5 @@ export type UiAction =
        */
       readonly group?: string;
     }
-  /** Opens a gate. */
-  | { readonly do: 'open'; readonly thing: UiTarget };
+  /** Opens a gate that was closed at exactly this etcd revision. A gate that was closed again stays closed. */
+  | { readonly do: 'open'; readonly thing: UiTarget; readonly revision: string };

@@ -3,6 +3,7 @@ import { checkNamespace, encodeName } from '../../base/keys.js';
 import { checkOptions } from '../../base/wait.js';
 import { describeOwner } from '../../core/wait-queue/ticket-value.js';
 import type { Conclave, WaitQueueKind } from '../../index.js';
+import { ownerName } from '../overview/diagnosis/finding.js';
 import type { UiAction, UiTargetKind } from './action.js';
 import { HttpError } from './responses.js';
 
@@ -29,7 +30,7 @@ const shapes: Readonly<Record<UiAction['do'], Shape>> = {
   drop: { ...jobAction, scopes: ['all'] },
   run: jobAction,
   cancel: { ...jobAction, scopes: ['schedule', 'all'] },
-  open: { kinds: ['gate'], fields: [] },
+  open: { kinds: ['gate'], fields: ['revision'] },
 };
 
 /** Validates the body of a request, without I/O. @throws TypeError, RangeError if the action is invalid */
@@ -66,6 +67,8 @@ export function checkAction(body: object): UiAction {
   if (action.do === 'cancel' && action.scope === 'schedule') encodeName(action.id);
   if (action.do === 'force' && !/^\d{1,19}$/.test(action.fencingToken))
     throw new RangeError('fencingToken must be a string of decimal digits');
+  if (action.do === 'open' && !/^[1-9]\d{0,17}$/.test(action.revision))
+    throw new RangeError('revision must be a positive integer, as a string of decimal digits');
   return action;
 }
 
@@ -121,9 +124,18 @@ export async function perform(conclave: Conclave, action: UiAction): Promise<str
       if (await conclave.queue(name).cancel(action.id)) return `Canceled job ${action.id} in queue ${name}.`;
       throw conflict(`Queue ${name} has no waiting or running job ${action.id}`);
     case 'open':
-      await conclave.gate(name).open();
-      return `Opened ${name}.`;
+      return openGate(conclave, name, BigInt(action.revision));
   }
+}
+
+/** Reports the state of the gate, because a retried request cannot know whether it opened the gate itself. */
+async function openGate(conclave: Conclave, name: string, revision: bigint): Promise<string> {
+  const later = await conclave.gate(name).openIfClosedAt(revision);
+  if (!later) return `Gate ${name} is open.`;
+  throw new HttpError(
+    409,
+    `Gate ${name} was closed again by ${ownerName(later)}, and stays closed. Check why before you open it.`,
+  );
 }
 
 type QueueAction = Pick<JobAction, 'thing' | 'group'>;

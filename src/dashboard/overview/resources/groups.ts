@@ -96,15 +96,18 @@ function ownerIn(entry: CacheEntry | undefined): bigint | undefined {
 
 /** Returns the closed gates. */
 export function gatesIn({ name: namespace, folders }: NamespaceCache): readonly GateView[] {
-  return [...folders.gate].map(([name, { kvs }]) => {
+  return [...folders.gate].flatMap(([name, { kvs }]) => {
     const [closure] = kvs.values();
-    const closedBy = closure && holderOf(closure);
-    const since = closure && sinceOf(closure);
+    if (!closure) return [];
+    const closedBy = holderOf(closure);
+    const since = sinceOf(closure);
     return {
       namespace,
       kind: 'gate',
       name: decodeName(name),
+      revision: String(closure.createRevision),
       ...(closedBy && { closedBy }),
+      ...(closure.lease !== 0n && { whileAlive: true }),
       ...(since !== undefined && { since: isoTime(since) }),
     };
   });

@@ -20,12 +20,21 @@ export function GateTable({ gates }: { readonly gates: readonly GateView[] }): J
 
 const nameColumn: Column<GateView> = { title: 'Gate', cell: (gate) => <ResourceLink resource={gate} /> };
 const columns: readonly Column<GateView>[] = [
-  { title: 'Closed by', cell: ({ closedBy }) => closedBy && <HolderName holder={closedBy} /> },
+  {
+    title: 'Closed by',
+    cell: ({ closedBy, whileAlive }) => (
+      <>
+        <HolderName holder={closedBy} />
+        {whileAlive && <small> until its session ends</small>}
+      </>
+    ),
+  },
   { title: 'Closed for', cell: ({ since }) => since && <Age since={since} /> },
   { title: '', cell: (gate) => <Open gate={gate} /> },
 ];
 
-function Open({ gate: { namespace, kind, name } }: { readonly gate: GateView }): JSX.Element {
+function Open({ gate }: { readonly gate: GateView }): JSX.Element {
+  const { namespace, kind, name, revision, closedBy, since } = gate;
   return (
     <ActionButton
       about={name}
@@ -35,9 +44,16 @@ function Open({ gate: { namespace, kind, name } }: { readonly gate: GateView }):
             Open <Name>{name}</Name>?
           </>
         ),
-        consequence: 'All processes waiting at this gate will continue immediately.',
+        consequence: (
+          <>
+            The gate was closed by <Name>{closedBy?.name ?? 'another program'}</Name>
+            {since !== undefined && [' ', <Age since={since} />, ' ago']}. That process is not notified, and
+            all processes waiting at the gate will continue immediately. If the gate is opened and closed
+            again before you confirm, it stays closed.
+          </>
+        ),
         verb: 'Open',
-        action: { do: 'open', thing: { namespace, kind, name } },
+        action: { do: 'open', thing: { namespace, kind, name }, revision },
       }}
     >
       Open

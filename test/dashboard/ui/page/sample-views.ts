@@ -189,6 +189,7 @@ export function busyHome(): Home {
     namespace: 'shop',
     kind: 'gate',
     name: 'checkout',
+    revision: '512',
     closedBy: holder('deploy'),
     since: ago(95),
   };
