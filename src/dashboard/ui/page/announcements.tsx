@@ -4,11 +4,10 @@ import { problemKey } from './problems.js';
 import type { ViewState } from './view-state.js';
 
 /** Announces new problems and changes of connectivity to screen readers. */
-export function Announcements({ state: { shown, lost } }: { readonly state: ViewState }): JSX.Element {
+export function Announcements({ state: { summary, lost } }: { readonly state: ViewState }): JSX.Element {
   const known = useRef<ReadonlySet<string> | undefined>(undefined);
   const wasConnected = useRef(true);
   const [announcement, setAnnouncement] = useState('');
-  const summary = shown?.view.summary;
   const isConnected = lost === undefined && summary?.store.isAnswering !== false;
   useEffect(() => {
     if (summary === undefined) return;
@@ -26,7 +25,7 @@ export function Announcements({ state: { shown, lost } }: { readonly state: View
   }, [summary, isConnected]);
   return (
     <p class="visually-hidden" role="log" aria-label="Recent changes">
-      {announcement}
+      {summary && announcement}
     </p>
   );
 }

@@ -1,30 +1,38 @@
 import type { JSX } from 'preact';
 import { render } from 'preact';
-import { useCallback, useEffect, useRef, useState } from 'preact/hooks';
+import { useCallback, useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
 import type { Summary } from '../../overview/views.js';
 import { Announcements } from './announcements.js';
 import { Confirm, type Confirmation, ConfirmationDialog } from './confirmation.js';
 import { ConnectionNotice } from './connection-notice.js';
 import { Content } from './content.js';
-import { Name, SearchText, ShowsNamespaces } from './names.js';
+import { useFocusOnHeading, useFocusRecovery } from './focus.js';
+import { SearchText, ShowsNamespaces } from './names.js';
 import { type Filter, filterOf, hrefOf, listTitles, parseRoute, type PageRoute } from './route.js';
 import { ScrollAnchor } from './scroll-anchor.js';
+import { Toast } from './toast.js';
 import { isTokenInUrl, adoptToken } from './token.js';
 import { TopBar } from './top-bar.js';
-import { useViewState, type ViewState } from './view-state.js';
+import { IsLoading, useViewState } from './view-state.js';
 
 function App(): JSX.Element {
   const [route, navigate] = useRoute();
   const state = useViewState(route);
   const filter = useFilter(route);
-  const summary = state.shown?.view.summary;
+  const { summary, rejection } = state;
+  const address = hrefOf(route);
   const [confirmation, setConfirmation] = useState<Confirmation>();
   const [result, setResult] = useState<string>();
   const close = (done?: string): void => {
     setConfirmation(undefined);
     if (done !== undefined) setResult(done);
   };
+  useLayoutEffect(() => {
+    setConfirmation(undefined);
+    setResult(undefined);
+  }, [address, rejection]);
   useFocusOnHeading(state);
+  useFocusRecovery();
   useTitle(route, summary);
 
   return (
@@ -32,36 +40,31 @@ function App(): JSX.Element {
       value={summary?.allowsChanges && state.lost === undefined ? setConfirmation : undefined}
     >
       <ShowsNamespaces.Provider value={(summary?.namespaces.length ?? 0) > 1}>
-        <ScrollAnchor route={hrefOf(route)}>
-          <TopBar route={route} filter={filter} summary={summary} navigate={navigate} />
-          <ConnectionNotice state={state} />
-          <main aria-busy={state.shown?.route !== route}>
-            <SearchText.Provider value={filter.search ?? ''}>
-              <Content state={state} />
-            </SearchText.Provider>
-          </main>
-        </ScrollAnchor>
+        <IsLoading.Provider value={state.isLoading}>
+          <ScrollAnchor route={address}>
+            <div class="masthead">
+              <TopBar route={route} filter={filter} summary={summary} navigate={navigate} />
+              <ConnectionNotice state={state} />
+            </div>
+            <main aria-busy={state.isLoading}>
+              <SearchText.Provider value={filter.search ?? ''}>
+                <Content state={state} />
+              </SearchText.Provider>
+            </main>
+          </ScrollAnchor>
+        </IsLoading.Provider>
         {confirmation && <ConfirmationDialog confirmation={confirmation} onClose={close} />}
-        <div role="status" class="toast">
-          {result !== undefined && (
-            <p>
-              <Name>{result}</Name>{' '}
-              <button type="button" onClick={() => setResult(undefined)}>
-                Close
-              </button>
-            </p>
-          )}
-        </div>
+        <Toast text={result} onClose={() => setResult(undefined)} />
         <Announcements state={state} />
       </ShowsNamespaces.Provider>
     </Confirm.Provider>
   );
 }
 
-/** Returns the route of the current URL and a function that navigates to another route. */
+/** Returns the route of the current URL, and a function that changes it before the next key is handled. */
 function useRoute(): readonly [PageRoute, (route: PageRoute) => void] {
   const [route, setRoute] = useState(() => parseRoute(location.hash));
-  useEffect(() => {
+  useLayoutEffect(() => {
     const update = (): void => (isTokenInUrl() ? location.reload() : setRoute(parseRoute(location.hash)));
     addEventListener('hashchange', update);
     return () => removeEventListener('hashchange', update);
@@ -69,11 +72,9 @@ function useRoute(): readonly [PageRoute, (route: PageRoute) => void] {
   const navigate = useCallback((to: PageRoute) => {
     // Otherwise, every keystroke of a search would add a history entry.
     const isSearching = parseRoute(location.hash).view === 'home' && to.view === 'home';
-    if (!isSearching) location.hash = hrefOf(to);
-    else {
-      history.replaceState(null, '', hrefOf(to));
-      setRoute(to);
-    }
+    if (isSearching) history.replaceState(null, '', hrefOf(to));
+    else history.pushState(null, '', hrefOf(to));
+    setRoute(to);
   }, []);
   return [route, navigate];
 }
@@ -84,20 +85,6 @@ function useFilter(route: PageRoute): Filter {
   const filter = filterOf(route);
   if (filter) namespace.current = filter.namespace;
   return filter ?? (namespace.current === undefined ? {} : { namespace: namespace.current });
-}
-
-/** Moves the focus to the heading after navigation, for users of a keyboard or a screen reader. */
-function useFocusOnHeading({ shown }: ViewState): void {
-  const after = shown && 'after' in shown.route ? shown.route.after : '';
-  const page = shown && `${hrefOf(shown.route).replace(/\?.*/, '')} ${after}`;
-  const previous = useRef<string | undefined>(undefined);
-  useEffect(() => {
-    const isFirst = previous.current === undefined;
-    previous.current = page;
-    if (isFirst || document.activeElement instanceof HTMLInputElement) return;
-    scrollTo(0, 0);
-    document.querySelector<HTMLElement>('h1')?.focus({ preventScroll: true });
-  }, [page]);
 }
 
 function useTitle(route: PageRoute, summary: Summary | undefined): void {

@@ -2,6 +2,7 @@ import type { ComponentChildren, Context, JSX } from 'preact';
 import { createContext } from 'preact';
 import { useContext, useEffect, useRef, useState } from 'preact/hooks';
 import type { UiAction } from '../action.js';
+import { IsLoading } from './view-state.js';
 import { responseError } from './view-stream.js';
 import { authorization } from './token.js';
 
@@ -30,9 +31,15 @@ interface ActionButtonProps {
 
 export function ActionButton({ confirmation, about, children }: ActionButtonProps): JSX.Element | null {
   const confirm = useContext(Confirm);
+  const isLoading = useContext(IsLoading);
   if (confirm === undefined) return null;
   return (
-    <button type="button" aria-label={`${children}: ${about}`} onClick={() => confirm(confirmation)}>
+    <button
+      type="button"
+      disabled={isLoading}
+      aria-label={`${children}: ${about}`}
+      onClick={() => confirm(confirmation)}
+    >
       {children}…
     </button>
   );

@@ -7,7 +7,7 @@ import type { ViewState } from './view-state.js';
 
 /** Explains why the page may be out of date or incomplete. */
 export function ConnectionNotice({ state }: { readonly state: ViewState }): JSX.Element | null {
-  const summary = state.shown?.view.summary;
+  const { summary } = state;
   if (state.rejection !== undefined)
     return (
       <div class="stale" role="alert">
@@ -20,7 +20,8 @@ export function ConnectionNotice({ state }: { readonly state: ViewState }): JSX.
         <b>
           The dashboard server has been unreachable for <Downtime since={state.lost.since} />.
         </b>{' '}
-        <AsOf summary={summary} /> Reconnecting automatically. <small>{state.lost.reason}</small>
+        <AsOf summary={state.shown?.view.summary} /> Reconnecting automatically.{' '}
+        <small>{state.lost.reason}</small>
       </div>
     );
   if (summary === undefined) return null;

@@ -16,18 +16,17 @@ import { hasData } from './summary.js';
 import type { ViewState } from './view-state.js';
 
 /** Selects the page for the most recent view. */
-export function Content({ state: { shown, rejection } }: { readonly state: ViewState }): JSX.Element | null {
-  if (shown === undefined && rejection !== undefined) return null;
-  if (shown === undefined) return <p class="empty loading">Connecting to the server…</p>;
+export function Content({ state: { shown, isLoading } }: { readonly state: ViewState }): JSX.Element | null {
+  if (shown === undefined) return isLoading ? <p class="empty loading">Loading…</p> : null;
   const { route, view } = shown;
   if (!hasData(view.summary)) return <NoData summary={view.summary} />;
   if (route.view === 'etcd') return <EtcdPage summary={view.summary} />;
   if ('page' in view) return <ListPage view={view} route={{ ...route, view: view.view }} />;
-  // A table keeps its rows under the pointer, but must not keep the rows of another resource.
+  // A table keeps its rows under the pointer, but must not keep the rows of another address.
   const key = hrefOf(route);
   switch (view.view) {
     case 'home':
-      return <Home view={view} filter={filterOf(route) ?? {}} />;
+      return <Home key={key} view={view} filter={filterOf(route) ?? {}} />;
     case 'line':
       return <LockPage key={key} view={view} />;
     case 'group':

@@ -10,7 +10,7 @@ import { Pagination } from './pagination.js';
 import { ProcessTable } from './processes.js';
 import { QueueTable } from './queues.js';
 import { RateLimiterTable } from './rate-limiters.js';
-import { type ListRoute, listTitles } from './route.js';
+import { hrefOf, type ListRoute, listTitles } from './route.js';
 
 interface ListPageProps {
   readonly view: Extract<View, { readonly page: unknown }>;
@@ -32,7 +32,7 @@ export function ListPage({ view: { view: name, page }, route }: ListPageProps): 
       {page.rows.length === 0 ? (
         <p class="empty">Nothing to show.</p>
       ) : (
-        <ListTable name={name} rows={page.rows} />
+        <ListTable key={hrefOf(route)} name={name} rows={page.rows} />
       )}
       <Pagination route={route} page={page} />
     </>

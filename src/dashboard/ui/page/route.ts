@@ -54,6 +54,11 @@ export function hrefOf(route: PageRoute): string {
   return `#/${path.map((part) => encodeURIComponent(part.toWellFormed())).join('/')}${text && `?${text}`}`;
 }
 
+/** Returns the part of a route's URL that identifies its page. The rest selects a tab, a filter or a part of a list. */
+export function pathOfPage(route: PageRoute): string {
+  return hrefOf(route).replace(/\?.*/, '');
+}
+
 interface Parts {
   readonly path: readonly string[];
   readonly query?: Readonly<Record<string, string | undefined>>;

@@ -1,9 +1,10 @@
 import type { JSX } from 'preact';
-import { useEffect, useRef, useState } from 'preact/hooks';
+import { useContext, useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { numberText, plural } from '../../../base/format.js';
 import type { Summary } from '../../overview/views.js';
-import { type Filter, hrefOf, type PageRoute } from './route.js';
+import { type Filter, hrefOf, type PageRoute, pathOfPage } from './route.js';
 import { problemCounts, totalOf } from './summary.js';
+import { IsLoading } from './view-state.js';
 
 /** The delay between the last keystroke and the search. */
 const debounceMs = 150;
@@ -58,7 +59,7 @@ export function TopBar({ route, filter, summary, navigate }: TopBarProps): JSX.E
         {link({ view: 'etcd' }, 'etcd')}
       </nav>
       <div class="tools">
-        <Search filter={filter} navigate={navigate} />
+        <Search page={pathOfPage(route)} filter={filter} navigate={navigate} />
         {(names.length > 1 || namespace !== undefined) && (
           <NamespaceSelect names={names} filter={filter} navigate={navigate} />
         )}
@@ -91,13 +92,26 @@ interface FilterProps {
 }
 
 /** Searches all lists from any page. `/` focuses the field, and Enter focuses the first result. */
-function Search({ filter, navigate }: FilterProps): JSX.Element {
+function Search({ page, filter, navigate }: FilterProps & { readonly page: string }): JSX.Element {
   const field = useRef<HTMLInputElement>(null);
   const timer = useRef<ReturnType<typeof setTimeout> | undefined>(undefined);
-  const [text, setText] = useState(filter.search ?? '');
+  const applied = filter.search ?? '';
+  const [text, setText] = useState(applied);
+  const [wantsResult, setWantsResult] = useState(false);
+  const isLoading = useContext(IsLoading);
 
-  useEffect(() => setText(filter.search ?? ''), [filter.search]);
-  useEffect(() => {
+  // A passive effect would run after the next key, and undo it.
+  useLayoutEffect(() => {
+    clearTimeout(timer.current);
+    setText((typed) => (typed.trim() === applied ? typed : applied));
+  }, [page, applied]);
+  useLayoutEffect(() => {
+    if (!wantsResult || isLoading) return;
+    setWantsResult(false);
+    if (document.activeElement === field.current)
+      document.querySelector<HTMLAnchorElement>('main tbody a')?.focus();
+  }, [wantsResult, isLoading]);
+  useLayoutEffect(() => {
     const focus = (event: KeyboardEvent): void => {
       if (event.key !== '/' || event.ctrlKey || event.metaKey || event.altKey) return;
       if (event.target instanceof Element && event.target.closest('input, select, textarea, dialog')) return;
@@ -119,12 +133,15 @@ function Search({ filter, navigate }: FilterProps): JSX.Element {
   };
   const type = (typed: string): void => {
     setText(typed);
+    setWantsResult(false);
     clearTimeout(timer.current);
     timer.current = setTimeout(() => find(typed), debounceMs);
   };
   const focusFirstResult = (event: Event): void => {
     event.preventDefault();
-    document.querySelector<HTMLAnchorElement>('main tbody a')?.focus();
+    clearTimeout(timer.current);
+    if (text.trim() !== applied) find(text);
+    setWantsResult(true);
   };
   return (
     <form role="search" onSubmit={focusFirstResult}>

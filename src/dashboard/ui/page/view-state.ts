@@ -1,13 +1,14 @@
-import { useEffect, useState } from 'preact/hooks';
-import type { View, ViewRequest } from '../../overview/views.js';
+import { type Context, createContext } from 'preact';
+import { useEffect, useLayoutEffect, useState } from 'preact/hooks';
+import type { Summary, View, ViewRequest } from '../../overview/views.js';
 import { serverTime, setClock, stopClock } from './age.js';
 import { watchView } from './view-stream.js';
-import type { PageRoute } from './route.js';
+import { hrefOf, type PageRoute, pathOfPage } from './route.js';
 
 /** The state of the connection to the server. */
-export interface ViewState {
-  /** The most recent view and its route. It remains while the view of the next route is loading. */
-  readonly shown?: { readonly route: PageRoute; readonly view: View };
+interface Connection {
+  /** The most recent view and its route. */
+  readonly shown?: { readonly route: PageRoute; readonly view: View } | undefined;
   /** When and why the server became unreachable. */
   readonly lost?: { readonly since: string; readonly reason: string } | undefined;
   /** The reason for which the server rejected the request. */
@@ -15,17 +16,30 @@ export interface ViewState {
 }
 
 /**
+ * The state of the current address. `shown` has another route only while a tab, a filter or a part of the same page
+ * loads, so that the page keeps its fields and its scroll position.
+ */
+export interface ViewState extends Connection {
+  /** The most recent summary of any page. */
+  readonly summary: Summary | undefined;
+  readonly isLoading: boolean;
+}
+
+/** Whether the view of the current address has yet to arrive. */
+export const IsLoading: Context<boolean> = createContext(false);
+
+/**
  * Streams the view of a route while the tab is visible. Browsers allow only six connections per server across
  * all tabs.
  */
 export function useViewState(route: PageRoute): ViewState {
-  const [state, setState] = useState<ViewState>({});
+  const [state, setState] = useState<Connection>({});
   const isVisible = useIsVisible();
-  const key = JSON.stringify(route);
-  useEffect(() => {
+  const address = hrefOf(route);
+  useLayoutEffect(() => {
     if (!isVisible) return undefined;
     const controller = new AbortController();
-    setState(({ shown, lost }) => ({ ...(shown && { shown }), lost }));
+    setState(({ shown, lost }) => ({ shown, lost }));
     void watchView(requestOf(route), controller.signal, {
       onView: (view) => {
         setClock(view.summary);
@@ -38,14 +52,20 @@ export function useViewState(route: PageRoute): ViewState {
           lost: { since: before.lost?.since ?? new Date(serverTime()).toISOString(), reason },
         }));
       },
-      onRejected: (rejection) => {
-        stopClock();
-        setState((before) => ({ ...before, lost: undefined, rejection }));
-      },
+      // The user may have lost the right to see the data, so none of it is kept.
+      onRejected: (rejection) => setState({ rejection }),
     });
     return () => controller.abort();
-  }, [key, isVisible]);
-  return state;
+  }, [address, isVisible]);
+  const { shown, lost, rejection } = state;
+  const isCurrent = shown !== undefined && hrefOf(shown.route) === address;
+  const isSamePage = shown !== undefined && pathOfPage(shown.route) === pathOfPage(route);
+  return {
+    ...state,
+    shown: isCurrent || (isSamePage && lost === undefined) ? shown : undefined,
+    summary: shown?.view.summary,
+    isLoading: !isCurrent && lost === undefined && rejection === undefined,
+  };
 }
 
 function requestOf(route: PageRoute): ViewRequest {

@@ -7,7 +7,6 @@ import {
   dashboard,
   effectsHaveRun,
   lowContrastText,
-  nextPage,
   overflow,
   row,
   windows,
@@ -354,20 +353,6 @@ it('has accessible names for all landmarks, tables and controls', async () => {
   ])
     expect(tree).toMatch(part);
   expect(tree).not.toMatch(/- (searchbox|navigation|table|link|button):?$/m);
-});
-
-it('scrolls to the top for the next page of a list', async () => {
-  ui.server.show((request) => {
-    const first = 'after' in request ? 100 : 0;
-    const rows = Array.from({ length: 100 }, (_, i) => lock(`orders/${first + i}`, [ticket('api-7', 1)]));
-    return { view: 'locks', summary: sample.summary(), page: { rows, count: 300, next: String(first) } };
-  });
-  const page = await ui.open('#/locks');
-
-  await page.locator(nextPage).click();
-
-  await row(page, 'orders/100').waitFor();
-  await expect.poll(() => page.evaluate(() => scrollY)).toBe(0);
 });
 
 it('shows the number of held permits, and that not all etcd members were queried', async () => {

@@ -1,7 +1,8 @@
 import type { JSX } from 'preact';
-import { useLayoutEffect, useState } from 'preact/hooks';
+import { useState } from 'preact/hooks';
 import { counted, numberText } from '../../../../base/format.js';
 import type { ResourceId, SearchProgress } from '../../../overview/views.js';
+import { useDraft } from '../draft.js';
 import { hrefOf, type PageRoute, type QueueRoute } from '../route.js';
 import { Ago } from './job-columns.js';
 import { listedStates, stateLabels } from './states.js';
@@ -25,12 +26,9 @@ export function GroupSearch({ queue }: { readonly queue: ResourceId }): JSX.Elem
 /** Searches all states, unless the user picks one. It waits for Enter, because each search scans the queue. */
 export function JobFilterForm({ route }: { readonly route: QueueRoute }): JSX.Element {
   const scope = (route.type ?? route.search) === undefined ? undefined : route.state;
-  const [type, setType] = useState('');
-  const [search, setSearch] = useState('');
-  const [state, setState] = useState('all');
-  useLayoutEffect(() => setState(scope ?? 'all'), [scope]);
-  useLayoutEffect(() => setType(route.type ?? ''), [route.type]);
-  useLayoutEffect(() => setSearch(route.search ?? ''), [route.search]);
+  const [type, setType] = useDraft(route.type ?? '');
+  const [search, setSearch] = useDraft(route.search ?? '');
+  const [state, setState] = useDraft(scope ?? 'all');
   const all = { ...route, type: '', search: '', after: '', errorGroup: '', isStopped: false };
   const submit = (event: Event): void => {
     event.preventDefault();
@@ -92,6 +90,7 @@ function Search({ name, label, routeTo }: SearchProps): JSX.Element {
   const submit = (event: Event): void => {
     event.preventDefault(); // The Content Security Policy forbids submitting forms.
     if (text !== '') location.hash = hrefOf(routeTo(text));
+    setText('');
   };
   return (
     <form class="job-search" role="search" aria-label={name} onSubmit={submit}>

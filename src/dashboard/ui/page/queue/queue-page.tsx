@@ -26,7 +26,7 @@ export function QueuePage({ view, route }: QueuePageProps): JSX.Element {
     <div class="queue-page" key={resourceKey(queue)}>
       <Heading kind="queue" resource={queue}>
         <JobSearch queue={queue} />
-        <GroupSearch key={group} queue={queue} />
+        <GroupSearch queue={queue} />
         {group === undefined && <PauseButton queue={queue} />}
       </Heading>
       {queue.isPaused && <PauseNotice pause={queue} />}
