@@ -22,7 +22,14 @@ export { JobDetailsReader, type StoredDetails } from './job-details.js';
 export type { JobInfo } from './job-info.js';
 export { readJobLinks } from './job-links.js';
 export { countOutcomes, JobPageReader, jobsPerPage, listsDeadLettersByTime } from './job-pages.js';
-export { JobSearch, type JobSearchOptions, type SearchedJob, typeIn } from './job-search.js';
+export {
+  type FoundJob,
+  JobSearch,
+  type JobSearchOptions,
+  type SearchedJob,
+  type TextMatch,
+  typeIn,
+} from './job-search.js';
 export type { RecentJob } from './recent.js';
 export type { Outcome, StoredJob } from './stored-job.js';
 

@@ -9,8 +9,8 @@ import { outcomeAt } from '../model/location.js';
 import type { JobState } from '../model/state.js';
 import { letterIn } from './dead-letter.js';
 import { countKeys, type DatedKey, maxScannedKeys, newestFirst, newestKeys } from './job-keys.js';
-import { checkJob, type JobFilter } from './job-search.js';
-import { type JobValues, listJobs, readsOf, readValues } from './jobs.js';
+import { checkJob, type JobFilter, readsOfMatch } from './job-search.js';
+import { type JobValues, listJobs, readValues } from './jobs.js';
 import { layoutOf, type QueueId } from './queue-id.js';
 import type { QueueSample } from './sample/queue-sample.js';
 import { stored } from './sample/stored.js';
@@ -89,9 +89,11 @@ export class JobPageReader {
 
   /** Omits the jobs that have moved, or no longer match, since the search found them. */
   async #matches(layout: QueueLayout, request: JobPageRequest, found: Found): Promise<JobRows> {
-    const reads = found.keys.map((key) => readsOf(layout, key, 0n));
+    const reads = found.keys.map((key) => readsOfMatch(layout, key));
     const values = await this.#readValues(reads);
-    const rows = values.flatMap((each) => checkJob(layout, each, request).job ?? []);
+    const rows = values
+      .flatMap((each) => checkJob(layout, each, request).job ?? [])
+      .flatMap((job) => ('isRecent' in job ? [] : [job]));
     const next = values.length < reads.length ? found.keys[values.length - 1] : found.next;
     return { rows, ...(next !== undefined && { next }) };
   }

@@ -1,13 +1,16 @@
+import { toText } from '../../base/bytes.js';
 import { chunks } from '../../base/collections.js';
 import { isConclaveError } from '../../base/errors.js';
 import { stringifyDeep } from '../../base/json.js';
 import { sleep } from '../../base/runtime.js';
 import { raceSignal } from '../../base/wait.js';
-import type { KeyRange } from '../../store/model/operations.js';
+import { get, type GetOp, type KeyRange } from '../../store/model/operations.js';
 import { ReadPacer } from '../../store/read/read-pacer.js';
 import type { Store } from '../../store/store.js';
 import { ifReadable } from '../model/if-readable.js';
 import type { QueueLayout } from '../model/keys.js';
+import type { FinishedState } from '../model/state.js';
+import { type Excerpt, findText } from './find-text.js';
 import {
   jobIn,
   jobsPerRead,
@@ -17,39 +20,61 @@ import {
   rangesOf,
   readsOf,
 } from './jobs.js';
-import { type ListedKeys, listKeys, parseCursor } from './list-keys.js';
+import { listKeys, parseCursor } from './list-keys.js';
+import { type RecentKey, RecentScan } from './recent-scan.js';
+import { type RecentJob, recentJobIn } from './recent.js';
 import { layoutOf, type QueueId } from './queue-id.js';
 
-/** An unfinished job or a dead letter. Other jobs no longer have their value. */
+/** An unfinished job or a dead letter. */
 export type SearchedJob = Extract<ListedJob, { readonly value: unknown }>;
+
+/** The first part of a job that contains the text. */
+export interface TextMatch extends Excerpt {
+  readonly field: 'id' | 'value' | 'result' | 'error';
+}
+
+/** A job or the record of a recent job. It has a `match` if the filter has a text. */
+export type FoundJob = (SearchedJob | (RecentJob & { readonly isRecent: true })) & {
+  readonly match?: TextMatch;
+};
 
 export interface JobFilter {
   readonly group?: string | undefined;
   /** The exact job type. */
   readonly type?: string | undefined;
-  /** Text in a string of the value, or in the value's JSON. Case and Unicode composition are ignored. */
+  /** Text in the id, an error, or the JSON of the value or the result. See `findText`. */
   readonly search?: string | undefined;
-  /** Returns how many characters of the JSON may be searched. @default all */
+  /** Returns how many characters of the value's JSON may be searched. @default all */
   readonly maxLength?: (job: SearchedJob) => number;
 }
 
 export interface JobSearchOptions extends JobFilter {
   readonly states: readonly Exclude<ListableState, 'completed' | 'cancelled'>[];
+  /** The outcomes whose recent jobs are searched after `states`, newest first. @default none */
+  readonly recent?: readonly FinishedState[] | undefined;
   /** The `cursor` of an earlier search of the same states, or the key of one of its matches. */
   readonly after?: string | undefined;
   /** The number of matches at which the search stops. */
   readonly limit: number;
 }
 
+/** A job is `omitted` if its record lacks a part that may match, and `undecided` if that part was not searched. */
+type Verdict = 'match' | 'mismatch' | 'omitted' | 'undecided' | 'other-group';
+
+/** The keys at which a search continues. There is one more than the page has, unless they are the last. */
+interface Listing {
+  readonly keys: readonly string[];
+  readonly cursorAfter: (key: string) => string;
+  readonly readsOf: (key: string) => readonly GetOp[];
+  readonly jobsPerRead: number;
+}
+
 /** A page is sized to have this many bytes, and ends with the response that reaches them. */
 const pageBytes = 1_000_000;
 const maxPageSize = 100;
+/** A record has at most 65 kB, and takes up to two operations. */
+const recordsPerRead = 50;
 const maxRestMs = 1_000;
-/** Matches a string, which it captures, or whitespace. A JSON fragment can start in a key and end in a string. */
-const stringOrSpace = /("(?!:\s)(?:\\.|[^"\\])*"?)|\s+/g;
-// `normalize` is quadratic on a run of combining characters, so it gets short pieces. A piece keeps the marks, and
-// the Hangul and Kirat Rai letters, that combine with its last character. No language needs more than 30.
-const piece = /.{1,50}[\p{M}\u1160-\u11ff\u{16d67}\u{16d68}]{0,30}/gsu;
 
 /**
  * Scans the jobs of a queue for those that match a filter, and keeps nothing but its position. Each page is read
@@ -58,7 +83,11 @@ const piece = /.{1,50}[\p{M}\u1160-\u11ff\u{16d67}\u{16d68}]{0,30}/gsu;
 export class JobSearch {
   /** The number of jobs that were checked. Jobs of other groups do not count. */
   searched = 0;
-  /** The number of jobs that may match after all, because they exceed `maxLength` or are unreadable. */
+  /** The same for the records of recent jobs. */
+  searchedRecent = 0;
+  /** The number of records that may match after all, because they lack their job's value or result. */
+  omitted = 0;
+  /** The number of jobs and records that may match after all, because they exceed `maxLength` or are unreadable. */
   undecided = 0;
   found = 0;
   cursor: string | undefined;
@@ -68,6 +97,10 @@ export class JobSearch {
   readonly #options: JobSearchOptions;
   readonly #ranges: readonly KeyRange[];
   readonly #pacer: ReadPacer;
+  readonly #records: RecentScan;
+  /** The records that were listed, but not checked yet. */
+  readonly #unchecked: RecentKey[] = [];
+  #isAtRecords: boolean;
   #pageSize = 4;
 
   constructor(store: Store, queue: QueueId, options: JobSearchOptions) {
@@ -77,7 +110,12 @@ export class JobSearch {
     this.#options = options;
     this.#ranges = options.states.flatMap((state) => rangesOf(layout, state, options.group));
     this.#pacer = new ReadPacer(store);
-    this.cursor = options.after;
+    const { after, recent = [] } = options;
+    const isRecord = recent.some((state) => after?.startsWith(layout.recentOf(state)));
+    const name = isRecord && after ? recordNameIn(layout, after) : undefined;
+    this.#records = new RecentScan(store, layout, { states: recent, after: name });
+    this.#isAtRecords = isRecord || (this.#ranges.length === 0 && after === undefined);
+    this.cursor = after;
   }
 
   get isDone(): boolean {
@@ -90,85 +128,167 @@ export class JobSearch {
    *
    * @throws the same errors as `Queue.jobs`
    */
-  async nextPage(signal: AbortSignal): Promise<ReadonlyMap<string, SearchedJob>> {
+  async nextPage(signal: AbortSignal): Promise<ReadonlyMap<string, FoundJob>> {
     signal.throwIfAborted();
     const { runtime } = this.#store;
     const startedAt = runtime.now();
     const { keys, cursorAfter, values } = await raceSignal(this.#read(signal), signal);
     await sleep(runtime, Math.min(runtime.now() - startedAt, maxRestMs), { signal });
-    const matches = new Map<string, SearchedJob>();
+    const matches = new Map<string, FoundJob>();
     for (const [index, key] of keys.entries()) {
       const stored = values[index];
       if (!stored || this.isDone) return matches;
-      const { job, verdict } = checkJob(this.#layout, stored, this.#options);
+      const job = this.#isAtRecords ? this.#checkRecord(stored) : this.#checkJob(stored);
       if (job) matches.set(key, job);
-      if (verdict === 'match') this.found++;
-      if (verdict === 'undecided') this.undecided++;
-      if (verdict !== 'other-group') this.searched++;
       this.cursor = cursorAfter(key);
     }
-    this.isAtEnd = true;
+    this.isAtEnd = this.#isAtRecords || !this.#options.recent?.length;
+    this.#isAtRecords = true;
     return matches;
   }
 
-  /** Reads more keys than values, unless it reaches the last job. */
-  async #read(signal: AbortSignal): Promise<ListedKeys & { readonly values: readonly JobValues[] }> {
-    const layout = this.#layout;
+  #checkJob(stored: JobValues): FoundJob | undefined {
+    const { job, verdict } = checkJob(this.#layout, stored, this.#options);
+    if (verdict !== 'other-group') this.searched++;
+    this.#count(verdict);
+    return job;
+  }
+
+  #checkRecord([record, letter]: JobValues): FoundJob | undefined {
+    this.#unchecked.shift();
+    if (!record) return undefined; // it was trimmed or cleared after it was listed
+    const { job, verdict } = checkJob(this.#layout, [record], this.#options);
+    if (verdict !== 'other-group') this.searchedRecent++;
+    // One transaction writes a dead letter and its record. The search has checked the letter, which has more.
+    if (letter?.createRevision === record.createRevision) return undefined;
+    this.#count(verdict);
+    return job;
+  }
+
+  #count(verdict: Verdict): void {
+    if (verdict === 'match') this.found++;
+    if (verdict === 'omitted') this.omitted++;
+    if (verdict === 'undecided') this.undecided++;
+  }
+
+  /** Reads more keys than values, unless it reaches the last job or the last record. */
+  async #read(signal: AbortSignal): Promise<Listing & { readonly values: readonly JobValues[] }> {
     const size = this.#pageSize;
-    const start = parseCursor(this.cursor, this.#ranges, `${layout.title}: search`);
     try {
-      const listed = await listKeys(this.#store, layout, start, size + 1);
-      const reads = listed.keys.slice(0, size).map((key) => readsOf(layout, key, listed.revision));
+      const listing = await (this.#isAtRecords
+        ? this.#listRecords(size + 1, signal)
+        : this.#listJobs(size + 1));
       const values: JobValues[] = [];
       let bytes = 1;
-      for (const some of chunks(reads, jobsPerRead)) {
+      for (const some of chunks(listing.keys.slice(0, size).map(listing.readsOf), listing.jobsPerRead)) {
         const read = (await this.#pacer.readAll(some, { signal })).map(({ kvs }) => kvs);
         values.push(...read);
         for (const kv of read.flat()) bytes += kv?.value.length ?? 0;
         if (bytes >= pageBytes) break;
       }
-      this.#pageSize = Math.min(Math.ceil((values.length * pageBytes) / bytes), 4 * size, maxPageSize);
-      return { ...listed, values };
+      if (values.length > 0)
+        this.#pageSize = Math.min(Math.ceil((values.length * pageBytes) / bytes), 4 * size, maxPageSize);
+      return { ...listing, values };
     } catch (error) {
       if (!isConclaveError(error, 'COMPACTED')) throw error;
       return this.#read(signal);
     }
   }
+
+  async #listJobs(limit: number): Promise<Listing> {
+    const layout = this.#layout;
+    const start = parseCursor(this.cursor, this.#ranges, `${layout.title}: search`);
+    const { keys, cursorAfter, revision } = await listKeys(this.#store, layout, start, limit);
+    return { keys, cursorAfter, readsOf: (key) => readsOf(layout, key, revision), jobsPerRead };
+  }
+
+  async #listRecords(limit: number, signal: AbortSignal): Promise<Listing> {
+    const layout = this.#layout;
+    while (this.#unchecked.length < limit) {
+      const keys = await this.#records.nextPage(signal);
+      if (keys.length === 0) break;
+      this.#unchecked.push(...keys);
+    }
+    const letterOf = (key: string): readonly GetOp[] =>
+      this.#options.states.includes('dead') && key.startsWith(layout.recentOf('dead'))
+        ? [get(layout.dead + key.slice(key.lastIndexOf('/') + 1), { keysOnly: true })]
+        : [];
+    return {
+      keys: this.#unchecked.slice(0, limit).map(({ key }) => key),
+      cursorAfter: (key) => key,
+      readsOf: (key) => [get(key), ...letterOf(key)],
+      jobsPerRead: recordsPerRead,
+    };
+  }
 }
 
-/** Applies a filter to the responses to `readsOf`. Only a match has a `job`. */
+/** Returns the reads with which `checkJob` shows whether the job at the key of a match still matches. */
+export function readsOfMatch(layout: QueueLayout, key: string): readonly GetOp[] {
+  return key.startsWith(layout.recent) ? [get(key)] : readsOf(layout, key, 0n);
+}
+
+/** Applies a filter to a record, or to the responses to `readsOf`. Only a match has a `job`. */
 export function checkJob(
   layout: QueueLayout,
   stored: JobValues,
   { group, type, search, maxLength }: JobFilter,
-): { readonly verdict: 'match' | 'mismatch' | 'undecided' | 'other-group'; readonly job?: SearchedJob } {
-  const job = ifReadable(() => jobIn(layout, stored));
-  if (!job || !('value' in job)) return { verdict: 'undecided' };
+): { readonly verdict: Verdict; readonly job?: FoundJob } {
+  const job = ifReadable(() => searchedIn(layout, stored));
+  if (!job) return { verdict: 'undecided' };
   if (group !== undefined && job.group !== group) return { verdict: 'other-group' };
-  if (type !== undefined && typeIn(job.value) !== type) return { verdict: 'mismatch' };
+  const record = 'isRecent' in job ? job : undefined;
+  if (type !== undefined && typeIn(job.value) !== type)
+    return { verdict: record?.isValueOmitted ? 'omitted' : 'mismatch' };
   if (search === undefined) return { verdict: 'match', job };
-  const json = job.value === undefined ? '' : stringifyDeep(job.value);
-  const visible = json.slice(0, maxLength?.(job));
-  if (hasText(visible, search)) return { verdict: 'match', job };
-  return { verdict: visible.length < json.length ? 'undecided' : 'mismatch' };
+  const json = jsonOf(job.value);
+  const value = 'isRecent' in job ? json : json.slice(0, maxLength?.(job));
+  const fields: readonly (readonly [TextMatch['field'], string])[] = [
+    ['value', value],
+    ['id', job.id],
+    ['result', jsonOf(record?.result)],
+    ...errorsOf(job).map((error) => ['error', error] as const),
+  ];
+  for (const [field, text] of fields) {
+    const excerpt = text !== '' && findText(text, search);
+    if (excerpt) return { verdict: 'match', job: { ...job, match: { field, ...excerpt } } };
+  }
+  if (record?.isValueOmitted ?? record?.isResultOmitted ?? record?.isResultIncomplete)
+    return { verdict: 'omitted' };
+  return { verdict: value.length < json.length ? 'undecided' : 'mismatch' };
+}
+
+function searchedIn(layout: QueueLayout, stored: JobValues): FoundJob | undefined {
+  const [kv] = stored;
+  const key = kv ? toText(kv.key) : '';
+  if (kv && key.startsWith(layout.recent)) {
+    const record = recentJobIn(recordNameIn(layout, key), kv);
+    return record && { ...record, isRecent: true };
+  }
+  const job = jobIn(layout, stored);
+  return job && 'value' in job ? job : undefined;
+}
+
+function recordNameIn(layout: QueueLayout, key: string): string {
+  return key.slice(key.indexOf('/', layout.recent.length) + 1);
+}
+
+function jsonOf(value: unknown): string {
+  return value === undefined ? '' : stringifyDeep(value);
+}
+
+/** Returns the messages, codes and causes, newest first. The line numbers of a stack would match most numbers. */
+function errorsOf(job: FoundJob): readonly string[] {
+  const attempts = 'errors' in job ? job.errors.toReversed() : [];
+  const errors = attempts.flatMap((attempt) => [attempt, ...(attempt.causes ?? [])]);
+  const texts = [
+    job.error ?? ('reason' in job ? job.reason : undefined),
+    ...errors.flatMap(({ error, code }) => [error, code]),
+  ];
+  return [...new Set(texts)].filter((text) => typeof text === 'string');
 }
 
 /** Returns a job's type. Declarations are not stored, so any `type` field that is a short string counts. */
 export function typeIn(value: unknown): string | undefined {
   const type = typeof value === 'object' && value !== null && 'type' in value && value.type;
   return typeof type === 'string' && type !== '' && type.length <= 200 ? type : undefined;
-}
-
-/** The text can be compact JSON, indented JSON, or part of a string, whose quotes and backslashes JSON escapes. */
-function hasText(json: string, text: string): boolean {
-  const compact = /":|^\s*[[{]/.test(text) ? text.replace(stringOrSpace, '$1') : text;
-  const folded = foldCase(json);
-  const forms = new Set([text, compact, JSON.stringify(text).slice(1, -1)]);
-  // A run of more than 30 marks can fold differently in the text and in the JSON.
-  return [...forms].some((form) => json.includes(form) || folded.includes(foldCase(form)));
-}
-
-/** Uses upper case, because the lower case of a Greek sigma depends on its position in the word. */
-function foldCase(text: string): string {
-  return text.replace(piece, (part) => part.normalize()).toUpperCase();
 }

@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import type { Conclave, Queue } from '../../../src/index.js';
 import { QueueLayout } from '../../../src/queue/model/keys.js';
-import { JobSearch, type JobSearchOptions } from '../../../src/queue/read/job-search.js';
+import { type FoundJob, JobSearch, type JobSearchOptions } from '../../../src/queue/read/job-search.js';
 import type { GetResult } from '../../../src/store/model/results.js';
 import { World } from '../../../src/testing/index.js';
 
@@ -92,7 +92,7 @@ it('finds a long run of marks that was copied from a value', async () => {
   expect(await matchesOf(searchFor({ search }))).toEqual(['a ready']);
 });
 
-it('matches the exact type, and nothing that is stored beside the value', async () => {
+it('matches the exact type, and none of the settings that are stored beside the value', async () => {
   const values = [
     { type: 'mail' },
     { type: 'mails' },
@@ -104,7 +104,7 @@ it('matches the exact type, and nothing that is stored beside the value', async 
   await queue.enqueueAll(values.map((value, i) => ({ value, id: `job-${i}` })));
   expect(await matchesOf(searchFor({ type: 'mail' }))).toEqual(['job-0 ready']);
   expect(await matchesOf(searchFor({ type: 'mail', search: 'mails' }))).toEqual([]);
-  for (const search of ['job-', 'backoff']) expect(await matchesOf(searchFor({ search }))).toEqual([]);
+  expect(await matchesOf(searchFor({ search: 'backoff' }))).toEqual([]);
 });
 
 it('searches groups, flows, pending next runs and dead letters, and continues at any cursor', async () => {
@@ -155,6 +155,123 @@ it('skips no job after an interruption or a compaction', async () => {
     return get(...args);
   });
   expect(await matchesOf(search)).toHaveLength(30);
+});
+
+async function jobsOf(search: JobSearch): Promise<FoundJob[]> {
+  const found: FoundJob[] = [];
+  while (!search.isDone) found.push(...(await world.run(search.nextPage(signal))).values());
+  return found;
+}
+
+it('matches the id, and the message, code and causes of every failed attempt, but not a stack', async () => {
+  await queue.enqueue('x', { id: 'order/Äb', backoff: { minMs: 0 } });
+  const cause = new Error('socket closed');
+  const error = Object.assign(new Error('responded 503', { cause }), { code: 'E_UPSTREAM' });
+  await (await world.run(queue.receive())).retry({ error });
+  await (await world.run(queue.receive())).fail(new Error('gave up'));
+  const matchOf = async (search: string) => (await jobsOf(searchFor({ search })))[0]?.match;
+
+  expect(await matchOf('R/ä')).toEqual({ field: 'id', before: 'orde', text: 'r/Ä', after: 'b' });
+  expect(await matchOf('503')).toEqual({
+    field: 'error',
+    before: 'Error: responded ',
+    text: '503',
+    after: '',
+  });
+  for (const text of ['gave up', 'socket', 'E_UPSTREAM'])
+    expect(await matchOf(text)).toMatchObject({ field: 'error', text });
+  expect(await matchOf('job-search.test')).toBeUndefined();
+});
+
+describe('recent jobs', () => {
+  const recent = ['completed', 'cancelled', 'dead'] as const;
+
+  beforeEach(async () => {
+    queue = (await world.client()).queue('q', { keepRecent: 1_000, keepMs: 0 });
+  });
+
+  async function complete(result?: unknown): Promise<void> {
+    await world.run(queue.work(() => result, { untilEmpty: true, concurrency: 50 }));
+  }
+
+  it('are searched last, newest first, and from any cursor', async () => {
+    await queue.enqueue('x', { id: 'completed', group: 'g' });
+    await complete();
+    for (const id of ['retried', 'dead']) {
+      await queue.enqueue('x', { id });
+      await (await world.run(queue.receive())).fail('no');
+    }
+    await queue.enqueue('x', { id: 'cancelled' });
+    await queue.cancel('cancelled');
+    await queue.deadLetters.retry('retried');
+
+    // The dead letter is not listed a second time as a record.
+    const all = ['retried ready', 'dead dead', 'cancelled cancelled', 'retried dead', 'completed completed'];
+    expect(await matchesOf(searchFor({ search: 'x', recent }))).toEqual(all);
+    let search: JobSearch | undefined;
+    for (const match of all) {
+      search = searchFor({ search: 'x', recent, limit: 1, after: search?.cursor });
+      expect(await matchesOf(search)).toEqual([match]);
+    }
+    expect(search?.isAtEnd).toBe(true);
+    const onlyRecords = searchFor({ search: 'x', states: [], recent: ['dead'] });
+    expect(await matchesOf(onlyRecords)).toEqual(['dead dead', 'retried dead']);
+    search = searchFor({ search: 'x', recent, group: 'g' });
+    expect(await matchesOf(search)).toEqual(['completed completed']);
+    expect(search).toMatchObject({ searched: 0, searchedRecent: 1 });
+    await expect(matchesOf(searchFor({ search: 'x', after: search.cursor }))).rejects.toThrow(RangeError);
+  });
+
+  it('are all searched, even if every fifth request is interrupted', async () => {
+    await queue.enqueueAll(Array.from({ length: 600 }, (_, i) => ({ value: { order: `n${i}.` } })));
+    await complete();
+    const search = searchFor({ search: 'n0.', recent });
+    const found: FoundJob[] = [];
+    let stop = new AbortController();
+    let requests = 0;
+    const txn = reader.store.txn.bind(reader.store);
+    vi.spyOn(reader.store, 'txn').mockImplementation((...args) => {
+      if (++requests % 5 === 0) stop.abort();
+      return txn(...args);
+    });
+    while (!search.isDone) {
+      stop = new AbortController();
+      const page = await world.run(search.nextPage(stop.signal)).catch(() => undefined);
+      found.push(...(page?.values() ?? []));
+    }
+    expect(found).toMatchObject([{ isRecent: true, value: { order: 'n0.' }, match: { field: 'value' } }]);
+    expect(search).toMatchObject({ searchedRecent: 600, omitted: 0, undecided: 0, isAtEnd: true });
+  });
+
+  it('match by their result, and count as omitted if the record lacks a part that may match', async () => {
+    const large = { type: 'mail', text: 'x'.repeat(40_000) };
+    await queue.enqueue(large, { id: 'value' });
+    await complete({ invoice: 4711 });
+    await queue.enqueue(1, { id: 'result' });
+    await complete(large);
+    await queue.enqueue(large, { id: 'letter' });
+    await (await world.run(queue.receive())).fail('no');
+
+    const byResult = searchFor({ search: '4711', recent });
+    expect(await jobsOf(byResult)).toMatchObject([{ id: 'value', match: { field: 'result' } }]);
+    expect(byResult.omitted).toBe(1);
+    const absent = searchFor({ search: 'absent', recent });
+    expect([await matchesOf(absent), absent.omitted]).toEqual([[], 2]);
+    const byType = searchFor({ type: 'mail', recent });
+    expect([await matchesOf(byType), byType.omitted]).toEqual([['letter dead'], 1]);
+  });
+
+  it('are skipped if they are cleared during the search, and counted if they are unreadable', async () => {
+    await fill(20);
+    await complete();
+    const search = searchFor({ search: 'x', states: [], recent });
+    await world.run(search.nextPage(signal));
+    await world.run(queue.clearFinished());
+    expect([await matchesOf(search), search.searchedRecent, search.undecided]).toEqual([[], 4, 0]);
+    await world.store.put(`${layout.recentOf('dead')}0-0/newer`, '{"v":2,"value":"x"}');
+    const again = searchFor({ search: 'x', recent });
+    expect([await matchesOf(again), again.undecided]).toEqual([[], 1]);
+  });
 });
 
 describe('the cost', () => {

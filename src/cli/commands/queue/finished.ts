@@ -6,7 +6,7 @@ import { type Command, command } from '../../command.js';
 import { warnIfUnknown } from '../../hints/unknown-resource.js';
 import { printJson, printTable, warn } from '../../io/printing.js';
 import { withProgress } from './bulk-progress.js';
-import { preview, resultCell } from './jobs.js';
+import { keepRecentHint, preview, resultCell } from './jobs.js';
 
 const parseState = oneOf(['completed', 'dead', 'cancelled']);
 const parseLimit = integerFrom(1, 100);
@@ -46,8 +46,7 @@ the cursor of the next page go to stderr. --json prints one object instead, with
     else printTable(columns, rows, ['TYPE', 'GROUP', 'RESULT', 'ERROR']);
     const noun = options.state ? `recent ${options.state} job` : 'recent job';
     if (total === 0) {
-      const hint =
-        '. Only processes with the queue option keepRecent, or queue work --keep-recent N, record their jobs';
+      const hint = `. ${keepRecentHint}`;
       warn(`queue ${JSON.stringify(name)} has no ${noun}s${options.state ? '' : hint}`);
       await warnIfUnknown(conclave, { kind: 'queue', name });
     } else if (!isJson)

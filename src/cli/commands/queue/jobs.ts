@@ -2,10 +2,12 @@ import { counted, errorDetailLines, numberText, truncate } from '../../../base/f
 import { stringifyDeep } from '../../../base/json.js';
 import type { Conclave, JobInfo, JobsByState } from '../../../index.js';
 import {
+  type FoundJob,
   JobSearch,
   type JobSearchOptions,
   remaining,
   type StoredResult,
+  type TextMatch,
   typeIn,
 } from '../../../queue/read/index.js';
 import { oneOf, parseCount } from '../../args/option-values.js';
@@ -45,6 +47,11 @@ const columns = [
   'CANCELED',
   'VALUE',
 ];
+const matchColumns = ['ID', 'STATE', 'TYPE', 'GROUP', 'FINISHED', 'VALUE', 'RESULT', 'ERROR'];
+/** The number of characters of a value in a table. */
+const cellWidth = 60;
+export const keepRecentHint =
+  'Only processes with the queue option keepRecent, or queue work --keep-recent N, record their jobs';
 
 export const queueJobs: Command = command({
   name: 'queue jobs',
@@ -53,8 +60,9 @@ export const queueJobs: Command = command({
 Ready jobs are listed in queue order, and delayed jobs by due time. The state waiting stands for ready, grouped, delayed
 and held together. Completed and cancelled jobs are listed for as long as their outcome is retained.
 
---type and --search scan the waiting, running and dead-letter jobs, or only the jobs in --state. The scan stops at
---limit matches or on Ctrl-C, and reports on stderr how far it got.`,
+--type and --search scan the waiting, running and dead-letter jobs and then the recent jobs, or only the jobs in --state.
+Completed and cancelled jobs are found only if "conclave queue recent" lists them. The scan stops at --limit matches or
+on Ctrl-C, and reports on stderr how far it got.`,
   examples: [
     'conclave queue jobs mails',
     'conclave queue jobs mails --state delayed --limit 100 --json',
@@ -69,7 +77,10 @@ and held together. Completed and cancelled jobs are listed for as long as their 
     },
     group: groupOption('list only the jobs in this group'),
     type: { value: 'TYPE', description: 'search for jobs of this job type' },
-    search: { value: 'TEXT', description: 'search for jobs whose value contains this text, ignoring case' },
+    search: {
+      value: 'TEXT',
+      description: 'search ids, values, results and errors for this text, ignoring case',
+    },
     after: { value: 'CURSOR', description: 'continue a search at the cursor that it printed' },
     limit: { value: 'N', description: 'maximum number of jobs to list (default 20)', parse: parseCount },
   },
@@ -81,12 +92,7 @@ and held together. Completed and cancelled jobs are listed for as long as their 
       if (after !== undefined) throw usageError('--after continues a search. Repeat its --type or --search');
       return { name, options };
     }
-    if (state === 'completed' || state === 'cancelled')
-      throw usageError(
-        `cannot search ${state} jobs, because their values are not retained. Use another --state`,
-      );
-    const states = state ? [state] : (['waiting', 'running', 'dead'] as const);
-    return { name, options, search: { ...options, name, states, limit } };
+    return { name, options, search: { ...options, ...scopeOf(state), name, limit } };
   },
   async run(conclave, { name, options, search }, context) {
     if (search) return printMatches(conclave, search, context);
@@ -155,6 +161,13 @@ stack. For a finished job, shows the outcome for as long as it is retained.`,
   },
 });
 
+/** Only the record of a completed or canceled job has its value. */
+function scopeOf(state: keyof JobsByState | undefined): Pick<JobSearchOptions, 'states' | 'recent'> {
+  if (state === 'completed' || state === 'cancelled') return { states: [], recent: [state] };
+  if (state) return { states: [state] };
+  return { states: ['waiting', 'running', 'dead'], recent: ['completed', 'cancelled', 'dead'] };
+}
+
 /** Prints the matching jobs and how far the search got, even if it is interrupted or fails. */
 async function printMatches(
   { store, namespace }: Conclave,
@@ -163,9 +176,15 @@ async function printMatches(
 ): Promise<void> {
   const after = options.after && Buffer.from(options.after, 'base64url').toString();
   const search = new JobSearch(store, { namespace, name }, { ...options, after });
-  const scope = `${inGroup(options.group)} (${options.states.join(', ')})`;
-  const progress = (): string =>
-    `searched ${counted(search.searched, 'job')}${scope} and found ${numberText(search.found)}`;
+  const { states, recent, group } = options;
+  const recentJob = recent?.length === 1 ? `recent ${recent.join()} job` : 'recent job';
+  const progress = (): string => {
+    const parts = [
+      ...(states.length > 0 ? [`${counted(search.searched, 'job')} (${states.join(', ')})`] : []),
+      ...(recent ? [counted(search.searchedRecent, recentJob)] : []),
+    ];
+    return `searched ${parts.join(' and ')}${inGroup(group)}, and found ${numberText(search.found)}`;
+  };
   const signal = signals.interruption();
   const status = new StatusLine();
   const rows: (readonly string[])[] = [];
@@ -173,26 +192,57 @@ async function printMatches(
     while (!search.isDone) {
       const matches = await search.nextPage(signal);
       status.clear();
-      for (const job of matches.values()) {
-        const { id, state, value, group = '', error } = job;
-        const shown = job.state === 'running' && job.running?.isCancelled ? 'running, canceled' : state;
-        const cells = [id, shown, typeIn(value) ?? '', group, preview(value, options.search), preview(error)];
+      for (const job of matches.values())
         if (isJson) printJson(job);
-        else rows.push(structuredClone(cells)); // a substring would keep the whole value in memory
-      }
+        else rows.push(structuredClone(matchCells(job))); // a substring would keep the whole value in memory
       status.show(progress());
     }
   } finally {
     status.clear();
-    if (rows.length > 0)
-      printTable(['ID', 'STATE', 'TYPE', 'GROUP', 'VALUE', 'ERROR'], rows, ['TYPE', 'GROUP', 'ERROR']);
-    if (search.undecided > 0)
-      warn(`could not read ${counted(search.undecided, 'job')}, which a newer version may have written`);
+    if (rows.length > 0) printTable(matchColumns, rows, ['TYPE', 'GROUP', 'FINISHED', 'RESULT', 'ERROR']);
     const cursor = Buffer.from(search.cursor ?? '').toString('base64url');
     if (search.isAtEnd) warn(`${progress()}; the search is complete`);
     else if (search.cursor !== after) warn(`${progress()}; to search the rest, use --after ${cursor}`);
+    if (search.undecided > 0)
+      warn(`could not read ${counted(search.undecided, 'job')}, which a newer version may have written`);
+    if (search.omitted > 0)
+      warn(
+        `${counted(search.omitted, 'recent job')} may also match, in a value or result that was not recorded`,
+      );
   }
-  if (search.cursor === undefined) await reportEmpty(`queue ${JSON.stringify(name)} has no jobs${scope}`);
+  if (recent && search.isAtEnd && after === undefined && search.searchedRecent === 0)
+    warn(`there are no ${recentJob}s${inGroup(group)} to search. ${keepRecentHint}`);
+  if (search.cursor === undefined && states.length > 0)
+    await reportEmpty(`queue ${JSON.stringify(name)} has no jobs${inGroup(group)} (${states.join(', ')})`);
+}
+
+/** The cell that contains the search text shows the part around it. */
+function matchCells(job: FoundJob): readonly string[] {
+  const { id, value, group = '', error, match } = job;
+  const record = 'isRecent' in job ? job : undefined;
+  const cell = (field: TextMatch['field'], usual: string): string =>
+    match?.field === field && !usual.includes(match.text) ? matchCell(match) : usual;
+  return [
+    id,
+    stateCell(job),
+    typeIn(value) ?? '',
+    group,
+    record?.finishedAt.toISOString() ?? '',
+    cell('value', record?.isValueOmitted ? '(too large)' : preview(value)),
+    cell('result', record?.isResultOmitted ? '(too large)' : resultCell(record ?? {})),
+    cell('error', preview(error)),
+  ];
+}
+
+function stateCell(job: FoundJob): string {
+  // The search omits the record of a dead letter that still exists.
+  if ('isRecent' in job) return job.state === 'dead' ? 'was dead' : job.state;
+  return job.state === 'running' && job.running?.isCancelled ? 'running, canceled' : job.state;
+}
+
+function matchCell({ before, text, after }: TextMatch): string {
+  const isCutOff = before.length > 20 && before.length + text.length >= cellWidth;
+  return shortened(oneLine((isCutOff ? `…${before.slice(-20).toWellFormed()}` : before) + text + after));
 }
 
 function rowOf(job: ListedJob): readonly string[] {
@@ -226,11 +276,9 @@ function cellsOf({
   ];
 }
 
-/** Shortens a value to its start or, if that would cut off `search`, to the part around it. */
-export function preview(value: unknown, search = ''): string {
-  const text = oneLine(textOf(value));
-  const index = text.toLowerCase().indexOf(search.toLowerCase());
-  return shortened(index > 20 && index + search.length >= 60 ? `…${text.slice(index - 20)}` : text);
+/** Shortens a value to its start. */
+export function preview(value: unknown): string {
+  return shortened(oneLine(textOf(value)));
 }
 
 /** Shows the start of a result, and whether it could not be stored whole. */
@@ -240,7 +288,7 @@ export function resultCell({ result, isResultIncomplete }: StoredResult): string
 }
 
 function shortened(text: string): string {
-  return text.length > 60 ? truncate(text, 59) : text;
+  return text.length > cellWidth ? truncate(text, cellWidth - 1) : text;
 }
 
 function textOf(value: unknown): string {

@@ -22,14 +22,14 @@ beforeAll(async () => {
 afterAll(() => server.close());
 
 /** Runs the command in this process. With `interrupts`, its first output triggers a Ctrl-C. */
-async function jobs(args: readonly string[], { interrupts = false } = {}) {
+async function jobs(args: readonly string[], { interrupts = false, name = 'q' } = {}) {
   const signals = new EventEmitter();
   vi.spyOn(process, 'on').mockImplementation(signals.on.bind(signals) as never);
   const write = vi.fn(() => interrupts && signals.emit('SIGINT'));
   vi.spyOn(process, 'stdout', 'get').mockReturnValue({ write } as never);
   const stderr = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
   const status = await queueJobs
-    .run(['q', ...args, '--endpoints', server.address])
+    .run([name, ...args, '--endpoints', server.address])
     .catch((error: unknown) => (error as Interrupted).status);
   const lines = write.mock.calls.map((call) => call.join('').trim().replace(/ +/g, ' '));
   const result = { status, lines, stderr: stderr.mock.calls.join('') };
@@ -67,6 +67,32 @@ it('shows the part of a long value that matches', async () => {
   expect(lines[1]).toMatch(/^long ready …x+","to":"Ada"}$/);
 });
 
+it('searches recent jobs, and says what it could not search', async () => {
+  await using client = await connect({ endpoints: [server.address] });
+  const name = 'recorded';
+  const queue = client.queue(name, { keepRecent: 10 });
+  await queue.enqueueAll(['order-1', 'order-2'].map((id) => ({ id, value: 1 })));
+  await queue.enqueue('x'.repeat(40_000), { id: 'large' });
+  await (await queue.receive()).ack('sent to Ada');
+  await (await queue.receive()).fail(`${'y'.repeat(200)} rejected by Ada`);
+  await (await queue.receive()).ack();
+  await queue.deadLetters.drop('order-2');
+
+  const { lines, stderr } = await jobs(['--search', 'ada'], { name });
+  expect(lines).toEqual([
+    'ID STATE FINISHED VALUE RESULT ERROR',
+    expect.stringMatching(/^order-2 was dead \S+Z 1 …y+ rejected by Ada$/),
+    expect.stringMatching(/^order-1 completed \S+Z 1 sent to Ada$/),
+  ]);
+  expect(stderr).toMatch(mentioning('3 recent jobs', 'found 2', '1 recent job may also match'));
+  const completed = await jobs(['--search', 'ORDER', '--state', 'completed', '--json'], { name });
+  expect(completed.lines.map((line) => JSON.parse(line) as unknown)).toMatchObject([
+    { id: 'order-1', isRecent: true, match: { field: 'id', before: '', text: 'order', after: '-1' } },
+  ]);
+  expect(completed.stderr).not.toContain('keepRecent');
+  expect((await jobs(['--search', 'absent'])).stderr).toMatch(mentioning('no recent jobs', 'keepRecent'));
+});
+
 it.each([
   ['ready', 'FAILED SINCE VALUE'],
   ['dead', 'REASON ATTEMPTS SINCE ERROR'],
@@ -78,7 +104,6 @@ it.each([
   [['--search', ''], '--search is empty'],
   [['--type', ''], '--type is empty'],
   [['--after', 'a'], '--type or --search'],
-  [['--search', 'a', '--state', 'completed'], 'not retained'],
 ])('rejects %j', async (args, message) => {
   expect(await usageErrorOf(queueJobs, ['q', ...args])).toContain(message);
 });
