@@ -40,7 +40,8 @@ interface ProblemListProps {
 }
 
 /** Lists problems with their advice, and with their root cause or consequences. */
-export function ProblemList({ problems, subject }: ProblemListProps): JSX.Element {
+export function ProblemList({ problems: all, subject }: ProblemListProps): JSX.Element {
+  const problems = onePerRootCause(all);
   const list = useRef<HTMLUListElement>(null);
   const [isExpanded, setIsExpanded] = useState(false);
   const stable = useStableRows(isExpanded ? problems : problems.slice(0, collapsedLength), problemKey, list);
@@ -71,6 +72,27 @@ export function ProblemList({ problems, subject }: ProblemListProps): JSX.Elemen
       )}
     </>
   );
+}
+
+/**
+ * Leaves one entry for each root cause, because a resource can have both a root cause and its consequences, or several
+ * consequences of one cause. The later problems are shown as consequences in that entry.
+ */
+function onePerRootCause(problems: readonly Problem[]): readonly Problem[] {
+  const entries: Problem[] = [];
+  for (const problem of problems) {
+    const rootKey = problem.rootCause && problemKey(problem.rootCause);
+    const index = entries.findIndex((each) => problemKey(each.rootCause ?? each) === rootKey);
+    const entry = entries[index];
+    if (!entry) entries.push(problem);
+    else if (!entry.consequences.some((each) => problemKey(each) === problemKey(problem)))
+      entries[index] = {
+        ...entry,
+        consequences: [...entry.consequences, problem],
+        consequenceCount: entry.consequenceCount + (entry.rootCause ? 1 : 0), // a root cause counts it already
+      };
+  }
+  return entries;
 }
 
 interface ProblemDetailsProps {
