@@ -96,7 +96,8 @@ class DepartureDecision implements Decision<Outcome | 'gone'> {
 
   progressIn(state: BarrierState): string {
     const { round, parties } = this.#entered;
-    return `${state.departure(round).tickets.all.length} of ${parties.length} have left`;
+    const left = `${state.departure(round).tickets.all.length} of ${parties.length} have left`;
+    return state.insideCount() === 0 ? left : `${left}; still inside: ${state.describeInside()}`;
   }
 
   #propose(outcome: WrittenOutcome, proposer: TicketId | undefined): OutcomeProposal | undefined {

@@ -2,6 +2,7 @@
 import { toBytes, toText } from '../../base/bytes.js';
 import { weakMemo } from '../../base/collections.js';
 import {
+  decodeName,
   encodeName,
   type NameOrPath,
   placeText,
@@ -98,9 +99,11 @@ export class BarrierKeys {
     return txn({ if: isEmpty, then: [remove(this.withdrawal), remove(this.outcomes())] });
   }
 
-  /** Parses the key of a ticket or an outcome. Returns undefined for any other key. */
+  /** Parses the key of a ticket, an id marker or an outcome. Returns undefined for any other key. */
   read(key: string): BarrierKey | undefined {
     if (key.startsWith(this.arrivals)) return { kind: 'arrival' };
+    const [, id, ticket] = /^id\/([^/]+)\/([^/]+)$/.exec(key.slice(this.prefix.length)) ?? [];
+    if (id && ticket) return { kind: 'id', id: decodeName(id), ticketKey: this.arrivals + ticket };
     const [, kind, number = '', rest] =
       /^(out|leave)\/([0-9a-f]{16})(?:\/(.+))?$/.exec(key.slice(this.prefix.length)) ?? [];
     const round = BigInt(`0x${number || '0'}`);
@@ -113,6 +116,7 @@ export class BarrierKeys {
 
 type BarrierKey =
   | { readonly kind: 'arrival' }
+  | { readonly kind: 'id'; readonly id: string; readonly ticketKey: string }
   | { readonly kind: 'outcome' | 'departure' | 'departure outcome'; readonly round: bigint };
 
 /** Formats a revision as fixed-width hex, so that keys sort by revision. */

@@ -28,6 +28,7 @@ import { leaveWaitQueue } from '../../core/wait-queue/remove-ticket.js';
 import { contentOf } from '../../core/wait-queue/ticket-value.js';
 import { Ticket } from '../../core/wait-queue/ticket.js';
 import { compare, type Op, put, type PutOp, remove, txn } from '../../store/model/operations.js';
+import { listParties, partyName } from '../party-text.js';
 import { AbandonedTickets, type PartyCall } from './abandoned-tickets.js';
 import type { BarrierChange, BarrierState, RoundOutcome, StoredKey, TicketId } from './barrier-state.js';
 import { BarrierWaitQueue } from './barrier-wait-queue.js';
@@ -267,7 +268,7 @@ class ArrivalDecision implements Decision<ArrivalResult> {
     if (outcome) return resultOf(outcome, ticket);
     if (!state.hasTicket(ticket)) return { kind: 'gone' };
     if (isExclusive && state.insideCount() > 0) {
-      const reason = `the previous round is still inside the barrier (${state.insideCount()} yet to leave). Retry after all its parties have left`;
+      const reason = `the previous round is still inside the barrier (${state.insideCount()} yet to leave: ${state.describeInside()}). Retry after all its parties have left`;
       return { kind: 'refused', reason };
     }
     return undefined;
@@ -327,7 +328,11 @@ class ArrivalDecision implements Decision<ArrivalResult> {
 
   progressIn(state: BarrierState): string {
     const { parties } = this.#barrier;
-    return `${Math.min(parties, state.waitingFor(parties).count)} of ${parties} have arrived`;
+    const { tickets, first, count } = state.waitingFor(parties);
+    const arrived = Math.min(parties, count);
+    const waiting = tickets.all.slice(first, first + arrived).values();
+    const names = waiting.map((ticket) => partyName(state.identify(ticket)));
+    return `${arrived} of ${parties} have arrived${arrived === 0 ? '' : `: ${listParties(names, arrived)}`}`;
   }
 
   #deathsIn(change: BarrierChange, now: BarrierState): readonly StoredKey[] {
