@@ -50,7 +50,8 @@ function checkFailureStreaks(queue: QueueSample): Finding | undefined {
   if (streak < Math.max(minFailureStreak, 2 * runners)) return undefined;
   const hasJustDied = jobs.dead > 0 && countedAt - (deadLetters.summaries[0]?.diedAt ?? 0) < longBacklogMs;
   if (!hasJustDied && jobs.ready + jobs.running + activity.retries.jobs.length === 0) return undefined;
-  const error = profiles.find((profile) => profile?.lastError)?.lastError;
+  const newestFirst = activity.workers.toSorted((a, b) => Number(b.revision - a.revision));
+  const error = newestFirst.find(({ profile }) => profile?.lastError)?.profile?.lastError;
   return {
     cause: 'failing',
     about: queue,
@@ -67,8 +68,9 @@ function checkRetries(queue: QueueSample): Finding | undefined {
   const { retries } = queue.activity;
   // With occasional random failures, most of the jobs in backoff have failed only once or twice.
   const repeated = retries.jobs.filter(({ failures }) => failures >= repeatedFailures);
-  const [commonest] = groupByPattern(repeated);
-  if (!commonest || repeated.length * 2 < retries.jobs.length) return undefined;
+  const [largest] = groupByPattern(repeated);
+  if (!largest || repeated.length * 2 < retries.jobs.length) return undefined;
+  const { error, items: commonest } = largest;
   const [first] = commonest;
   const failures = Math.min(...commonest.map((job) => job.failures));
   const jobs =
@@ -82,7 +84,7 @@ function checkRetries(queue: QueueSample): Finding | undefined {
     severity: 'warning',
     title: 'Failing repeatedly',
     advice: failingAdvice,
-    text: `${jobs}${groupsText(commonest)} of queue ${queue.name} failed ${failures} times${commonest.length > 1 ? ' or more' : ''}, last with ${first.error}`,
+    text: `${jobs}${groupsText(commonest)} of queue ${queue.name} failed ${failures} times${commonest.length > 1 ? ' or more' : ''}, last with ${error}`,
   };
   if (!areIsolated(queue, repeated)) return finding;
   const [group, ...others] = groupsOf(commonest);
@@ -112,7 +114,13 @@ function checkDeadDependencies(queue: QueueSample): Finding | undefined {
   const { blocked, summaries } = queue.deadLetters;
   if (!blocked || queue.jobs.dead === 0 || queue.jobs.held === 0) return undefined;
   const { ids, deadIds } = blocked;
-  const error = summaries.find(({ id }) => id === deadIds[0])?.error;
+  const blocking = new Set(deadIds);
+  const known = summaries.filter(({ id }) => blocking.has(id));
+  const [commonest] = groupByPattern(known);
+  const error =
+    commonest?.items.length === blocking.size
+      ? commonest.error
+      : known[0] && `${known[0].id}: ${known[0].error}`;
   const jobs = listText(ids);
   const dead = listText(deadIds);
   return {

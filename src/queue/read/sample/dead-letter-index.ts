@@ -28,7 +28,7 @@ interface Summary {
 export interface ErrorGroup {
   /** The value to pass as `errorGroup`. */
   readonly id: string;
-  /** The error of the newest one. */
+  /** Their error, with `…` for each part in which they differ. */
   readonly error: string;
   readonly count: number;
   readonly newestAt?: string;
@@ -87,10 +87,10 @@ export class DeadLetterIndex {
       const summary = this.#summaries.get(version);
       return summary ? [{ ...summary, [stored]: version.dated }] : [];
     });
-    const groups = groupByPattern(summaries).map((group) => {
-      const [{ pattern, error, diedAt }] = group;
+    const groups = groupByPattern(summaries).map(({ error, items }) => {
+      const [{ pattern, diedAt }] = items;
       const newestAt = diedAt === undefined ? {} : { newestAt: isoTime(diedAt) };
-      return { id: pattern, error, count: group.length, ...newestAt };
+      return { id: pattern, error, count: items.length, ...newestAt };
     });
     return { summaries, groups };
   }

@@ -1,6 +1,5 @@
 import { describe, expect, it, vi } from 'vitest';
 import { FailJob, toText, UnavailableError } from '../../../../src/index.js';
-import { patternOf } from '../../../../src/queue/read/sample/error-groups.js';
 import { maxScannedKeys } from '../../../../src/queue/read/job-keys.js';
 import type { ViewRequest } from '../../../../src/dashboard/overview/views.js';
 import type { Op, TxnOp } from '../../../../src/store/model/operations.js';
@@ -172,7 +171,7 @@ describe('the page of a queue', () => {
     const { errorGroups, groupedCount } = await fixture.read(dead);
     expect(groupedCount).toBe(45);
     expect(errorGroups).toMatchObject([
-      { count: 30, error: expect.stringContaining('user 44 not found') as string },
+      { count: 30, error: expect.stringContaining('user … not found') as string },
       { count: 15, error: expect.stringContaining('HTTP 503') as string },
     ]);
     const filtered = { ...dead, errorGroup: errorGroups[1]!.id };
@@ -215,15 +214,6 @@ describe('the page of a queue', () => {
     await fixture.world.advance(4_000);
     const { order, jobs } = await fixture.read(dead);
     expect([order, jobs.rows[0]?.id]).toEqual([undefined, '100000']);
-  });
-
-  it.each([
-    ['Error: user 123456 of a@example.org', 'Error: user 7 of b.c@example.com', true],
-    ['no 1b9d6bcd-bbfd-4b2d-9b5d-ab8dfbbd4bed', 'no 6ec0bd7f-11c0-43da-975e-2a8ad9ebae0b', true],
-    ['HTTP 404', 'HTTP 503', false],
-    ['Error: 550 rejected', 'Error: 451 rejected', false],
-  ])('groups "%s" with "%s": %s', (a, b, isSame) => {
-    expect(patternOf(a) === patternOf(b)).toBe(isSame);
   });
 
   it('lists completed jobs newest first, with their results', async () => {

@@ -58,7 +58,7 @@ it('groups dead letters by error, and retries all of them regardless of the filt
   await failJobs({ b: 'mailbox 17 is full', c: 'no such user', a: 'mailbox 4 is full' });
   const page = await openQueue('?state=dead');
   await listedIds(page).toEqual(['a', 'c', 'b']);
-  await page.getByRole('link', { name: 'mailbox 4 is full' }).click();
+  await page.getByRole('link', { name: 'mailbox … is full' }).click();
   await listedIds(page).toEqual(['a', 'b']);
 
   await confirm(page, 'Retry all');
