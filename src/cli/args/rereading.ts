@@ -20,15 +20,25 @@ export function isRereadable(path: string): boolean {
  */
 export function rereading<T>(read: () => T): () => T {
   let value = read();
+  const reread = tolerating(read, 'using the previous contents');
+  return () => {
+    value = reread() ?? value;
+    return value;
+  };
+}
+
+/** Wraps `read` so that it returns undefined if it fails. Each series of failures causes one warning. */
+export function tolerating<T>(read: () => T, consequence: string): () => T | undefined {
   let isFailing = false;
   return () => {
     try {
-      value = read();
+      const value = read();
       isFailing = false;
+      return value;
     } catch (error) {
-      if (!isFailing) warn(withAdvice(oneLine(error), 'using the previous contents'));
+      if (!isFailing) warn(withAdvice(oneLine(error), consequence));
       isFailing = true;
+      return undefined;
     }
-    return value;
   };
 }

@@ -20,6 +20,13 @@ const denialOf = weakMemo<Store, { until: number }>(() => ({ until: -Infinity })
 
 export const unknownEtcd: EtcdState = { members: [], alarms: [] };
 
+/** Returns a state in which no member counts as healthy or as the leader, until it is read again. */
+export function unconfirmed(state: EtcdState): EtcdState {
+  if (state === unknownEtcd) return state;
+  const members = state.members.map((member) => ({ error: 'unknown', ...member, isLeader: false }));
+  return { ...state, members };
+}
+
 /**
  * Queries only the configured endpoints, because the addresses that members advertise may be unreachable from
  * here. Never rejects.

@@ -2,8 +2,8 @@ import { whenAborted } from '../../base/cancellation.js';
 import type { Runtime, Timer } from '../../base/runtime.js';
 import { commonHeaders, httpErrorOf } from './responses.js';
 
-/** Proxies close idle connections, and the page treats 40 s without data as a lost connection. */
-const heartbeatMs = 15_000;
+/** Proxies close idle connections, and the page treats 10 s without data as a lost connection. */
+const heartbeatMs = 4_000;
 /** The page then reconnects and is authenticated again, so a user who was logged out stops receiving data. */
 const lifetimeMs = 300_000;
 

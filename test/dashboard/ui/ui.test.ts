@@ -84,14 +84,15 @@ describe('the dashboard', () => {
 });
 
 describe('a stream of views', () => {
-  it('sends each change, and a comment every 15 s', async () => {
+  it('sends each change, and a comment every 4 s', async () => {
     const { chunks } = collect(await live());
     await world.advance(1_000);
     await world.run(shop.mutex('orders/42').acquire());
     await world.advance(10_000);
-    expect(chunks.at(-1)).toMatch(/^data: .*"allowsChanges":true.*orders\/42.*api-7/);
-    await world.advance(5_000);
-    expect(chunks.slice(1)).toContain(':\n\n');
+    expect(chunks.findLast((chunk) => chunk !== ':\n\n')).toMatch(
+      /^data: .*"allowsChanges":true.*orders\/42.*api-7/,
+    );
+    expect(chunks.filter((chunk) => chunk === ':\n\n')).toHaveLength(3);
   });
 
   it('does not buffer views for a browser that is not reading', async () => {
@@ -102,8 +103,9 @@ describe('a stream of views', () => {
     }
     const { chunks } = collect(response);
     await world.advance(2_000);
-    expect(chunks.length).toBeLessThanOrEqual(3);
-    expect(chunks.at(-1)).toContain('"count":50');
+    const views = chunks.filter((chunk) => chunk.startsWith('data:'));
+    expect(views.length).toBeLessThanOrEqual(2);
+    expect(views.at(-1)).toContain('"count":50');
   });
 
   it('closes after five minutes, so that authentication is checked again', async () => {

@@ -5,7 +5,7 @@ import { raceSignal, settledWithin } from '../../../base/wait.js';
 import { isAwaitingCredentials, isDenied } from '../../../store/request/rejections.js';
 import type { Store } from '../../../store/store.js';
 import { FirstSeen } from '../../../base/first-seen.js';
-import { readEtcdState, unknownEtcd } from '../etcd-members.js';
+import { readEtcdState, unconfirmed, unknownEtcd } from '../etcd-members.js';
 import type { Histories } from '../history.js';
 import { type Snapshot, snapshotOf } from '../snapshot.js';
 import { predecodeMembers } from '../resources/groups.js';
@@ -39,6 +39,8 @@ export class Cache {
   readonly #firstSeen = new FirstSeen();
   #isLoaded = false;
   #etcd = unknownEtcd;
+  /** Aborts when etcd stops or resumes responding, which outdates the status of the members. */
+  #etcdOutdated = new AbortController();
   #revision = 0n;
   #respondedAt: number;
   /** The reason why the latest health check failed. */
@@ -95,22 +97,38 @@ export class Cache {
 
   close(reason: Error = new ClosedError('the overview is closed')): void {
     this.#closing.abort(reason);
+    this.#etcdOutdated.abort();
     this.#notify();
   }
 
   /** Never rejects. */
   async #start(): Promise<void> {
     const { signal } = this.#closing;
-    const members = this.#repeat(async () => {
-      this.#etcd = await readEtcdState(this.#store, this.#etcd);
-      return membersEveryMs;
-    });
+    const members = this.#readMembers();
+    void members.then(() => this.#pollMembers());
     await this.#repeat(() => this.#checkHealth().then(() => healthCheckEveryMs));
     while (this.#error !== undefined && !signal.aborted) await this.#nextChange(signal).catch(() => {});
     const all = Promise.all([members, this.#startPolling()]);
     await settledWithin(this.#runtime, raceSignal(all, signal), initialLoadMs);
     this.#isLoaded = true;
     this.#notify();
+  }
+
+  async #readMembers(): Promise<void> {
+    this.#etcdOutdated = new AbortController();
+    const state = await readEtcdState(this.#store, this.#etcd);
+    const mayPrecedeOutage = this.#etcdOutdated.signal.aborted && this.#error !== undefined;
+    this.#etcd = mayPrecedeOutage ? unconfirmed(state) : state;
+    this.#changed();
+  }
+
+  async #pollMembers(): Promise<void> {
+    for (;;) {
+      const { signal } = this.#etcdOutdated;
+      await sleep(this.#runtime, membersEveryMs, { background: true, signal }).catch(() => {});
+      if (this.#closing.signal.aborted) return;
+      await this.#readMembers();
+    }
   }
 
   /** Resolves when everything has been read once. */
@@ -181,12 +199,18 @@ export class Cache {
       // A narrow role may never have covered this key. Open watches outlive a revoked role, so only the
       // polled data shows whether anything else is still readable.
       if (!isDenied(error) || (this.#revision > 0n && this.#namespaces.isPollingDenied)) {
-        this.#error = error instanceof Error ? error : new Error(String(error));
+        this.#setError(error instanceof Error ? error : new Error(String(error)));
         return;
       }
     }
-    this.#error = undefined;
+    this.#setError(undefined);
     this.#respondedAt = this.#runtime.wallNow();
+  }
+
+  #setError(error: Error | undefined): void {
+    if (error && !this.#error) this.#etcd = unconfirmed(this.#etcd);
+    if (!error !== !this.#error) this.#etcdOutdated.abort();
+    this.#error = error;
   }
 
   async #nextChange(signal: AbortSignal): Promise<void> {

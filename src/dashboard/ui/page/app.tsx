@@ -13,7 +13,7 @@ import { ScrollAnchor } from './scroll-anchor.js';
 import { Toast } from './toast.js';
 import { isTokenInUrl, adoptToken } from './token.js';
 import { TopBar } from './top-bar.js';
-import { IsLoading, useViewState } from './view-state.js';
+import { IsLoading, IsLost, useViewState } from './view-state.js';
 
 function App(): JSX.Element {
   const [route, navigate] = useRoute();
@@ -48,7 +48,9 @@ function App(): JSX.Element {
             </div>
             <main aria-busy={state.isLoading}>
               <SearchText.Provider value={filter.search ?? ''}>
-                <Content state={state} />
+                <IsLost.Provider value={state.lost !== undefined}>
+                  <Content state={state} />
+                </IsLost.Provider>
               </SearchText.Provider>
             </main>
           </ScrollAnchor>

@@ -1,10 +1,12 @@
 import type { JSX } from 'preact';
+import { useContext } from 'preact/hooks';
 import { bytesText, numberText } from '../../../base/format.js';
 import type { EtcdMemberView, NamespaceView, Summary } from '../../overview/views.js';
 import { Name } from './names.js';
 import { ProblemList } from './problems.js';
 import { hrefOf } from './route.js';
 import { type Column, Table } from './table.js';
+import { IsLost } from './view-state.js';
 
 /** Shows the health of etcd and the totals of each namespace. */
 export function EtcdPage({ summary }: { readonly summary: Summary }): JSX.Element {
@@ -12,7 +14,7 @@ export function EtcdPage({ summary }: { readonly summary: Summary }): JSX.Elemen
   return (
     <>
       <h1 tabIndex={-1}>etcd</h1>
-      <p class="lead">{healthText(summary)}</p>
+      <p class="lead">{useHealthText(summary)}</p>
       <ProblemList problems={summary.problems.filter(({ about }) => about === undefined)} />
       {store.alarms.map((alarm) => (
         <p key={alarm} class="dead">
@@ -48,7 +50,8 @@ export function EtcdPage({ summary }: { readonly summary: Summary }): JSX.Elemen
 }
 
 /** Returns a summary such as "3 of 3 etcd members healthy". */
-export function healthText({ store }: Summary): string {
+export function useHealthText({ store }: Summary): string {
+  if (useContext(IsLost)) return 'Health of etcd unknown';
   const { isAnswering, isRejected, members, memberCount = 0, alarms } = store;
   if (isRejected) return 'etcd is inaccessible';
   if (!isAnswering) return 'etcd is unreachable';
@@ -58,6 +61,11 @@ export function healthText({ store }: Summary): string {
   return members.length === 0
     ? `Connected${alarm}`
     : `${healthy} of ${members.length} etcd members healthy${unchecked}${alarm}`;
+}
+
+function MemberStatus({ member: { error } }: { readonly member: EtcdMemberView }): JSX.Element {
+  if (useContext(IsLost)) return <>unknown</>;
+  return error === undefined ? <>healthy</> : <b class="dead">{error}</b>;
 }
 
 const memberColumns: readonly Column<EtcdMemberView>[] = [
@@ -71,7 +79,7 @@ const memberColumns: readonly Column<EtcdMemberView>[] = [
     ),
   },
   { title: 'Address', cell: ({ address }) => <Name>{address}</Name> },
-  { title: 'Status', cell: ({ error }) => (error === undefined ? 'healthy' : <b class="dead">{error}</b>) },
+  { title: 'Status', cell: (member) => <MemberStatus member={member} /> },
   { title: 'Version', cell: ({ version }) => version },
   {
     title: 'Database size',

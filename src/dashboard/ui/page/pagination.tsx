@@ -18,8 +18,11 @@ export function Pagination({ route, page: { rows, count, next } }: PaginationPro
     if (isPaging.current && nav.current) revealList(nav.current);
     isPaging.current = false;
   }, [after]);
+  const startPaging = (): void => {
+    isPaging.current = true;
+  };
   const link = (label: string, to: PaginationProps['route']): JSX.Element => (
-    <a key={label} href={hrefOf(to)} onClick={() => (isPaging.current = true)}>
+    <a key={label} href={hrefOf(to)} onClick={startPaging}>
       {label}
     </a>
   );

@@ -28,6 +28,9 @@ export interface ViewState extends Connection {
 /** Whether the view of the current address has yet to arrive. */
 export const IsLoading: Context<boolean> = createContext(false);
 
+/** Whether the server is unreachable, so that nothing is known about the current health of etcd or the work. */
+export const IsLost: Context<boolean> = createContext(false);
+
 /**
  * Streams the view of a route while the tab is visible. Browsers allow only six connections per server across
  * all tabs.
@@ -45,11 +48,11 @@ export function useViewState(route: PageRoute): ViewState {
         setClock(view.summary);
         setState({ shown: { route, view } });
       },
-      onLost: (reason) => {
+      onLost: (reason, silentMs) => {
         stopClock();
         setState((before) => ({
           ...before,
-          lost: { since: before.lost?.since ?? new Date(serverTime()).toISOString(), reason },
+          lost: { since: before.lost?.since ?? new Date(serverTime() - silentMs).toISOString(), reason },
         }));
       },
       // The user may have lost the right to see the data, so none of it is kept.

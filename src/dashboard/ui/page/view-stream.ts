@@ -1,20 +1,23 @@
 import type { View, ViewRequest } from '../../overview/views.js';
 import { authorization } from './token.js';
 
-/** The server sends at least a comment every 15 s. */
-const silenceLimitMs = 40_000;
+/** The server sends at least a comment every 4 s. */
+const silenceLimitMs = 10_000;
 const retryMs = 2_000;
 
 export interface Listener {
   readonly onView: (view: View) => void;
   /** Called when the server is unreachable. Reconnection continues until the signal aborts. */
-  readonly onLost: (reason: string) => void;
+  readonly onLost: (reason: string, silentMs: number) => void;
   /** Called when the server rejects the request, which is then not retried. */
   readonly onRejected: (reason: string) => void;
 }
 
 /** A rejection that a retry would not change. */
 class RejectedError extends Error {}
+
+/** The server keeps the connection open, but sends nothing. */
+class SilenceError extends Error {}
 
 /** Streams a view until the signal aborts, and reconnects as needed. */
 export async function watchView(
@@ -33,8 +36,10 @@ export async function watchView(
       listener.onRejected(reason.message);
       return;
     }
-    // The first failure is not reported, because restarts and proxy timeouts close streams routinely.
-    if (!isFirst) listener.onLost(reason instanceof Error ? reason.message : 'The connection was closed.');
+    // Any other first failure is not reported, because restarts and proxy timeouts close streams routinely.
+    if (reason instanceof SilenceError) listener.onLost(reason.message, silenceLimitMs);
+    else if (!isFirst)
+      listener.onLost(reason instanceof Error ? reason.message : 'The connection was closed.', 0);
     await sleep(isFirst ? 100 : retryMs, signal);
     isFirst = false;
   }
@@ -52,7 +57,8 @@ async function readStream(
   onView: (view: View) => void,
 ): Promise<void> {
   const silence = new AbortController();
-  const endSilence = (): void => silence.abort(new Error('No data received for 40 s.'));
+  const endSilence = (): void =>
+    silence.abort(new SilenceError('The server sends no data, or a proxy is buffering it.'));
   let timer = setTimeout(endSilence, silenceLimitMs);
   try {
     const response = await fetch(`live?request=${encodeURIComponent(JSON.stringify(request))}`, {
@@ -95,7 +101,9 @@ export async function responseError(response: Response): Promise<Error> {
 function errorOf(status: number, content: unknown): Error {
   const { error } = (content ?? {}) as { readonly error?: unknown };
   const text = typeof error === 'string' ? error : `The server responded with status ${status}.`;
-  return status >= 400 && status < 500 ? new RejectedError(text) : new Error(text);
+  // A proxy responds with 408 after a timeout, and with 429 at a rate limit.
+  const isTemporary = status < 400 || status >= 500 || status === 408 || status === 429;
+  return isTemporary ? new Error(text) : new RejectedError(text);
 }
 
 function sleep(ms: number, signal: AbortSignal): Promise<void> {

@@ -32,7 +32,8 @@ export class Chromium implements AsyncDisposable {
 
   static async launch(): Promise<Chromium> {
     const browser = await chromium.launch({ executablePath: executablePath(), args: ['--disable-quic'] });
-    return new Chromium(browser, await browser.newPage());
+    // The tests of a TLS proxy issue their own certificates.
+    return new Chromium(browser, await browser.newPage({ ignoreHTTPSErrors: true }));
   }
 
   async open(

@@ -27,7 +27,7 @@ const goTo = (page: Page, hash: string) => page.evaluate((to) => (location.hash 
 const focusedText = (page: Page) => expect.poll(() => page.locator(':focus').allInnerTexts());
 
 describe('the previous address', () => {
-  it.each([
+  it.each<[string, () => unknown, string]>([
     ['is loading', () => ui.server.show(() => undefined), '.loading'],
     [
       'is rejected',
