@@ -19,8 +19,8 @@ export { backlogOf, type Interval, maxIntervalMs, type QueueSample } from './sam
 // Jobs
 export type { DeadLetter } from './dead-letter.js';
 export { JobDetailsReader, type StoredDetails } from './job-details.js';
+export { findJob, JobFinder } from './job-finder.js';
 export type { JobInfo } from './job-info.js';
-export { readJobLinks } from './job-links.js';
 export { countOutcomes, JobPageReader, jobsPerPage, listsDeadLettersByTime } from './job-pages.js';
 export {
   type FoundJob,
@@ -31,6 +31,7 @@ export {
   typeIn,
 } from './job-search.js';
 export type { RecentJob } from './recent.js';
+export { currentRecord, type RecordSearch } from './record-lookup.js';
 export type { Outcome, StoredJob } from './stored-job.js';
 
 // Whole queues

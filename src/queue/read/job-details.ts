@@ -14,6 +14,7 @@ import { HeldJobs } from './held-jobs.js';
 import { infoOf, type JobInfo, nextRunInfo } from './job-info.js';
 import { type JobLink, readJobLinks } from './job-links.js';
 import { layoutOf, type QueueId } from './queue-id.js';
+import { RecordLookup, type RecordSearch } from './record-lookup.js';
 import { outcomeOf, type StoredJob } from './stored-job.js';
 
 /** The number of dependencies whose state is read. */
@@ -45,11 +46,17 @@ export class JobDetailsReader {
   readonly #store: Store;
   readonly #closing: AbortSignal;
   #held: HeldJobs | undefined;
+  #records: RecordLookup | undefined;
   #known: { readonly version: string; readonly stored: Stored | 'unreadable' | undefined } | undefined;
 
   constructor(store: Store, closing: AbortSignal) {
     this.#store = store;
     this.#closing = closing;
+  }
+
+  /** The search for the record of a job that is finished or missing. Each `read` starts or updates it. */
+  get search(): RecordSearch | undefined {
+    return this.#records;
   }
 
   /**
@@ -89,7 +96,10 @@ export class JobDetailsReader {
     ];
     // The claim is read in full, so that a progress report does not transfer the job's value again.
     const reads = [get(prefix(layout.claimsOf(id))), ...keys.map((key) => get(key, { keysOnly: true }))];
-    const [claims, ...others] = (await readTogether(this.#store, reads)).results;
+    this.#records ??= new RecordLookup(this.#store, layout, id);
+    const poll = this.#records.poll();
+    const { results } = await readTogether(this.#store, [...reads, ...poll.reads]);
+    const [claims, ...others] = results.slice(0, reads.length);
     const claim = claims?.kvs[0];
     const version = [claim?.createRevision, ...others.flatMap(({ kvs }) => kvs.map(versionId))].join();
     if (version !== this.#known?.version) {
@@ -99,7 +109,10 @@ export class JobDetailsReader {
       });
       this.#known = { version, stored: located ? storedOf(located.location) : 'unreadable' };
     }
-    return { stored: this.#known.stored, progress: claim && contentOf(claim)?.progress };
+    const { stored } = this.#known;
+    if (stored === 'unreadable' || (stored && 'failures' in stored.job)) this.#records.reset();
+    else poll.apply(results.slice(reads.length));
+    return { stored, progress: claim && contentOf(claim)?.progress };
   }
 }
 

@@ -1,6 +1,8 @@
-import { get } from '../../store/model/operations.js';
+import { get, type GetOp } from '../../store/model/operations.js';
+import type { GetResult } from '../../store/model/results.js';
 import { readInBatches } from '../../store/read/read-together.js';
 import type { Store } from '../../store/store.js';
+import type { QueueLayout } from '../model/keys.js';
 import { type KnownJobState, knownStateIn, knownStateReads } from '../model/locate.js';
 import { layoutOf, type QueueId } from './queue-id.js';
 
@@ -16,17 +18,21 @@ export async function readJobLinks<Queue extends QueueId>(
   store: Store,
   jobs: readonly Omit<JobLink<Queue>, 'state'>[],
 ): Promise<JobLink<Queue>[]> {
-  const reads = jobs.map(({ queue, id }) => {
-    const layout = layoutOf(queue);
-    const outcomes = [layout.result(id), layout.cancelledOf(id), layout.keptOf(id)].map((key) =>
-      get(key, { keysOnly: true }),
-    );
-    return [...knownStateReads(layout, id), ...outcomes];
-  });
+  const reads = jobs.map(({ queue, id }) => linkReads(layoutOf(queue), id));
   const responses = await readInBatches(store, reads.flat());
-  return jobs.map(({ queue, id }, i) => {
-    const results = responses.splice(0, reads[i]?.length ?? 0);
-    const state = results.some(({ kvs }) => kvs.length > 0) ? knownStateIn(results) : 'unknown';
-    return { queue, id, state };
-  });
+  return jobs.map(({ queue, id }, i) => ({
+    queue,
+    id,
+    state: linkStateIn(responses.splice(0, reads[i]?.length ?? 0)),
+  }));
+}
+
+export function linkReads(layout: QueueLayout, id: string): readonly GetOp[] {
+  const outcomes = [layout.result(id), layout.cancelledOf(id), layout.keptOf(id)];
+  return [...knownStateReads(layout, id), ...outcomes.map((key) => get(key, { keysOnly: true }))];
+}
+
+/** @param results the responses to `linkReads` */
+export function linkStateIn(results: readonly GetResult[]): JobLink['state'] {
+  return results.some(({ kvs }) => kvs.length > 0) ? knownStateIn(results) : 'unknown';
 }

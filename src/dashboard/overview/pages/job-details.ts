@@ -1,8 +1,18 @@
-import { JobDetailsReader, type StoredDetails } from '../../../queue/read/index.js';
+import { fromIsoTime } from '../../../base/runtime.js';
+import {
+  currentRecord,
+  JobDetailsReader,
+  type RecentJob,
+  type RecordSearch,
+  type StoredDetails,
+  typeIn,
+} from '../../../queue/read/index.js';
 import type { Store } from '../../../store/store.js';
 import type { JobDetails, ResourceId } from '../views.js';
-import { maxValueLength, storedJobView, truncatedJson } from './job-views.js';
+import { continueSearches, type InTurn } from './id-search.js';
+import { maxValueLength, storedJobView, timeField, truncatedJson } from './job-views.js';
 import type { PageReader } from './page-cache.js';
+import { recordFields } from './recent-jobs.js';
 import { maxOnPage } from './rows.js';
 
 export interface JobRequest {
@@ -14,17 +24,76 @@ export interface JobPageData {
   readonly job?: JobDetails;
   /** Whether a newer version wrote the job. */
   readonly isUnreadable?: boolean;
+  /** Whether there are records that have yet to be searched. */
+  readonly isSearching?: boolean;
 }
 
 /** Reads the page of one job. */
-export function jobReader(store: Store, closing: AbortSignal): PageReader<JobRequest, JobPageData> {
+export function jobReader(
+  store: Store,
+  closing: AbortSignal,
+  inTurn: InTurn,
+): PageReader<JobRequest, JobPageData> {
   const reader = new JobDetailsReader(store, closing);
+  const isSearching = (): boolean => reader.search?.isDone === false;
   return {
+    get isSelfPaced() {
+      return isSearching();
+    },
     async read({ queue, id }) {
       const details = await reader.read(queue, id);
       if (details === 'unreadable') return { isUnreadable: true };
-      return details ? { job: detailsView(queue, details) } : {};
+      const { search } = reader;
+      if (search) await continueSearches(store.runtime, [search], inTurn);
+      const job = withRecord(queue, details, search?.record);
+      return job ? { job } : { isUnreadable: search?.record === 'unreadable', isSearching: isSearching() };
     },
+  };
+}
+
+/** Adds what only the record has to a finished job, or shows the record alone. */
+function withRecord(
+  queue: ResourceId,
+  details: StoredDetails | undefined,
+  found: RecordSearch['record'],
+): JobDetails | undefined {
+  const job = details && detailsView(queue, details);
+  const finished = job && { state: job.state, at: fromIsoTime(job.diedAt ?? job.finishedAt ?? '') };
+  const current = currentRecord(found, finished);
+  if (!current) return job;
+  const recorded = recordView(current.record);
+  if (!job || current.isAlone) return recorded;
+  const { value, type, isValueOmitted } = job.state === 'dead' ? job : recorded;
+  return {
+    ...job,
+    value,
+    ...(type !== undefined && { type }),
+    ...(isValueOmitted && { isValueOmitted }),
+    ...timeField('startedAt', current.record.startedAt),
+  };
+}
+
+function recordView(record: RecentJob): JobDetails {
+  const { value, reason, error, group, enqueuedAt, startedAt } = record;
+  const type = typeIn(value);
+  return {
+    ...recordFields(record),
+    isRecordOnly: true,
+    priority: 0,
+    failures: 0,
+    crashes: 0,
+    errors: [],
+    ...(error !== undefined && { error }),
+    ...(type !== undefined && { type }),
+    ...(reason && { reason }),
+    ...(group !== undefined && { group }),
+    ...timeField('enqueuedAt', enqueuedAt),
+    ...timeField('startedAt', startedAt),
+    steps: [],
+    stepCount: 0,
+    dependencies: [],
+    dependents: [],
+    dependentCount: 0,
   };
 }
 
@@ -34,6 +103,7 @@ function detailsView(queue: ResourceId, details: StoredDetails): JobDetails {
     ...storedJobView(job, maxValueLength),
     ...beforeDeath,
     ...(job.state === 'dead' && { reason: job.reason }),
+    ...('schedule' in job && { schedule: job.schedule, ...timeField('scheduledAt', job.scheduledAt) }),
     ...(progress !== undefined && { progress: truncatedJson(progress) }),
     steps: steps.slice(0, maxOnPage).map(([name, step]) => ({
       name,

@@ -40,7 +40,7 @@ export async function viewOf(
         summary,
         circles: snapshot.cycles,
         first: topRows(snapshot, request),
-        ...(search !== undefined && { jobs: await queuePages.search(snapshot, request) }),
+        ...(search !== undefined && (await queuePages.search(snapshot, request))),
         ...historyOf(
           snapshot.queues.filter((queue) => namespace === undefined || queue.namespace === namespace),
         ),

@@ -8,14 +8,12 @@ import {
   jobsPerPage,
   type QueueSample,
   readJobGroup,
-  readJobLinks,
   type Worker,
 } from '../../../queue/read/index.js';
 import { idOf, isSameResource, resourceOf } from '../resource-id.js';
 import type { Snapshot } from '../snapshot.js';
 import type {
   JobGroupDetails,
-  JobLink,
   JobScope,
   JobTab,
   ListRequest,
@@ -29,11 +27,12 @@ import type {
   View,
   WorkerView,
 } from '../views.js';
+import { idSearchReader, type IdSearchRequest, type IdSearchResult, type InTurn } from './id-search.js';
 import { type JobPageData, jobReader, type JobRequest } from './job-details.js';
 import { type JobListData, JobListReader, type JobListRequest } from './job-list.js';
 import { type NextPage, searchReader, type SearchRequest, type SearchResult } from './job-search.js';
 import { unlessNewerVersion, visibleLength } from './job-views.js';
-import { PageCache, type PageReader } from './page-cache.js';
+import { PageCache } from './page-cache.js';
 import { waitView } from './processes.js';
 import { readRecentJobs } from './recent-jobs.js';
 import { emptyQueueView, jobGroupView, maxOnPage, queueView, withProblem } from './rows.js';
@@ -75,22 +74,20 @@ export class QueuePages {
   readonly #lists: PageCache<JobListRequest, JobListData>;
   readonly #jobs: PageCache<JobRequest, JobPageData>;
   readonly #groups: PageCache<JobGroupRequest, CountedGroup | undefined>;
-  readonly #searches: PageCache<readonly JobRequest[], readonly JobLink[]>;
+  readonly #searches: PageCache<IdSearchRequest, IdSearchResult>;
   readonly #scans: PageCache<SearchRequest, SearchResult>;
   readonly #recent: PageCache<QueueRequest, Page<RecentJobView>>;
 
   constructor(conclave: Conclave, closing: AbortSignal) {
     const { store } = conclave;
-    const search: PageReader<readonly JobRequest[], JobLink[]> = {
-      read: (jobs) => readJobLinks(store, jobs),
-    };
-    this.#lists = new PageCache(store.runtime, () => new JobListReader(conclave));
-    this.#jobs = new PageCache(store.runtime, () => jobReader(store, closing));
-    this.#groups = new PageCache(store.runtime, () => ({ read: (input) => countJobGroup(conclave, input) }));
-    this.#searches = new PageCache(store.runtime, () => search);
-    this.#recent = new PageCache(store.runtime, () => ({ read: (input) => readRecentJobs(conclave, input) }));
     // The scans take turns, so that more viewers do not put more load on etcd.
     const turns = new CallOrder();
+    const inTurn: InTurn = (step) => turns.run('scan', closing, () => step(closing));
+    this.#lists = new PageCache(store.runtime, () => new JobListReader(conclave));
+    this.#jobs = new PageCache(store.runtime, () => jobReader(store, closing, inTurn));
+    this.#groups = new PageCache(store.runtime, () => ({ read: (input) => countJobGroup(conclave, input) }));
+    this.#searches = new PageCache(store.runtime, () => idSearchReader(store, inTurn));
+    this.#recent = new PageCache(store.runtime, () => ({ read: (input) => readRecentJobs(conclave, input) }));
     const nextPage: NextPage = (scan) => turns.run('scan', closing, () => scan.nextPage(closing));
     this.#scans = new PageCache(store.runtime, () => searchReader(store, nextPage));
   }
@@ -198,7 +195,7 @@ export class QueuePages {
     const queue = snapshot.queues.find((each) => isSameResource(each, resource));
     const input = { queue: resourceOf(resource), id };
     const page = queue && (await read(this.#jobs, snapshot, { id: JSON.stringify(input), input }));
-    const { job, isUnreadable } = page ?? {};
+    const { job, isUnreadable, isSearching } = page ?? {};
     const view = withProblem(snapshot, queue ? queueView(queue) : emptyQueueView(resource));
     const stalled = snapshot.stalled.find((each) => each.queue === queue && each.id === id);
     const blockedBy = job?.state === 'running' && stalled?.wait && waitView(snapshot, stalled.wait);
@@ -208,20 +205,27 @@ export class QueuePages {
       id,
       queue: { ...view, ...(isUnreadable && { problem: newerVersion(resource, `job ${id}`) }) },
       ...((queue ? !page || isUnreadable : mayBeMissing(snapshot, resource)) && { isUnread: true }),
+      ...(isSearching && { isSearching }),
       ...(job && { job: { ...job, ...(blockedBy && { blockedBy }) } }),
     };
   }
 
   /** Finds the jobs whose id is exactly the search term. @throws AuthError */
-  async search(snapshot: Snapshot, { namespace, search = '' }: ListRequest): Promise<readonly JobLink[]> {
+  async search(
+    snapshot: Snapshot,
+    { namespace, search = '' }: ListRequest,
+  ): Promise<Pick<View & { readonly view: 'home' }, 'jobs' | 'unsearchedQueues' | 'isSearching'>> {
     const id = search.trim();
-    if (!isValidId(id)) return [];
-    const input = snapshot.queues
-      .filter((queue) => namespace === undefined || queue.namespace === namespace)
-      .slice(0, maxSearchedQueues)
-      .map((queue) => ({ queue: resourceOf(queue), id }));
-    const jobs = await read(this.#searches, snapshot, { id: JSON.stringify([namespace, id]), input });
-    return jobs?.filter(({ state }) => state !== 'unknown') ?? [];
+    if (!isValidId(id)) return { jobs: [] };
+    const all = snapshot.queues.filter((queue) => namespace === undefined || queue.namespace === namespace);
+    const input = { queues: all.slice(0, maxSearchedQueues).map(resourceOf), id };
+    const found = await read(this.#searches, snapshot, { id: JSON.stringify([namespace, id]), input });
+    const { jobs = [], searched = 0 } = found ?? {};
+    return {
+      jobs,
+      ...(searched < all.length && { unsearchedQueues: all.length - searched }),
+      ...(searched < input.queues.length && snapshot.summary.store.isAnswering && { isSearching: true }),
+    };
   }
 }
 

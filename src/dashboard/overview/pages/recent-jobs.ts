@@ -15,7 +15,18 @@ export async function readRecentJobs(
 }
 
 function recentJobView(job: RecentJob): RecentJobView {
-  const { id, state, value, result, reason, error = reason, attempts, startedAt, finishedAt } = job;
+  const { reason, error = reason, startedAt, finishedAt } = job;
+  return {
+    ...recordFields(job),
+    ...(error !== undefined && { error }),
+    // The two times may come from different clocks.
+    ...(startedAt && { durationMs: Math.max(0, finishedAt.getTime() - startedAt.getTime()) }),
+  };
+}
+
+/** Returns what both the list and the page of a job show of a record. */
+export function recordFields(job: RecentJob): Omit<RecentJobView, 'error' | 'durationMs'> {
+  const { id, state, value, result, attempts, finishedAt } = job;
   return {
     id,
     state,
@@ -25,9 +36,6 @@ function recentJobView(job: RecentJob): RecentJobView {
     ...(result !== undefined && { result: truncatedJson(result, maxValueLength) }),
     ...(job.isResultOmitted && { isResultOmitted: true }),
     ...(job.isResultIncomplete && { isResultIncomplete: true }),
-    ...(error !== undefined && { error }),
     ...timeField('finishedAt', finishedAt),
-    // The two times may come from different clocks.
-    ...(startedAt && { durationMs: Math.max(0, finishedAt.getTime() - startedAt.getTime()) }),
   };
 }

@@ -74,7 +74,7 @@ function Overview({ view, filter: { namespace } }: HomeProps): JSX.Element {
 }
 
 function SearchResults({
-  view: { first, jobs = [] },
+  view: { first, jobs = [], unsearchedQueues, isSearching },
   search,
 }: Pick<HomeProps, 'view'> & { readonly search: string }): JSX.Element {
   const count = rowCount(first) + jobs.length;
@@ -82,8 +82,18 @@ function SearchResults({
     <>
       <h1 tabIndex={-1}>
         {count === 0 ? 'No results' : counted(count, 'result')} for <Name>{search}</Name>
+        {isSearching && ' so far'}
       </h1>
-      {count === 0 && <p class="empty">Any part of a name matches. To find a job, enter its complete id.</p>}
+      {unsearchedQueues !== undefined && (
+        <p class="note">
+          {isSearching
+            ? `Still searching ${counted(unsearchedQueues, 'queue')} for a job with this id…`
+            : `${counted(unsearchedQueues, 'queue was', 'queues were')} not searched for a job with this id. To search one, use "Find job by id" on its page.`}
+        </p>
+      )}
+      {count === 0 && !isSearching && (
+        <p class="empty">Any part of a name matches. To find a job, enter its complete id.</p>
+      )}
       <Section title="Jobs" shown={jobs.length}>
         <Table label="Jobs" columns={jobColumns} rows={jobs} keyOf={({ queue }) => resourceKey(queue)} />
       </Section>

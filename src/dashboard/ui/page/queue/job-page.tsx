@@ -11,6 +11,7 @@ import { Attempts } from './attempts.js';
 import { hasActions, ResultNote } from './job-columns.js';
 import { JobSearch } from './job-search.js';
 import { JobStatus } from './job-status.js';
+import { Omitted } from './recent-jobs.js';
 import { retentionNote } from './states.js';
 import { JsonBlock } from './text-blocks.js';
 
@@ -21,7 +22,7 @@ export function JobDetailsPage({ view }: { readonly view: JobPageView }): JSX.El
   return (
     <div class="job-page" key={`${resourceKey(queue)} ${id}`}>
       <Heading kind="job" resource={{ namespace: queue.namespace, name: id }}>
-        {job && hasActions(job) && <JobButtons queue={queue} job={job} />}
+        {job && !job.isRecordOnly && hasActions(job) && <JobButtons queue={queue} job={job} />}
       </Heading>
       {job ? <Job queue={queue} job={job} /> : <MissingJob view={view} />}
     </div>
@@ -36,9 +37,14 @@ function Job({ queue, job }: { readonly queue: QueueView; readonly job: JobDetai
       <div class="job-sections">
         <div>
           {value !== '' && <JsonSection title="Value" json={value} />}
-          {(result !== undefined || job.isResultIncomplete) && (
+          {job.isValueOmitted && (
+            <Section title="Value">
+              <Omitted />
+            </Section>
+          )}
+          {(result !== undefined || job.isResultIncomplete || job.isResultOmitted) && (
             <Section title="Result">
-              <ResultNote job={job} />
+              {job.isResultOmitted ? <Omitted /> : <ResultNote job={job} />}
               {result !== undefined && <JsonBlock json={result} />}
             </Section>
           )}
@@ -51,6 +57,13 @@ function Job({ queue, job }: { readonly queue: QueueView; readonly job: JobDetai
           )}
         </div>
         <div>
+          {job.error !== undefined && (
+            <Section title="Last error">
+              <p class="job-error">
+                <Name isFull>{job.error}</Name>
+              </p>
+            </Section>
+          )}
           {errors.length > 0 && (
             <Section title="Failed attempts" note="newest first">
               <Attempts errors={errors} />
@@ -60,17 +73,23 @@ function Job({ queue, job }: { readonly queue: QueueView; readonly job: JobDetai
           <RelatedJobs title="Dependents" jobs={dependents} count={job.dependentCount} />
         </div>
       </div>
-      {job.finishedAt !== undefined && (
+      {job.isRecordOnly && (
         <p class="note">
-          An outcome has no value or errors. With <code>keepRecent</code>, the queue's Recent tab has the
-          value.
+          This is the newest record of this id among the queue's{' '}
+          <a href={hrefOf({ view: 'queue', thing: queue, recent: 'all' })}>recent jobs</a>.
+        </p>
+      )}
+      {job.finishedAt !== undefined && value === '' && !job.isValueOmitted && (
+        <p class="note">
+          An outcome has no value or errors. The queue option <code>keepRecent</code> also records the value.
         </p>
       )}
     </>
   );
 }
 
-function MissingJob({ view: { queue, summary, isUnread } }: { readonly view: JobPageView }): JSX.Element {
+function MissingJob({ view }: { readonly view: JobPageView }): JSX.Element {
+  const { queue, summary, isUnread, isSearching } = view;
   const queueLink = (
     <a href={hrefOf({ view: 'queue', thing: queue })}>
       <Name>{queue.name}</Name>
@@ -85,12 +104,19 @@ function MissingJob({ view: { queue, summary, isUnread } }: { readonly view: Job
         {queue.problem?.cause === 'unreadable' && <ProblemList problems={[queue.problem]} subject={queue} />}
       </>
     );
+  if (isSearching) return <p class="lead">Searching the recent jobs of queue {queueLink} for this id…</p>;
   return (
     <>
-      <p class="lead">Queue {queueLink} has no job with this id.</p>
+      <p class="lead">Nothing is stored under this id in queue {queueLink}.</p>
       <ul class="missing-job">
-        <li>The job may have finished. {retentionNote}</li>
-        <li>It may have been canceled, or dropped from the dead-letter queue.</li>
+        <li>
+          No such job is waiting, running or in the dead-letter queue. Whether one has run is not known.
+        </li>
+        <li>{retentionNote}</li>
+        <li>
+          With the queue option <code>keepRecent</code>, the most recently finished jobs can also be found
+          here.
+        </li>
         <li>The id must match exactly, including case and spaces.</li>
       </ul>
       <JobSearch queue={queue} />

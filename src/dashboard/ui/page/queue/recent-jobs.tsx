@@ -1,7 +1,7 @@
 import type { JSX } from 'preact';
 import { counted, durationText } from '../../../../base/format.js';
 import type { RecentJobView } from '../../../overview/views.js';
-import { maxNameLength, Name } from '../names.js';
+import { JobIdLink, maxNameLength, Name } from '../names.js';
 import { Pagination } from '../pagination.js';
 import { hrefOf, recentFilters } from '../route.js';
 import { type Column, Table } from '../table.js';
@@ -12,18 +12,16 @@ import { stateLabels } from './states.js';
 import { TextBlock } from './text-blocks.js';
 
 const columns: readonly Column<RecentJobView>[] = [
-  // The id is not a link, because the job's page may be empty by now, or show a later job with that id.
-  { title: 'Job', cell: ({ id }) => <Name>{id}</Name> },
   { title: 'Outcome', cell: ({ state }) => <span class={`state-${state}`}>{stateLabels[state]}</span> },
   { title: 'Finished', cell: ({ finishedAt }) => finishedAt && <Ago time={finishedAt} /> },
   { title: 'Duration', isNumber: true, cell: durationOf },
   { title: 'Attempts', isNumber: true, cell: ({ attempts }) => attempts },
-  { title: 'Value', cell: (job) => (job.isValueOmitted ? omitted() : expandable(job.value)) },
+  { title: 'Value', cell: (job) => (job.isValueOmitted ? <Omitted /> : expandable(job.value)) },
   {
     title: 'Result or error',
     cell: (job) =>
       job.isResultOmitted ? (
-        omitted()
+        <Omitted />
       ) : (
         <>
           <ResultNote job={job} />
@@ -63,7 +61,7 @@ export function RecentJobs({ view: { queue, recent }, route }: JobListProps): JS
         <Table<(typeof rows)[number]>
           key={hrefOf(route)}
           label="Recent jobs"
-          columns={columns}
+          columns={[{ title: 'Job', cell: ({ id }) => <JobIdLink queue={queue} id={id} /> }, ...columns]}
           rows={rows}
           keyOf={({ key }) => key}
         />
@@ -85,11 +83,11 @@ function durationOf({ durationMs: ms }: RecentJobView): string | undefined {
   return ms < 1_000 ? `${ms} ms` : durationText(ms);
 }
 
-function omitted(): JSX.Element {
+export function Omitted(): JSX.Element {
   return <i class="muted">Omitted: too large to record</i>;
 }
 
-/** A record has no page of its own, so a string that the table truncates expands in place. */
+/** The page of an id shows only its latest job, so a string that the table truncates expands in place. */
 function expandable(text = '', state?: RecentJobView['state']): JSX.Element | string {
   const short = (
     <code class={state && `state-${state}`}>

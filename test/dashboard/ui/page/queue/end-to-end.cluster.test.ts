@@ -100,7 +100,7 @@ it('finds a job by id, shows its value and stack trace, and follows it until it 
     /<i>no such user<\/i>.*at failJobs/s,
   );
   await confirm(page, 'Drop');
-  await page.getByText('has no job with this id').waitFor();
+  await page.getByText('Nothing is stored under this id').waitFor();
 });
 
 it('lists completed jobs whose result is kept, newest first', async () => {
@@ -131,7 +131,7 @@ it('lists, filters and clears recent jobs in a narrow window', async () => {
   const ids = expect.poll(() => table.getByRole('rowheader').allInnerTexts(), { timeout: guardMs });
   await page.getByRole('link', { name: 'Recent' }).click();
   await ids.toEqual(['twice', 'twice', 'large']);
-  expect(await table.getByRole('link').count()).toBe(0);
+  expect(await table.getByRole('link').count()).toBe(3);
   expect(await table.getByRole('row').last().innerText()).toMatch(/Completed.*Omitted.*\{"sent":true\}/s);
 
   await page.getByRole('link', { name: 'Dead', exact: true }).click();

@@ -207,9 +207,9 @@ describe('the actions', () => {
 describe('an unknown id', () => {
   const unknown = { view: 'job', queue: sample.queue('mails', {}), id: 'j1' } as const;
 
-  it('has a page with the possible reasons, a link to the queue and the search field', async () => {
+  it('has a page with what is known, a link to the queue and the search field', async () => {
     const page = await open({ ...unknown, ...changeable });
-    expect(await page.locator('main').innerText()).toMatch(/no job with this id.*keepMs/s);
+    expect(await page.locator('main').innerText()).toMatch(/Nothing is stored under this id.*keepMs/s);
     expect(await hrefs(page.locator('main'))).toEqual(['#/queue/shop/mails']);
     expect(await page.locator('main button').count()).toBe(0);
 
