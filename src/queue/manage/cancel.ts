@@ -1,10 +1,11 @@
+import type { AbortOptions } from '../../base/abort-options.js';
 import { isConclaveError } from '../../base/errors.js';
 import { encodeName, messageKey, sessionKey, ticketNameIn } from '../../base/keys.js';
 import { commitExactlyOnceAcrossSessions, removeAllExactlyOnce } from '../../core/commit/exactly-once.js';
 import { withStoreTimeout } from '../../core/context/with-store-timeout.js';
 import { readContent } from '../../core/wait-queue/ticket-value.js';
 import { encodeMessage } from '../../core/session/release-message.js';
-import { type Op, put } from '../../store/model/operations.js';
+import { compare, type Op, put } from '../../store/model/operations.js';
 import { isSpaceExceeded } from '../../store/request/outcome.js';
 import type { Move } from '../model/batch.js';
 import type { QueueContext } from '../model/context.js';
@@ -18,18 +19,19 @@ import {
 } from '../model/location.js';
 import type { RecentStamp } from '../model/recent-list.js';
 import { transition } from '../model/transition.js';
+import { checkJobVersion, isNextRunVersion } from '../model/version.js';
 import { afterCancel } from './trailing-floors.js';
 
 interface CancelledJob {
   readonly state: 'waiting' | 'running';
-  readonly group: string | undefined;
+  readonly group?: string | undefined;
 }
 
 /** Implements `Queue.cancel`. */
 export async function cancel(
   context: QueueContext,
   id: string,
-  abort?: AbortSignal,
+  { signal: abort, version }: AbortOptions & { readonly version: string | undefined },
 ): Promise<CancelledJob | undefined> {
   const { client, layout, retention } = context;
   encodeName(id); // rejects an invalid id before any I/O
@@ -38,6 +40,9 @@ export async function cancel(
     `${layout.title}: cancel`,
     (wait) =>
       editJob<CancelledJob | undefined>(context, id, wait, async ({ location }) => {
+        checkJobVersion(version, location);
+        if (isNextRunVersion(version))
+          return (await dropNextRun(context, location, wait.signal)) ? { state: 'waiting' } : conflict;
         if (!(isUnfinished(location) ? location.body : location.nextRun)) return undefined;
         const isDone = await cancelAt(context, location, wait.signal).catch((error: unknown) => {
           if (!isConclaveError(error, 'NOT_FOUND')) throw error;
@@ -57,11 +62,15 @@ export async function cancel(
 function cancelAt(context: QueueContext, from: JobLocation, signal: AbortSignal): Promise<boolean> {
   if (from.state === 'running') return requestStop(context, from, signal);
   if (isWaiting(from)) return removeWaiting(context, from, signal);
-  return removeAllExactlyOnce(
-    context.client,
-    transition(context.layout, { cause: 'dropNextRun', from }),
-    signal,
-  );
+  return dropNextRun(context, from, signal);
+}
+
+function dropNextRun(
+  { client, layout }: QueueContext,
+  from: JobLocation,
+  signal: AbortSignal,
+): Promise<boolean> {
+  return removeAllExactlyOnce(client, transition(layout, { cause: 'dropNextRun', from }), signal);
 }
 
 async function removeWaiting(
@@ -97,7 +106,9 @@ async function requestStop(
     from,
     cancelledAt: client.runtime.wallNow(),
   });
-  const request = { if: move.if, then: [...move.then, ...notices] };
+  // The transition would also drop a next run that is requested after the read.
+  const noNextRun = from.nextRun ? [] : [compare.createRevision(layout.heldOf(from.id), '=', 0n)];
+  const request = { if: [...move.if, ...noNextRun], then: [...move.then, ...notices] };
   return (await commitExactlyOnceAcrossSessions(client, request, signal)).isDone;
 }
 

@@ -8,6 +8,7 @@ import { isWaiting } from '../model/location.js';
 import { type CheckedQueueOptions, checkEnqueueOptions, type EnqueueOptions } from '../model/options.js';
 import { maxValueBytes, snapshotValue } from '../model/prepare-job.js';
 import { rewriteWaiting } from '../model/rewrite.js';
+import { checkJobVersion } from '../model/version.js';
 
 /** The properties of a waiting job that `Queue.change` can update. Omitted properties are kept. */
 export interface JobChange<Input = unknown> extends Pick<EnqueueOptions, 'runAt' | 'delayMs'> {
@@ -21,7 +22,11 @@ export interface JobChange<Input = unknown> extends Pick<EnqueueOptions, 'runAt'
 export async function changeJob(
   context: QueueContext,
   options: CheckedQueueOptions,
-  { id, signal: abort }: AbortOptions & { readonly id: string },
+  {
+    id,
+    signal: abort,
+    version,
+  }: AbortOptions & { readonly id: string; readonly version: string | undefined },
   change: JobChange,
 ): Promise<readonly string[] | undefined> {
   const { client, layout } = context;
@@ -50,6 +55,7 @@ export async function changeJob(
       ...(Object.keys(update).length > 0 && { update }),
     } as const;
     return editJob(context, id, wait, async ({ location, revision }) => {
+      checkJobVersion(version, location);
       if (!isWaiting(location) || !location.body || location.modRevision === 0n) return undefined;
       const routing = { ...location.routing, ...update };
       const found = { location, revision };

@@ -8,24 +8,27 @@ import { namedCall } from '../../base/name-call.js';
 import { checkDelay, checkIntegerRange } from '../../base/numbers.js';
 import type { PointInTime } from '../../base/runtime.js';
 import { checkOptions, checkSignal } from '../../base/wait.js';
-import {
-  commitExactlyOnceAcrossSessions,
-  removeAllExactlyOnce,
-  removeExactlyOnce,
-} from '../../core/commit/exactly-once.js';
+import { commitExactlyOnceAcrossSessions, removeAllExactlyOnce } from '../../core/commit/exactly-once.js';
 import { writeInOrder } from '../../core/commit/write-in-order.js';
 import { checkRate, type Rate } from '../../core/rate-tokens/rate.js';
-import { compare, get, prefix, put, remove } from '../../store/model/operations.js';
+import { compare, type Compare, get, prefix, put, remove } from '../../store/model/operations.js';
 import type { KeyValue } from '../../store/model/results.js';
 import { readTogether } from '../../store/read/read-together.js';
 import { scan } from '../../store/read/scan.js';
 import { retry } from '../../store/request/retry.js';
 import { enableLimits, type LimitOverrides, overridesIn } from '../limits/limits.js';
-import { type PauseInfo, pauseInfoIn, pauseOps, type PauseRequest } from '../limits/pause.js';
+import {
+  checkPauseVersion,
+  type PauseInfo,
+  pauseInfoIn,
+  pauseOps,
+  type PauseRequest,
+} from '../limits/pause.js';
 import type { QueueContext } from '../model/context.js';
 import { checkScope, type GroupFilter } from '../model/group-filter.js';
 import { checkTime, groupToChange } from '../model/options.js';
 import { decode, encode } from '../model/records.js';
+import { expectedVersion, removeKey } from '../model/version.js';
 import { announceLimits } from '../worker/idle/wake-up.js';
 
 /** Selects one group of a queue. */
@@ -82,11 +85,15 @@ export class LimitControl {
     const what = `${layout.title}: pause`;
     const { group, signal } = checkScope(options, what, ['forMs', 'until']);
     const end = checkPauseEnd(options ?? {}, client.runtime.wallNow(), what);
-    await writeInOrder(client, { key: layout.pauseOf(group), what, signal }, async (wait) => {
+    const key = layout.pauseOf(group);
+    const version = expectedVersion(options);
+    await writeInOrder(client, { key, what, signal }, async (wait) => {
       const commit = async (): Promise<unknown> => {
+        const guards = version === undefined ? [] : [await this.#pauseGuard(key, version, wait.signal)];
         const then = await wait.race(pauseOps(this.#context, { group, ...end }));
         // This runs even if the pause has ended by now, so that an outage is not reported as success.
-        return commitExactlyOnceAcrossSessions(client, { if: [], then }, wait.signal);
+        const { isDone } = await commitExactlyOnceAcrossSessions(client, { if: guards, then }, wait.signal);
+        return isDone || commit();
       };
       // The lease of a short pause can expire during an outage.
       await retry(client.runtime, commit, {
@@ -98,15 +105,22 @@ export class LimitControl {
     this.#onGroup(group);
   }
 
+  /** @throws ConflictError if the pause has another version already */
+  async #pauseGuard(key: string, version: string, signal: AbortSignal): Promise<Compare> {
+    const [kv] = (await this.#context.client.store.get(key, { signal })).kvs;
+    checkPauseVersion(version, kv);
+    return compare.modRevision(key, '=', kv?.modRevision ?? 0n);
+  }
+
   async resume(options: GroupScope | undefined): Promise<void> {
     const { client, layout } = this.#context;
     const what = `${layout.title}: resume`;
     const scope = checkScope(options, what, []);
     const key = layout.pauseOf(scope.group);
-    await writeInOrder(client, { key, what, signal: scope.signal }, async ({ signal }) => {
-      const { kvs } = await client.store.get(key, { signal });
-      if (kvs[0]) await removeExactlyOnce(client, kvs[0], signal);
-    });
+    const version = expectedVersion(options);
+    await writeInOrder(client, { key, what, signal: scope.signal }, ({ signal }) =>
+      removeKey(client, { key, version, check: checkPauseVersion }, signal),
+    );
     this.#onGroup(scope.group);
   }
 

@@ -61,6 +61,8 @@ export interface JobInfo<Value = unknown> extends ScheduleOrigin {
   readonly errors: readonly FailedAttempt[];
   /** The worker, start time and progress of a `running` job. */
   readonly running: RunningJob | undefined;
+  /** Set if this `held` job is a pending next run. `cancel` also stops the running job that has its id. */
+  readonly isNextRun?: true | undefined;
   /** The run that `replace` requested while this job was running. It is enqueued when this job finishes. */
   readonly nextRun?:
     | Pick<JobInfo<Value>, 'value' | 'priority' | 'group' | 'enqueuedAt' | 'runAt' | 'expiresAt'>
@@ -211,7 +213,15 @@ export function infoOf(location: WaitingLocation | RunningLocation): JobInfo {
 /** Describes a pending next run as a job of its own, which is `held` until it is enqueued. */
 export function nextRunInfo(id: string, { body, runAt }: NextRun): JobInfo {
   const attempts = attemptsOf(body, freshRecord);
-  return { id, state: 'held', ...runOf(body, runAt), after: undefined, ...attempts, running: undefined };
+  return {
+    id,
+    state: 'held',
+    isNextRun: true,
+    ...runOf(body, runAt),
+    after: undefined,
+    ...attempts,
+    running: undefined,
+  };
 }
 
 export function runningJobOf({ id, record, claim, isCancelled }: RunningLocation): RunningJob {

@@ -5,12 +5,13 @@ import { readInBatches } from '../../store/read/read-together.js';
 import { versionId } from '../../store/read/version-cache.js';
 import type { Store } from '../../store/store.js';
 import type { QueueLayout } from '../model/keys.js';
+import { idIn } from '../model/lane.js';
 import { outcomeAt } from '../model/location.js';
 import type { JobState } from '../model/state.js';
 import { letterIn } from './dead-letter.js';
 import { countKeys, type DatedKey, maxScannedKeys, newestFirst, newestKeys } from './job-keys.js';
 import { checkJob, type JobFilter, readsOfMatch } from './job-search.js';
-import { type JobValues, listJobs, readValues } from './jobs.js';
+import { type JobValues, listJobs, readValues, versionIn } from './jobs.js';
 import { layoutOf, type QueueId } from './queue-id.js';
 import type { QueueSample } from './sample/queue-sample.js';
 import { stored } from './sample/stored.js';
@@ -71,7 +72,11 @@ export class JobPageReader {
         errorGroup === undefined
           ? keys
           : summaries.filter(({ pattern }) => pattern === errorGroup).map((each) => each[stored]);
-      return this.#page(listed, after, (kv) => ({ state: 'dead', ...letterIn(kv) }));
+      return this.#page(listed, after, (kv) => ({
+        state: 'dead',
+        ...letterIn(kv),
+        version: versionIn(layout, [kv]),
+      }));
     }
     const options = { state, group, after, limit: jobsPerPage };
     let values: readonly JobValues[] = [];
@@ -79,11 +84,14 @@ export class JobPageReader {
       values = await this.#readValues(reads);
       return values;
     });
+    const byId = new Map(values.map((each) => [each[0] && idIn(toText(each[0].key)), each]));
     // A listed outcome lacks the times that are stored with it.
     const rows =
       state === 'completed'
         ? values.flatMap(([kv]) => (kv ? outcomeOf(outcomeAt(kv)) : []))
-        : jobs.filter((job) => 'value' in job);
+        : jobs
+            .filter((job) => 'value' in job)
+            .map((job) => ({ ...job, version: versionIn(layout, byId.get(job.id) ?? []) }));
     return { rows, ...(next !== undefined && { next }) };
   }
 
@@ -91,9 +99,10 @@ export class JobPageReader {
   async #matches(layout: QueueLayout, request: JobPageRequest, found: Found): Promise<JobRows> {
     const reads = found.keys.map((key) => readsOfMatch(layout, key));
     const values = await this.#readValues(reads);
-    const rows = values
-      .flatMap((each) => checkJob(layout, each, request).job ?? [])
-      .flatMap((job) => ('isRecent' in job ? [] : [job]));
+    const rows = values.flatMap((each) => {
+      const { job } = checkJob(layout, each, request);
+      return !job || 'isRecent' in job ? [] : { ...job, version: versionIn(layout, each) };
+    });
     const next = values.length < reads.length ? found.keys[values.length - 1] : found.next;
     return { rows, ...(next !== undefined && { next }) };
   }

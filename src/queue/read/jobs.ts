@@ -14,6 +14,7 @@ import { idIn } from '../model/lane.js';
 import { nextRunIn, outcomeAt, runningAt, waitingAt, withBody } from '../model/location.js';
 import { resultIn } from '../model/records.js';
 import type { JobState } from '../model/state.js';
+import { jobVersion, nextRunVersion } from '../model/version.js';
 import { type DeadLetterOf, letterIn } from './dead-letter.js';
 import { infoOf, type JobInfo, nextRunInfo } from './job-info.js';
 import { listGroupKeys, listKeys, parseCursor } from './list-keys.js';
@@ -170,4 +171,18 @@ export function jobIn(
   return pending
     ? nextRunInfo(id, pending)
     : infoOf({ ...withBody(location, body), nextRun: nextRunIn(held) });
+}
+
+/** Returns the version of the unfinished job or dead letter that `jobIn` decodes, without decoding its value. */
+export function versionIn(layout: QueueLayout, [kv, body, held]: JobValues): string {
+  if (!kv) return '';
+  const key = toText(kv.key);
+  const role = layout.parse(key)?.role;
+  const { modRevision } = kv;
+  if (key.startsWith(layout.dead))
+    return jobVersion({ id: idIn(key), state: 'dead', modRevision, letter: undefined });
+  const pending = role === 'held' && nextRunIn(kv);
+  if (pending) return nextRunVersion(pending);
+  const location = waitingAt(layout, key, kv) ?? runningAt(kv, undefined);
+  return jobVersion({ ...location, bodyRevision: body?.modRevision ?? 0n, nextRun: nextRunIn(held) });
 }

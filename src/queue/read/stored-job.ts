@@ -1,10 +1,11 @@
 import type { OutcomeLocation } from '../model/location.js';
 import { type JobSummary, resultIn, type StoredResult } from '../model/records.js';
+import type { Versioned } from '../model/version.js';
 import type { DeadLetter } from './dead-letter.js';
 import type { JobInfo } from './job-info.js';
 
-/** A job in any state, with everything that is retained about it. */
-export type StoredJob = JobInfo | (DeadLetter & { readonly state: 'dead' }) | Outcome;
+/** A job in any state, with everything that is retained about it. An outcome has no version. */
+export type StoredJob = (JobInfo | (DeadLetter & { readonly state: 'dead' }) | Outcome) & Partial<Versioned>;
 
 /** What is retained of a completed or canceled job. Times are milliseconds since the Unix epoch. */
 export interface Outcome extends JobSummary, StoredResult {

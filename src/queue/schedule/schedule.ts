@@ -1,9 +1,11 @@
+import { createHash } from 'node:crypto';
 import { toText } from '../../base/bytes.js';
 import { stringifyDeep } from '../../base/json.js';
 import { decodeName } from '../../base/keys.js';
 import { fromIsoTime, isoTime, isTime, toDate } from '../../base/runtime.js';
 import type { KeyValue } from '../../store/model/results.js';
 import { decode, type JobBody, type JobSettings, type NewBody } from '../model/records.js';
+import { outdated } from '../model/version.js';
 import type { Calendar, CheckedTiming } from './calendar.js';
 
 /**
@@ -118,6 +120,19 @@ export function updatedSchedule(
     return { ...definition, since: now, upTo: Math.max(now, last ?? 0), ...(last !== undefined && { last }) };
   }
   return isSameJson(settingsOf(old), settingsOf(definition)) ? old : { ...old, ...definition };
+}
+
+/** Changes when the schedule is redefined or created again. Its key's revision also changes when it fires. */
+export function scheduleVersion(kv: KeyValue, record: ScheduleRecord): string {
+  const definition = stringifyDeep([record.timing, record.since, settingsOf(record)]);
+  return `${kv.createRevision}.${createHash('sha256').update(definition).digest('hex').slice(0, 16)}`;
+}
+
+/** @throws ConflictError if there is a schedule with another version */
+export function checkScheduleVersion(expected: string, kv: KeyValue | undefined): void {
+  const record = kv && scheduleIn(kv);
+  if (kv && !(record && scheduleVersion(kv, record) === expected))
+    throw outdated('The schedule was replaced');
 }
 
 /** Returns the settings that can change without restarting the timing. */

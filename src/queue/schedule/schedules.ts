@@ -7,31 +7,29 @@ import { encodeName } from '../../base/keys.js';
 import { timestampMistake } from '../../base/numbers.js';
 import { checkChoice, checkOptions, checkSignal, type Wait } from '../../base/wait.js';
 import { warnOnce } from '../../base/warnings.js';
-import { commitExactlyOnceAcrossSessions, removeExactlyOnce } from '../../core/commit/exactly-once.js';
+import { commitExactlyOnceAcrossSessions } from '../../core/commit/exactly-once.js';
 import { writeInOrder, writeValidatedInOrder } from '../../core/commit/write-in-order.js';
-import { prefix } from '../../store/model/operations.js';
-import { scan } from '../../store/read/scan.js';
 import type { QueueContext } from '../model/context.js';
 import { settingsFor } from '../model/job-settings.js';
 import { type CheckedQueueOptions, checkEnqueueOptions } from '../model/options.js';
+import { describeSchedule, listSchedules } from './list-schedules.js';
 import { snapshotValue } from '../model/prepare-job.js';
 import type { Backoff } from '../model/records.js';
-import { calendarOf, type CheckedTiming, checkTiming, type Timing } from './calendar.js';
+import { type CheckedTiming, checkTiming, type Timing } from './calendar.js';
 import { checkCron, loadCronParser, withRanges } from './cron.js';
+import { removeKey } from '../model/version.js';
 import {
   type CatchUp,
   catchUps,
+  checkScheduleVersion,
   firedId,
-  nameIn,
   type Overlap,
   overlaps,
   type Schedule,
   type ScheduleDefinition,
   scheduleIn,
-  type ScheduleRecord,
-  toSchedule,
 } from './schedule.js';
-import { pageSize, ScheduleSnapshot } from './snapshot.js';
+import { ScheduleSnapshot } from './snapshot.js';
 import { type Definitions, planWrite, SetReplacement } from './write-schedules.js';
 
 export interface ScheduleOptions {
@@ -117,7 +115,7 @@ export class Schedules {
         if (!move || (await commitExactlyOnceAcrossSessions(client, move, wait.signal)).isDone) return record;
       }
     });
-    return this.#describe(name, stored);
+    return describeSchedule(client.runtime, layout, { name, record: stored });
   }
 
   /** Replaces a set of schedules. Validates all definitions before the first write. */
@@ -135,7 +133,7 @@ export class Schedules {
       const write = async (definitions: Definitions, wait: Wait, backlog: Backlog): Promise<Schedule[]> => {
         const stored: Schedule[] = [];
         for (const [name, record] of await replacement.run(definitions, wait, backlog)) {
-          stored.push(await this.#describe(name, record));
+          stored.push(await describeSchedule(client.runtime, layout, { name, record }));
           backlog.advance();
         }
         return stored;
@@ -164,26 +162,19 @@ export class Schedules {
     return definitions;
   }
 
-  async remove(name: string, abort?: AbortSignal): Promise<boolean> {
+  async remove(name: string, abort?: AbortSignal, version?: string): Promise<boolean> {
     const { client, layout } = this.#context;
     const key = layout.schedule(name); // validates the name before any I/O
     const call = { key, what: `${layout.title}: unschedule`, signal: abort };
-    return writeInOrder(client, call, async ({ signal }) => {
-      const { kvs } = await client.store.get(key, { signal });
-      return kvs[0] ? removeExactlyOnce(client, kvs[0], signal) : false;
-    });
+    return writeInOrder(client, call, ({ signal }) =>
+      removeKey(client, { key, version, check: checkScheduleVersion }, signal),
+    );
   }
 
   async list(): Promise<readonly Schedule[]> {
     const { client, layout } = this.#context;
     client.closing.throwIfAborted();
-    const schedules: Schedule[] = [];
-    for await (const page of scan(client.store, prefix(layout.schedules), { pageSize }))
-      for (const kv of page) {
-        const record = scheduleIn(kv);
-        if (record) schedules.push(await this.#describe(nameIn(kv, layout.schedules), record));
-      }
-    return schedules;
+    return listSchedules(client.store, layout, (schedule) => schedule);
   }
 
   /** Validates the arguments of `Queue.schedule`. */
@@ -236,17 +227,6 @@ export class Schedules {
     const storedPart = 'timing' in part ? { timing: stored?.timing } : { value: stored?.job.value };
     if (!isDeepStrictEqual(storedPart, part)) throw error;
     warnOnce(error.message, `${layout.title}: stored schedule`);
-  }
-
-  async #describe(name: string, record: ScheduleRecord): Promise<Schedule> {
-    const { client, layout } = this.#context;
-    await client.runtime.untilLoopTurns?.();
-    const after = Math.max(record.upTo, client.runtime.wallNow());
-    const next = await calendarOf(record.timing, record.since, layout.title).then(
-      (calendar) => calendar.next(after),
-      () => undefined,
-    );
-    return toSchedule(name, record, next);
   }
 
   #label(name: string): string {

@@ -4,7 +4,7 @@ import type { GetResult, KeyValue } from '../../../store/model/results.js';
 import { readInBatches, readTogether } from '../../../store/read/read-together.js';
 import type { Store } from '../../../store/store.js';
 import { type GroupLimitState, groupLimitStateIn } from '../../limits/group-state.js';
-import { type PauseInfo, pauseInfoIn } from '../../limits/pause.js';
+import { type VersionedPause, versionedPauseIn } from '../../limits/pause.js';
 import type { QueueLayout } from '../../model/keys.js';
 import { bodyIn, recordIn } from '../../model/records.js';
 import { layoutOf, type QueueId } from '../queue-id.js';
@@ -25,7 +25,7 @@ export interface JobGroup {
   readonly grouped: number;
   /** The number of its occupied slots. */
   readonly slots: number;
-  readonly paused: PauseInfo | undefined;
+  readonly paused: VersionedPause | undefined;
   readonly [stored]: GroupLimitState;
 }
 
@@ -59,7 +59,7 @@ function groupReads(layout: QueueLayout, name: string, revision: bigint = 0n): r
 /** Decodes the responses to `groupReads`. */
 function groupIn(layout: QueueLayout, name: string, [jobs, slots, limits]: readonly GetResult[]): JobGroup {
   const state = groupLimitStateIn(layout, limits?.kvs ?? []);
-  const paused = state.pause && pauseInfoIn(state.pause);
+  const paused = state.pause && versionedPauseIn(state.pause);
   return { name, grouped: jobs?.count ?? 0, slots: slots?.count ?? 0, paused, [stored]: state };
 }
 

@@ -3,7 +3,7 @@ import { get, type GetOp, prefix } from '../../../store/model/operations.js';
 import type { GetResult, KeyValue } from '../../../store/model/results.js';
 import type { Store } from '../../../store/store.js';
 import { overridesIn } from '../../limits/limits.js';
-import { pauseInfoIn } from '../../limits/pause.js';
+import { versionedPauseIn } from '../../limits/pause.js';
 import { QueueLayout } from '../../model/keys.js';
 import { bodyIn } from '../../model/records.js';
 import { countReads, countsIn } from '../counts.js';
@@ -124,7 +124,7 @@ export class ObservedQueue {
         namespace: this.#namespace,
         kind: 'queue',
         name: layout.name,
-        paused: paused && pauseInfoIn(paused),
+        paused: paused && versionedPauseIn(paused),
         interval,
         countedAt: now,
         jobs: { ready, grouped, delayed, held, running: current.runningCount, dead },

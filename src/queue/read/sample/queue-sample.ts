@@ -1,5 +1,5 @@
 import type { LimitOverrides } from '../../limits/limits.js';
-import type { PauseInfo } from '../../limits/pause.js';
+import type { VersionedPause } from '../../limits/pause.js';
 import type { AwaitingRecord } from '../../model/awaiting.js';
 import type { JobState } from '../../model/state.js';
 import type { QueueId } from '../queue-id.js';
@@ -28,7 +28,7 @@ export interface QueueSample extends QueueId {
   readonly aheadSchedules: readonly AheadSchedule[];
   /** One record for each deadlocked job group. */
   readonly groupDeadlocks: readonly AwaitingRecord[];
-  readonly paused: PauseInfo | undefined;
+  readonly paused: VersionedPause | undefined;
   /** Undefined if no limit was ever stored for the queue or any of its groups. */
   readonly overrides: LimitOverrides | undefined;
   readonly defaults: DefaultLimits;
