@@ -24,11 +24,13 @@ export function useFocusRecovery(): void {
   useLayoutEffect(() => {
     let focused: Element | undefined;
     let fallbacks: readonly Element[] = [];
-    const remember = ({ target }: Event): void => {
+    const remember = ({ type, target }: Event): void => {
       if (!(target instanceof Element)) return;
       focused = target;
       if (target.closest('dialog, .toast')) return;
-      fallbacks = target.matches('main :focus-visible') ? surroundingsOf(target) : [];
+      fallbacks = target.matches(type === 'keydown' ? 'main *' : 'main :focus-visible')
+        ? surroundingsOf(target)
+        : [];
     };
     const observer = new MutationObserver(() => {
       if (focused?.isConnected !== false || document.activeElement !== document.body) return;
@@ -36,10 +38,11 @@ export function useFocusRecovery(): void {
       fallbacks.map(controlOf).find(Boolean)?.focus({ preventScroll: true });
     });
     observer.observe(document.body, { childList: true, subtree: true });
-    document.addEventListener('focusin', remember);
+    const events = ['focusin', 'keydown'];
+    for (const type of events) document.addEventListener(type, remember);
     return () => {
       observer.disconnect();
-      document.removeEventListener('focusin', remember);
+      for (const type of events) document.removeEventListener(type, remember);
     };
   }, []);
 }

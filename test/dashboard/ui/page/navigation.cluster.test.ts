@@ -101,6 +101,7 @@ describe('the focus after a keyboard action', () => {
   async function retryWithKeyboard(id: string, before: string[], after: string[]): Promise<Page> {
     ui.server.show(() => deadLetters(...before));
     const page = await ui.open('#/queue/shop/mails?state=dead');
+    await page.locator('h1').click(); // the browser now takes the user for a mouse user
     await row(page, id).getByRole('button').first().press('Enter');
     await page.getByRole('dialog').waitFor();
     ui.server.show(() => deadLetters(...after));
