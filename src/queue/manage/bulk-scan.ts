@@ -1,6 +1,6 @@
 import type { AbortableCall } from '../../base/abort-options.js';
 import { toBytes, toText } from '../../base/bytes.js';
-import { isConclaveError, UnavailableError } from '../../base/errors.js';
+import { ConflictError, isConclaveError, UnavailableError } from '../../base/errors.js';
 import type { ClientContext } from '../../core/context/client-context.js';
 import { type KeyRange, prefix, prefixEnd, range } from '../../store/model/operations.js';
 import type { KeyValue } from '../../store/model/results.js';
@@ -11,6 +11,7 @@ import { bytesPerTransaction } from '../model/batch.js';
 import { ifReadable } from '../model/if-readable.js';
 import { type Lanes, priorities } from '../model/keys.js';
 import { floorIn, hex16 } from '../model/lane.js';
+import type { BulkControl } from '../model/bulk-control.js';
 
 /** The revisions that the first slice of a lane covers. They hold up to about 5,000 jobs. */
 const firstSpan = 64n;
@@ -23,15 +24,18 @@ const recordPageSize = 8 * maxBatchOps;
  * After a compaction it continues at the latest revision, so the caller must also compare jobs with `start`.
  */
 export class BulkScan {
-  /** The revision of the first read. */
-  start = 0n;
-  /** The revision of the latest read, which differs from `start` only after a compaction. */
+  /** The revision of the first read, or the earlier revision of a `BulkControl`. */
+  start: bigint;
+  /** The revision at which it reads, which changes only after a compaction. 0 means the latest. */
   revision = 0n;
   readonly #client: ClientContext;
   readonly #call: AbortableCall;
+  readonly #stop: AbortSignal | undefined;
   #generation: number | undefined;
 
-  constructor(client: ClientContext, call: AbortableCall) {
+  constructor(client: ClientContext, call: AbortableCall, { revision = 0n, stop }: BulkControl) {
+    this.start = revision;
+    this.#stop = stop;
     this.#client = client;
     this.#call = call;
   }
@@ -43,6 +47,7 @@ export class BulkScan {
     for (let at = this.revision; !result; at = 0n) {
       closing.throwIfAborted();
       this.#call.signal?.throwIfAborted();
+      this.#stop?.throwIfAborted();
       result = await readAt(at).catch((error: unknown) => {
         if (!isConclaveError(error, 'COMPACTED', 'FUTURE_REVISION')) throw error;
         return undefined;
@@ -53,6 +58,10 @@ export class BulkScan {
     if (store.generation !== this.#generation)
       throw new UnavailableError(
         `${this.#call.what} stopped because etcd was restored or replaced. Call it again.`,
+      );
+    if (result.revision < this.start)
+      throw new ConflictError(
+        `${this.#call.what} stopped because etcd was restored or replaced after the jobs were counted at revision ${this.start}. Count them again.`,
       );
     this.start ||= result.revision;
     this.revision = result.revision;

@@ -15,31 +15,36 @@ import { isSpaceExceeded } from '../../store/request/outcome.js';
 import { fastBackoff, isUnavailableOrUnknown, retry } from '../../store/request/retry.js';
 import { maxBatchOps } from '../../store/request/txn-limit.js';
 import { bytesPerTransaction, combineMoves, type Move } from '../model/batch.js';
+import { type BulkControl, type BulkCounts, controlIn } from '../model/bulk-control.js';
 
-/** An option of the bulk changes for the CLI: a function that gets the number of jobs so far. */
-export const onCount: unique symbol = Symbol('onCount');
+interface RemoveOptions {
+  /** The count that the keys add to, if any. */
+  readonly countAs?: keyof BulkCounts;
+  /** Returns the deletion of a key and of those that belong to it. It must compare the key's revision. */
+  readonly removalOf?: (kv: KeyValue) => Move;
+}
 
 /** For how many of the store's timeouts a deletion is resent. Each silently lost response uses up one. */
 const resendTimeouts = 3;
 
 /** Sends the deletions of one bulk change, and keeps its count. */
 export class BulkWriter {
+  readonly control: BulkControl;
   readonly #client: ClientContext;
   readonly #call: AbortableCall;
-  readonly #onCount: ((count: number) => void) | undefined;
-  #count = 0;
+  readonly #counts = { jobs: 0, records: 0 };
   #hasSent = false;
   #isOverQuota = false;
 
-  /** @param options the caller's options, which may have `onCount` */
+  /** @param options the caller's options, which may have a `BulkControl` */
   constructor(client: ClientContext, call: AbortableCall, options: unknown) {
     this.#client = client;
     this.#call = call;
-    this.#onCount = Reflect.get(Object(options) as object, onCount) as ((count: number) => void) | undefined;
+    this.control = controlIn(options);
   }
 
   get count(): number {
-    return this.#count;
+    return this.#counts.jobs;
   }
 
   /** Whether etcd has rejected a write of this call for its quota. Later requests must then only delete. */
@@ -49,13 +54,15 @@ export class BulkWriter {
 
   /** Runs the whole change. @returns its count */
   async run(work: () => Promise<void>): Promise<number> {
-    await abortableWrites(this.#call, () => this.#hasSent || this.#count > 0, work);
-    return this.#count;
+    await abortableWrites(this.#call, () => this.#hasSent || this.count > 0, work);
+    return this.count;
   }
 
-  addToCount(jobs: number): void {
-    this.#count += jobs;
-    this.#onCount?.(this.#count);
+  /** Counts a write whose outcome is known. @throws the reason of `control.stop` */
+  addToCount(count: number, kind: keyof BulkCounts = 'jobs'): void {
+    this.#counts[kind] += count;
+    this.control.onCounts?.({ ...this.#counts });
+    this.control.stop?.throwIfAborted();
   }
 
   /**
@@ -86,14 +93,14 @@ export class BulkWriter {
   }
 
   /**
-   * Deletes the keys that are unchanged since they were read, in atomic batches.
-   *
-   * @param removalOf returns the deletion of a key and of those that belong to it. It must compare the key's revision.
-   * @returns the number of keys. Without a receipt or a response, a batch counts if none of it is left.
+   * Deletes the keys that are unchanged since they were read, in atomic batches. Without a receipt or a response, a
+   * batch counts if none of it is left.
    */
-  async remove(kvs: readonly KeyValue[], removalOf: (kv: KeyValue) => Move = removalOfKey): Promise<number> {
+  async remove(
+    kvs: readonly KeyValue[],
+    { countAs, removalOf = removalOfKey }: RemoveOptions = {},
+  ): Promise<void> {
     const { store } = this.#client;
-    let count = 0;
     for (let left = kvs.map((kv) => ({ kv, move: removalOf(kv) })); left.length > 0;) {
       const all = left;
       const { batch, result, isResent } = await store.txnLimit.adapt(async () => {
@@ -105,10 +112,10 @@ export class BulkWriter {
       const current = await readInBatches(store, reads, this.#call.signal);
       const unchanged = batch.filter(({ kv }, i) => current[i]?.kvs[0]?.modRevision === kv.modRevision);
       const isInDoubt = isResent || (this.#isOverQuota && store.mayDuplicate);
-      if (result || (isInDoubt && unchanged.length === 0)) count += batch.length;
+      const isRemoved = result || (isInDoubt && unchanged.length === 0);
+      if (countAs && isRemoved) this.addToCount(batch.length, countAs);
       left = [...unchanged, ...all.slice(batch.length)];
     }
-    return count;
   }
 
   /** Writes a receipt while etcd has room for one, so that concurrent calls count each key once. */

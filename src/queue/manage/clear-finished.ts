@@ -59,7 +59,7 @@ class FinishedClearing {
   constructor(context: QueueContext, call: ClearCall, writer: BulkWriter) {
     this.#context = context;
     this.#call = call;
-    this.#scan = new BulkScan(context.client, call);
+    this.#scan = new BulkScan(context.client, call, writer.control);
     this.#writer = writer;
     this.#startedAt = context.client.runtime.wallNow();
   }
@@ -75,7 +75,7 @@ class FinishedClearing {
       await this.#findDependencies();
       const outcomes = [layout.results, layout.cancelled].flatMap((start) => slicesById(start));
       for await (const page of this.#scan.values(outcomes))
-        this.#writer.addToCount(await this.#removeUnneeded(page));
+        await this.#writer.remove(await this.#unneeded(page), { countAs: 'jobs' });
       if (flows.count > 0) await this.#clearKept();
     } finally {
       this.#done.abort(undefined);
@@ -115,18 +115,18 @@ class FinishedClearing {
       this.#dependencies.add(id);
   }
 
-  /** @returns the number of keys that it deleted */
-  async #removeUnneeded(page: readonly KeyValue[]): Promise<number> {
+  async #unneeded(page: readonly KeyValue[]): Promise<readonly KeyValue[]> {
     while (!this.#watching) await this.#findDependencies();
-    const unneeded = page.filter(({ key }) => !this.#dependencies.has(idIn(toText(key))));
-    return this.#writer.remove(unneeded.filter((kv) => this.#isCleared(kv)));
+    return page.filter((kv) => !this.#dependencies.has(idIn(toText(kv.key))) && this.#isCleared(kv));
   }
 
   /** Deletes the copies of results that no unfinished or dead job needs. */
   async #clearKept(): Promise<void> {
     const needs = await readNeeds(this.#context, { dependencies: this.#dependencies }, this.#call.signal);
     for await (const page of this.#scan.values([prefix(this.#context.layout.kept)]))
-      await this.#removeUnneeded(page.filter(({ key }) => !needs.ids.has(idIn(toText(key)))));
+      await this.#writer.remove(
+        await this.#unneeded(page.filter(({ key }) => !needs.ids.has(idIn(toText(key))))),
+      );
     await this.#writer.remove(needs.obsolete.filter(({ modRevision }) => modRevision <= this.#scan.start));
   }
 
@@ -134,7 +134,10 @@ class FinishedClearing {
   async #clearRecords(list: RecentList): Promise<void> {
     let floor: string | undefined;
     for await (const page of this.#scan.values([list.from()])) {
-      await this.#writer.remove(page.filter((kv) => this.#isCleared(kv)));
+      await this.#writer.remove(
+        page.filter((kv) => this.#isCleared(kv)),
+        { countAs: 'records' },
+      );
       for (const kv of page)
         floor = this.#isCleared(kv) && this.#ageOf(kv) >= floorLagMs ? (floor ?? list.nameOf(kv)) : undefined;
     }

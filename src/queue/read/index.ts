@@ -38,3 +38,7 @@ export type { Outcome, StoredJob } from './stored-job.js';
 export { observeQueue, type QueueProgress, remaining } from './observe.js';
 export { groupNames, isGroupInUse, isQueueInUse } from './presence.js';
 export { estimateQueues, type QueueUsage } from './usage.js';
+
+// Bulk changes
+export { type BulkControl, bulkControl, type BulkCounts } from '../model/bulk-control.js';
+export { countFinished } from './count-finished.js';

@@ -1,5 +1,5 @@
 import { counted } from '../../../base/format.js';
-import { onCount } from '../../../queue/manage/bulk-writer.js';
+import { type BulkCounts, bulkControl } from '../../../queue/read/index.js';
 import type { Context } from '../../command.js';
 import { StatusLine } from '../../io/status-line.js';
 
@@ -10,6 +10,6 @@ export async function withProgress(
   change: (progress: object) => Promise<number>,
 ): Promise<number> {
   using status = new StatusLine();
-  const show = (count: number): void => status.show(`${verb} ${counted(count, 'job')}`);
-  return await change(isJson ? {} : { [onCount]: show });
+  const onCounts = ({ jobs }: BulkCounts): void => status.show(`${verb} ${counted(jobs, 'job')}`);
+  return await change(isJson ? {} : { [bulkControl]: { onCounts } });
 }
