@@ -39,6 +39,14 @@ export function timeLeftText({ reservedUntil, maxHoldUntil }: HoldBounds, now: n
   return `${reservedUntil === undefined ? '≤' : '≥'} ${durationText(leftMs)}`;
 }
 
+/** Explains why a holder has outlasted its bound. Returns nothing if it has not. */
+export function overdueText(bounds: HoldBounds, now: number): string {
+  if (timeLeftText(bounds, now) !== 'overdue') return '';
+  return bounds.reservedUntil === undefined
+    ? 'its maxHoldMs has elapsed, and its process is cleaning up or stalled'
+    : 'its lease has not expired yet. Every etcd election or restart restarts the TTL';
+}
+
 /** Formats a configured duration without rounding, in the largest unit that divides it: `90 m`, `1500 ms`. */
 export function exactDurationText(ms: number): string {
   const [unit, size] = units.find(([, each]) => ms >= each && ms % each === 0) ?? ['ms', 1];

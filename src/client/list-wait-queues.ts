@@ -1,8 +1,9 @@
 import type { AbortOptions } from '../base/abort-options.js';
 import { toText } from '../base/bytes.js';
-import { CompactedError } from '../base/errors.js';
+import { CompactedError, isConclaveError } from '../base/errors.js';
 import { checkOptions, checkSignal } from '../base/wait.js';
-import { decodeName, folderPrefix } from '../base/keys.js';
+import { decodeName, delayKey, folderPrefix } from '../base/keys.js';
+import { serializable } from '../base/serializable.js';
 import { prefix } from '../store/model/operations.js';
 import { type ScanPage, scanPage, type ScanPosition } from '../store/read/scan.js';
 import type { KeyValue } from '../store/model/results.js';
@@ -10,6 +11,13 @@ import type { Store } from '../store/store.js';
 import type { ClientContext } from '../core/context/client-context.js';
 import { checkKind, waitQueueAt, waitQueueKinds, type WaitQueueKind } from '../core/wait-queue/kinds.js';
 import { readTicket, type TicketInfo } from '../core/wait-queue/ticket-value.js';
+import {
+  observeMutexes,
+  type ObservedWaitQueue,
+  observeWaitQueue,
+  statusOf,
+  type TicketStatus,
+} from './ticket-status.js';
 
 const pageSize = 500;
 
@@ -18,8 +26,8 @@ export interface ListEntry {
   readonly kind: WaitQueueKind;
   readonly name: string;
   /** The current holders. Both `holders` and `waiters` are in wait queue order. */
-  readonly holders: readonly TicketInfo[];
-  readonly waiters: readonly TicketInfo[];
+  readonly holders: readonly (TicketInfo & TicketStatus)[];
+  readonly waiters: readonly (TicketInfo & TicketStatus)[];
 }
 
 export interface ListOptions extends AbortOptions {
@@ -36,12 +44,38 @@ export async function* listWaitQueues(
   const signal = checkSignal(options, 'list');
   const { kind } = options;
   for (const each of kind ? [checkKind(kind)] : (Object.keys(waitQueueKinds) as WaitQueueKind[])) {
-    for await (const waitQueue of waitQueuesOf(store, namespace, each, signal)) {
+    const waitQueues =
+      each === 'mutex'
+        ? await mutexesOf(store, namespace, signal)
+        : waitQueuesOf(store, namespace, each, signal);
+    for await (const waitQueue of waitQueues) {
       closing.throwIfAborted();
       signal?.throwIfAborted();
-      yield waitQueue;
+      const infoOf = (ticket: KeyValue): TicketInfo & TicketStatus =>
+        serializable({ ...readTicket(ticket), ...statusOf(waitQueue, ticket) });
+      const { name, holders, waiters } = waitQueue;
+      yield { kind: each, name, holders: holders.map(infoOf), waiters: waiters.map(infoOf) };
     }
   }
+}
+
+type NamedWaitQueue = ObservedWaitQueue & { readonly name: string };
+
+/** Reads all mutexes before it returns any, because a multi-lock holds only if it is first in each of them. */
+async function mutexesOf(
+  store: Store,
+  namespace: string,
+  signal: AbortSignal | undefined,
+): Promise<readonly NamedWaitQueue[]> {
+  const mutexes = await Array.fromAsync(waitQueuesOf(store, namespace, 'mutex', signal));
+  if (mutexes.length === 0) return [];
+  const markers = await Array.fromAsync(keysBelow(store, delayKey(namespace, ''), signal)).catch(
+    (error: unknown) => {
+      if (isConclaveError(error, 'AUTH')) return []; // a role that uses no lock delay needs no access to them
+      throw error;
+    },
+  );
+  return observeMutexes(mutexes, markers);
 }
 
 /**
@@ -53,18 +87,13 @@ async function* waitQueuesOf(
   namespace: string,
   kind: WaitQueueKind,
   signal: AbortSignal | undefined,
-): AsyncGenerator<ListEntry, void, undefined> {
+): AsyncGenerator<NamedWaitQueue, void, undefined> {
   const start = folderPrefix(namespace, waitQueueKinds[kind].folder);
   for await (const [folder, kvs] of byFolder(keysBelow(store, start, signal), start)) {
     const waitQueue = waitQueueAt(kind, { prefix: `${start}${folder}/`, title: folder });
-    const { holders, waiters } = waitQueueKinds[kind].divide(waitQueue.stateOf(0n, kvs));
-    if (holders.length + waiters.length === 0) continue; // an unused semaphore
-    yield {
-      kind,
-      name: decodeName(folder),
-      holders: holders.map(readTicket),
-      waiters: waiters.map(readTicket),
-    };
+    const observed = observeWaitQueue(kind, waitQueue.stateOf(0n, kvs));
+    if (observed.holders.length + observed.waiters.length === 0) continue; // an unused semaphore
+    yield { name: decodeName(folder), ...observed };
   }
 }
 

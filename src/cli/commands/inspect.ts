@@ -8,6 +8,7 @@ import {
 } from '../../index.js';
 import { type Command, command } from '../command.js';
 import { inspectKind, isInUse, type KindInUse, kindOption, kindsInUse, wordFor } from './kinds.js';
+import { multiLockNotes, notesOn } from './ticket-notes.js';
 import { lookAlikesOf } from '../hints/similar-names.js';
 import { pathOption } from '../args/option.js';
 import {
@@ -48,6 +49,8 @@ and TIME LEFT shows how long a reservation lasts at least, or a hold with a limi
       for (const each of shown) printKind(each, nameOf(place));
       if (shown.length === 0) printLine('free');
     }
+    for (const each of isJson ? [] : shown)
+      [...notesOn(nameOf(place), each), ...multiLockNotes(each)].forEach(warn);
     if (lockDelay) warn(describeLockDelay(lockDelay));
     if (typeof place !== 'string') return;
     (await lookAlikesOf(conclave, place)).forEach(warn);

@@ -1,6 +1,17 @@
-import type { Candidate, Conclave, WaitQueueKind, NameOrPath, TicketInfo } from '../../index.js';
+import {
+  type Candidate,
+  type Conclave,
+  isConclaveError,
+  type ListEntry,
+  type NameOrPath,
+  type TicketInfo,
+  type TicketStatus,
+  type WaitQueueKind,
+} from '../../index.js';
 import type { ValueOption } from '../args/option.js';
 import { oneOf } from '../args/option-values.js';
+
+type Ticket = (TicketInfo | Candidate) & TicketStatus;
 
 /** The holders and waiters of a resource. */
 export interface Inspection {
@@ -12,9 +23,9 @@ export interface Inspection {
   readonly used?: number;
   /** Whether more permits are in use than the limit allows, because the limit was lowered. */
   readonly isOverLimit?: boolean;
-  readonly holders: readonly (TicketInfo | Candidate)[];
+  readonly holders: readonly Ticket[];
   /** The waiters, in the order in which they will acquire the resource. */
-  readonly waiters: readonly (TicketInfo | Candidate)[];
+  readonly waiters: readonly Ticket[];
 }
 
 const inspections: Readonly<
@@ -61,7 +72,28 @@ export async function inspectKind(
   kind: WaitQueueKind,
   place: NameOrPath,
 ): Promise<KindInUse> {
-  return { kind, ...(await inspections[kind](conclave, place)) };
+  const state = await inspections[kind](conclave, place);
+  if (typeof place !== 'string' || state.holders.length === 0) return { kind, ...state };
+  const { holders = [], waiters = [] } = (await listed(conclave, kind, place)) ?? {};
+  const byToken = new Map([...holders, ...waiters].map((ticket) => [ticket.fencingToken, ticket]));
+  const withStatus = (ticket: Ticket): Ticket => ({ ...ticket, ...byToken.get(ticket.fencingToken) });
+  const admitted = state.holders.map(withStatus);
+  return {
+    kind,
+    ...state,
+    holders: admitted.filter(({ waitsFor }) => !waitsFor),
+    waiters: [...admitted.filter(({ waitsFor }) => waitsFor), ...state.waiters.map(withStatus)],
+  };
+}
+
+/** Only a list has the status of tickets. Another resource that cannot be read must not fail the command. */
+async function listed(conclave: Conclave, kind: WaitQueueKind, name: string): Promise<ListEntry | undefined> {
+  try {
+    for await (const entry of conclave.list({ kind })) if (entry.name === name) return entry;
+  } catch (error) {
+    if (!isConclaveError(error, 'AUTH', 'CONFLICT')) throw error;
+  }
+  return undefined;
 }
 
 /**

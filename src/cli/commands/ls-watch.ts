@@ -5,7 +5,8 @@ import type { Conclave, ListEntry, ListOptions } from '../../index.js';
 import type { Context } from '../command.js';
 import { oneLine, withAdvice } from '../failure.js';
 import { wordFor } from './kinds.js';
-import { formatHolder, jsonOf, warn } from '../io/printing.js';
+import { notesOn, waitText } from './ticket-notes.js';
+import { escapeControls, formatHolder, jsonOf, warn } from '../io/printing.js';
 import { Screen } from '../io/screen.js';
 import { mayPass } from '../retrying.js';
 
@@ -68,7 +69,11 @@ export async function watch(
       }
       if (isUnavailable) screen?.keep();
       isUnavailable = false;
-      if (screen) screen.show(table(result));
+      if (screen)
+        screen.show([
+          ...table(result),
+          ...result.flatMap((entry) => notesOn(entry.name, entry).map(escapeControls)),
+        ]);
       else
         for (const entry of changes(last ?? [], result))
           print({ ...entry, kind: wordFor(entry.kind) }, lineOf(entry));
@@ -100,5 +105,7 @@ function lineOf({ kind, name, holders, waiters }: ListEntry): string {
   const who = holders.map(({ holder, owner }) => formatHolder(holder, owner)).join(', ');
   const waiting =
     waiters.length === 0 ? '' : `, ${waiters.length} ${plural(waiters.length, 'waits', 'wait')}`;
-  return `${wordFor(kind)} ${name}: ${who === '' ? 'free' : `held by ${who}`}${waiting}`;
+  const [first] = waiters;
+  const unheld = first?.waitsFor ? `no holder (${waitText(first, first.waitsFor)})` : 'free';
+  return `${wordFor(kind)} ${name}: ${who === '' ? unheld : `held by ${who}`}${waiting}`;
 }

@@ -1,10 +1,19 @@
 import type { ListEntry } from '../../index.js';
 import { type Command, command } from '../command.js';
 import { kindOption, wordFor } from './kinds.js';
+import { notesOn } from './ticket-notes.js';
 import { warnAboutLookAlikes } from '../hints/similar-names.js';
 import { watch } from './ls-watch.js';
 import { defined } from '../args/option.js';
-import { ageCells, ageColumns, optionalColumns, printJson, tableOf, ticketCells } from '../io/printing.js';
+import {
+  ageCells,
+  ageColumns,
+  optionalColumns,
+  printJson,
+  tableOf,
+  ticketCells,
+  warn,
+} from '../io/printing.js';
 
 export const ls: Command = command({
   name: 'ls',
@@ -33,6 +42,7 @@ a few seconds; until then, QUEUED FOR shows the time since they joined the wait 
       else entries.push(entry);
     }
     if (!context.isJson) for (const line of table(entries)) process.stdout.write(`${line}\n`);
+    for (const entry of entries) notesOn(entry.name, entry).forEach(warn);
     warnAboutLookAlikes(names);
     if (names.length > 0) return;
     await context.reportEmpty(`no ${options.kind ? `${wordFor(options.kind)} ` : ''}holders or waiters`);

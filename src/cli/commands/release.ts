@@ -5,10 +5,12 @@ import {
   type WaitQueueKind,
   type NameOrPath,
   type TicketInfo,
+  type TicketStatus,
 } from '../../index.js';
 import { type Command, command } from '../command.js';
 import { exitStatus, Failure, usageError } from '../failure.js';
-import { inspectKind, kindOption, kindsInUse, wordFor } from './kinds.js';
+import { inspectKind, isInUse, type KindInUse, kindOption, kindsInUse, wordFor } from './kinds.js';
+import { namesText, waitText } from './ticket-notes.js';
 import { defined, pathOption } from '../args/option.js';
 import { parseInt64, parseTimeout } from '../args/option-values.js';
 import { withHints } from '../hints/unknown-resource.js';
@@ -24,9 +26,9 @@ export const release: Command = command({
 Sends a release request to the holders of NAME and waits until they release it. A command running under conclave lock,
 rwlock, semaphore or elect receives SIGTERM and has no deadline to exit.
 
-With --force, the next waiter acquires NAME immediately. The previous holder is notified, but can keep writing until
+With --force, the holder loses NAME immediately. The previous holder is notified, but can keep writing until
 the notification arrives, so the system that it writes to should check the fencing token. A reservation needs
---force, and its owner is not notified.`,
+--force, and its owner is not notified. Either way, a multi-lock that includes NAME also gives up its other names.`,
   examples: [
     'conclave release backup --reason "maintenance at 10" --deadline 1m',
     'conclave release backup --force',
@@ -51,7 +53,7 @@ the notification arrives, so the system that it writes to should check the fenci
     token: {
       value: 'NUMBER',
       description:
-        'with --force, release only if the ticket still has this fencing token, as shown by inspect',
+        'apply only to the ticket with this fencing token, as shown by inspect, and never to a later holder',
       parse: parseInt64,
     },
     path: pathOption,
@@ -61,39 +63,53 @@ the notification arrives, so the system that it writes to should check the fenci
   },
   holdsLease: true,
   prepare(args) {
-    for (const option of ['ticket', 'token'] as const)
-      if (args.options[option] !== undefined && !args.options.force)
-        throw usageError(`--${option} requires --force`);
+    if (args.options.ticket !== undefined && !args.options.force)
+      throw usageError('--ticket requires --force');
     return args;
   },
   async run(conclave, { operands: [place], options }, { isJson, print, signals }) {
     const { reason, deadline: deadlineMs, force, ticket, token: fencingToken } = options;
     const interruption = signals.interruption();
-    const kind = options.kind ?? (await onlyKindInUse(conclave, place));
+    const before = await inspectTarget(conclave, place, options.kind);
+    const { kind } = before;
     const named = { kind, ...(typeof place === 'string' ? { name: place } : place) };
+    const warnNoMatch = async (): Promise<void> => {
+      if ((ticket ?? fencingToken) === undefined || !isInUse(before)) return warnNotHeld(conclave, place);
+      warn(
+        `nothing was changed: ${JSON.stringify(nameOf(place))} is in use, but not held with that ticket or token`,
+      );
+    };
     if (force) {
       const hit = await conclave.forceRelease(kind, place, defined({ reason, ticket, fencingToken }));
       print({ ...named, hit: hit ?? null }, hit ? `force-released: ${describe(hit)}` : 'free');
-      if (!hit) await warnNotHeld(conclave, place);
+      if (hit) warnAboutSideEffects(before, hit, nameOf(place));
+      else await warnNoMatch();
       return;
     }
+    const [first] = before.waiters;
+    if (first?.waitsFor) {
+      print({ ...named, asked: [], held: [] }, 'free');
+      warn(`${JSON.stringify(nameOf(place))} is not held: ${waitText(first, first.waitsFor)}`);
+      return;
+    }
+    const only = fencingToken === undefined ? {} : { fencingTokens: [fencingToken] };
     const asked = await conclave
-      .requestRelease(kind, place, { reason, deadlineMs })
-      .catch(async (error: unknown) => {
+      .requestRelease(kind, place, { reason, deadlineMs, ...only })
+      .catch((error: unknown) => {
         if (!isConclaveError(error, 'UNSUPPORTED')) throw error;
-        const { holders } = await inspectKind(conclave, kind, place);
-        const who = formatHolder(undefined, holders[0]?.owner);
+        const who = formatHolder(undefined, before.holders[0]?.owner);
         const text = `still held by ${who}, which cannot receive release requests. ${forceAdvice}`;
         throw new Failure(exitStatus.notAcquired, text, { cause: error });
       });
     if (!isJson) for (const each of asked) printLine(`release requested: ${describe(each)}`);
+    for (const each of asked) warnAboutSideEffects(before, each, nameOf(place));
     const deadline = AbortSignal.any([AbortSignal.timeout(deadlineMs), interruption]);
     const isHeld = await Promise.all(asked.map((each) => isStillHeld(conclave, each, deadline)));
     interruption.throwIfAborted();
     const held = asked.filter((_, i) => isHeld[i]);
     const outcome = asked.length > 0 ? 'released' : 'free';
     print({ ...named, asked, held }, ...(held.length === 0 ? [outcome] : []));
-    if (asked.length === 0) await warnNotHeld(conclave, place);
+    if (asked.length === 0) await warnNoMatch();
     if (held.length === 0) return;
     const who = held.map(({ holder }) => formatHolder(holder)).join(', ');
     throw new Failure(exitStatus.notAcquired, `still held by ${who}. ${forceAdvice}`);
@@ -104,14 +120,37 @@ the notification arrives, so the system that it writes to should check the fenci
  * @throws Failure if several kinds are in use under the name, because releasing the wrong one would be
  *   harmful
  */
-async function onlyKindInUse(conclave: Conclave, place: NameOrPath): Promise<WaitQueueKind> {
+async function inspectTarget(
+  conclave: Conclave,
+  place: NameOrPath,
+  kind: WaitQueueKind | undefined,
+): Promise<KindInUse> {
   // A path does not reveal the kind of resource.
-  if (typeof place !== 'string') return 'mutex';
+  if (kind || typeof place !== 'string')
+    return inspectKind(conclave, kind ?? 'mutex', place).catch((error: unknown) => {
+      // A ticket of a newer version cannot be described, but must not keep another one from being removed.
+      if (!isConclaveError(error, 'CONFLICT')) throw error;
+      return { kind: kind ?? 'mutex', holders: [], waiters: [] };
+    });
   const [first, ...others] = await kindsInUse(conclave, place);
-  if (!first) return 'mutex';
-  if (others.length === 0) return first.kind;
+  if (!first) return { kind: 'mutex', holders: [], waiters: [] };
+  if (others.length === 0) return first;
   const words = [first, ...others].map(({ kind }) => wordFor(kind)).join(', ');
   throw usageError(`${JSON.stringify(place)} is in use as several kinds (${words}). Select one with --kind`);
+}
+
+function warnAboutSideEffects(
+  { holders, waiters }: KindInUse,
+  { fencingToken }: TicketInfo,
+  name: string,
+): void {
+  const isSame = (ticket: TicketInfo): boolean => ticket.fencingToken === fencingToken;
+  const { multiLock }: TicketStatus = [...holders, ...waiters].find(isSame) ?? {};
+  if (waiters.some(isSame)) warn('that ticket was still waiting when this command started');
+  if (multiLock)
+    warn(
+      `it is part of a multi-lock, which also gives up ${namesText(multiLock.filter((other) => other !== name))}`,
+    );
 }
 
 async function warnNotHeld(conclave: Conclave, place: NameOrPath): Promise<void> {

@@ -34,6 +34,13 @@ export interface RequestReleaseOptions extends AbortOptions {
    * @default no deadline
    */
   readonly deadlineMs?: number | undefined;
+  /**
+   * Asks only the holders with these fencing tokens, as returned by `inspect` and `list`, so that the request
+   * cannot reach a holder that took over since.
+   *
+   * @default all holders
+   */
+  readonly fencingTokens?: readonly bigint[] | undefined;
 }
 
 export interface ForceReleaseOptions extends AbortOptions {
@@ -63,14 +70,16 @@ export async function requestRelease(
 ): Promise<TicketInfo[]> {
   const waitQueue = waitQueueOf(client.namespace, checkKind(kind), place);
   const what = `${waitQueue.title}: requestRelease`;
-  checkOptions(options, ['reason', 'deadlineMs', 'signal'], what);
+  checkOptions(options, ['reason', 'deadlineMs', 'fencingTokens', 'signal'], what);
   const message = messageOf(client, checkReason(options.reason, what), options.deadlineMs);
   const signal = checkSignal(options, what);
+  const tokens = options.fencingTokens === undefined ? undefined : checkTokens(options.fencingTokens, what);
   let hasSeveralHolders = false;
   const notifyHolders = async (wait: Wait): Promise<TicketInfo[]> => {
-    const { holders } = waitQueueKinds[kind].divide(
-      await readWaitQueue(client, { waitQueue, kind, place }, wait),
-    );
+    const state = await readWaitQueue(client, { waitQueue, kind, place }, wait);
+    const holders = waitQueueKinds[kind]
+      .divide(state)
+      .holders.filter(({ createRevision }) => tokens?.has(createRevision) ?? true);
     const recipients = holders.map((kv) => ({ kv, at: sessionKeyOf(kv) }));
     for (const { kv, at } of recipients) if (!at) throw foreignTicketError(kv, waitQueue);
     hasSeveralHolders = holders.length > 1; // one transaction each, of which any may be applied
@@ -243,6 +252,14 @@ export function checkReason(reason: string | undefined, what: string): string {
   if (typeof reason === 'string') checkSendable(reason, `${what}: reason`);
   if (typeof reason === 'string' && reason.trim() !== '') return reason;
   throw new TypeError(`${what}: reason must be a non-empty string, or be omitted`);
+}
+
+/** @throws TypeError, RangeError */
+function checkTokens(tokens: readonly bigint[], what: string): ReadonlySet<bigint> {
+  if (!Array.isArray(tokens))
+    throw new TypeError(`${what}: fencingTokens must be an array of bigints, got ${typeof tokens}`);
+  for (const token of tokens as readonly bigint[]) checkInt64(token, `${what}: each of fencingTokens`);
+  return new Set<bigint>(tokens);
 }
 
 /** @throws TypeError unless the key could be a ticket in this wait queue */

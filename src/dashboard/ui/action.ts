@@ -12,8 +12,13 @@ export interface UiTarget {
 
 /** A change that a user requests from the dashboard. Actions are accepted only if `allowChanges` is set. */
 export type UiAction =
-  /** Sends a release request to all holders. */
-  | { readonly do: 'ask'; readonly thing: UiTarget; readonly reason: string }
+  /** Sends a release request to the holders with exactly these fencing tokens. */
+  | {
+      readonly do: 'ask';
+      readonly thing: UiTarget;
+      readonly reason: string;
+      readonly fencingTokens: readonly string[];
+    }
   /** Force-releases the ticket with exactly this key and fencing token. */
   | {
       readonly do: 'force';

@@ -1,4 +1,4 @@
-import { counted } from '../../base/format.js';
+import { counted, plural } from '../../base/format.js';
 import { checkNamespace, encodeName } from '../../base/keys.js';
 import { checkOptions } from '../../base/wait.js';
 import { describeOwner } from '../../core/wait-queue/ticket-value.js';
@@ -43,6 +43,7 @@ export function checkAction(body: object): UiAction {
   const allowsGroup = action.do === 'pause' || action.do === 'resume' || action.scope === 'all';
   const isClearing = action.do === 'drop' && action.scope === 'all' && action.state === 'finished';
   const optional = [
+    ...(action.do === 'ask' ? ['fencingTokens'] : []),
     ...(scopes.length > 0 ? ['scope'] : []),
     ...(allowsGroup ? [isClearing ? 'state' : 'group'] : []),
   ];
@@ -65,11 +66,18 @@ export function checkAction(body: object): UiAction {
       'cancel with the scope "all" requires a group. To clear a whole queue, use conclave queue clear',
     );
   if (action.do === 'cancel' && action.scope === 'schedule') encodeName(action.id);
-  if (action.do === 'force' && !/^\d{1,19}$/.test(action.fencingToken))
+  if (action.do === 'ask' && !areTokens(action.fencingTokens))
+    throw new RangeError('fencingTokens must be a non-empty array of strings of decimal digits');
+  if (action.do === 'force' && !areTokens([action.fencingToken]))
     throw new RangeError('fencingToken must be a string of decimal digits');
   if (action.do === 'open' && !/^[1-9]\d{0,17}$/.test(action.revision))
     throw new RangeError('revision must be a positive integer, as a string of decimal digits');
   return action;
+}
+
+function areTokens(tokens: unknown): boolean {
+  const isToken = (token: unknown): boolean => typeof token === 'string' && /^\d{1,19}$/.test(token);
+  return Array.isArray(tokens) && tokens.length > 0 && tokens.every(isToken);
 }
 
 /**
@@ -82,11 +90,8 @@ export function checkAction(body: object): UiAction {
 export async function perform(conclave: Conclave, action: UiAction): Promise<string> {
   const { kind, name } = action.thing;
   switch (action.do) {
-    case 'ask': {
-      const holders = await conclave.requestRelease(kind as WaitQueueKind, name, { reason: action.reason });
-      if (holders.length === 0) throw conflict(`${name} is not held`);
-      return `Asked ${holders.map(({ holder }) => holder?.name ?? 'its holder').join(', ')} to release ${name}.`;
-    }
+    case 'ask':
+      return requestRelease(conclave, action);
     case 'force': {
       const options = {
         reason: action.reason,
@@ -136,6 +141,21 @@ async function openGate(conclave: Conclave, name: string, revision: bigint): Pro
     409,
     `Gate ${name} was closed again by ${ownerName(later)}, and stays closed. Check why before you open it.`,
   );
+}
+
+async function requestRelease(
+  conclave: Conclave,
+  { thing: { kind, name }, reason, fencingTokens }: Extract<UiAction, { readonly do: 'ask' }>,
+): Promise<string> {
+  const options = { reason, fencingTokens: fencingTokens.map(BigInt) };
+  const asked = await conclave.requestRelease(kind as WaitQueueKind, name, options);
+  if (asked.length === 0) {
+    const shown = plural(fencingTokens.length, 'That holder no longer holds', 'Those holders no longer hold');
+    throw conflict(`${shown} ${name}`);
+  }
+  const gone = new Set(options.fencingTokens).size - asked.length;
+  const others = gone === 0 ? '' : ` ${counted(gone, 'other holder')} no longer held it.`;
+  return `Asked ${asked.map(({ holder }) => holder?.name ?? 'its holder').join(', ')} to release ${name}.${others}`;
 }
 
 type QueueAction = Pick<JobAction, 'thing' | 'group'>;

@@ -54,6 +54,8 @@ export interface MirrorOptions {
    * states. @default false
    */
   readonly latestOnly?: boolean;
+  /** Checks whether the last yielded keys are worth the request of a resync. @default they always are */
+  readonly needsResync?: ((kvs: Iterable<KeyValue>) => boolean) | undefined;
   /** Called when a resync confirms the last yielded state, with the time at which the read was sent. */
   readonly onConfirmed?: (readAt: number) => void;
   /** Called when a read fails and will be repeated. */
@@ -217,6 +219,7 @@ async function resyncPeriodically(
   try {
     while (true) {
       await sleep(runtime, resyncIntervalMs, { background: true, isFaultCheck: true, signal });
+      if (options.needsResync?.(delivered.kvs.values()) === false) continue;
       const readAt = runtime.now();
       // After a restore, a key can have another value at the same mod revision.
       const { interruptions } = store.context.highWater;

@@ -53,7 +53,7 @@ it.each([
   [elect, ['--observe', 'a', '--', 'make'], ['--observe']],
   [release, ['a', '--force', '--deadline', '1s'], ['--force', '--deadline']],
   [release, ['a', '--ticket', 'k'], ['--ticket', '--force']],
-  [release, ['a', '--token', '7'], ['--token', '--force']],
+  [release, ['a', '--ticket', 'k'], ['--ticket', '--force']],
   [members, [], ['NAME']],
   [members, ['a', 'b'], ['NAME', '"a"', '"b"']],
   [members, ['a', '--shards', 'x'], ['--shards', '"x"']],

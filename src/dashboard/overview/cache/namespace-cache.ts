@@ -12,6 +12,7 @@ import type { Store } from '../../../store/store.js';
 /** The key prefixes of a namespace that are read in full and watched. Queues are counted instead. */
 export const folders = [
   'lock',
+  'delay',
   'rw',
   'semaphore',
   'election',
@@ -117,12 +118,18 @@ export class NamespaceCache {
     let entries = await load(known.kvs);
     this.failures.delete(folder);
     onChange();
-    for await (const { events, kvs } of mirrorChanges(this.#store, prefix(start), { signal, known })) {
+    const options = { signal, known, needsResync: folder === 'delay' ? hasRunningDelay : undefined };
+    for await (const { events, kvs } of mirrorChanges(this.#store, prefix(start), options)) {
       if (events) for (const event of events) apply(entries, start, event);
       else entries = await load(kvs.values());
       onChange();
     }
   }
+}
+
+/** Only a running lock delay is shown, and its marker has a lease. */
+function hasRunningDelay(markers: Iterable<KeyValue>): boolean {
+  return Iterator.from(markers).some(({ lease }) => lease !== 0n);
 }
 
 function apply(entries: Map<string, CacheEntry>, start: string, { type, kv }: StoreEvent): void {

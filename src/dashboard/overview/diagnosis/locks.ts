@@ -1,5 +1,6 @@
 import { counted, durationText } from '../../../base/format.js';
 import { processKey } from '../../../core/session/holder.js';
+import { statusOf, type WaitReason } from '../../../client/ticket-status.js';
 import { contentOf, reservationOf } from '../../../core/wait-queue/ticket-value.js';
 import type { KeyValue } from '../../../store/model/results.js';
 import { idOf, isSameResource } from '../resource-id.js';
@@ -62,9 +63,10 @@ function waitMsOf([first]: readonly KeyValue[], now: number): number {
 /** A cycle does not prove a deadlock, because one task of each process may hold while another waits. */
 function deadlockFinding({ links, ageMs }: AgedCycle, index: number, all: readonly AgedCycle[]): Finding {
   const resources = links.map(({ thing }) => thing);
-  const steps = links.map(({ holder, lease, thing }, i) => {
+  const steps = links.map(({ holder, lease, thing, isWaiting }, i) => {
     const wanted = resources[(i + 1) % links.length] ?? thing;
-    return `${holder?.name ?? lease} holds ${thing.name} and waits for ${wanted.name}`;
+    const verb = isWaiting ? 'is ahead in the wait queue of' : 'holds';
+    return `${holder?.name ?? lease} ${verb} ${thing.name} and waits for ${wanted.name}`;
   });
   const [about] = resources;
   const earlier = all.slice(0, index).flatMap((cycle) => cycle.links);
@@ -118,12 +120,13 @@ function waitFinding(
   };
 }
 
-/** @returns the part of the finding that depends on the holders. `text` continues the description of the wait */
-function describeHolders(
-  waitQueue: DecodedWaitQueue,
-  activities: Activities,
-): Pick<Finding, 'title' | 'text' | 'advice' | 'causedBy' | 'resources'> &
-  Partial<Pick<Finding, 'severity'>> {
+/** The part of a finding that depends on what blocks the waiters. `text` continues the description of the wait. */
+type Description = Pick<Finding, 'title' | 'text' | 'advice' | 'causedBy' | 'resources'> &
+  Partial<Pick<Finding, 'severity'>>;
+
+function describeHolders(waitQueue: DecodedWaitQueue, activities: Activities): Description {
+  const { waitsFor } = statusOf(waitQueue, waitQueue.waiters[0]);
+  if (waitsFor) return describeFirstWaiter(waitQueue, waitsFor);
   const [holder, ...others] = waitQueue.holders;
   if (!holder)
     return {
@@ -170,6 +173,27 @@ function describeHolders(
         : lockAdvice,
     causedBy: blocker?.condition,
     resources: blocker ? [blocker.resource] : [],
+  };
+}
+
+function describeFirstWaiter({ namespace, name }: ResourceId, { reason, names }: WaitReason): Description {
+  const resources = names
+    .filter((other) => other !== name)
+    .map((other): ResourceId => ({ namespace, kind: 'mutex', name: other }));
+  if (reason === 'lock-delay')
+    return {
+      title: 'Lock delay',
+      text: `which has no holder until the lock delay of ${listText(names)} has elapsed`,
+      advice:
+        'The previous holder crashed or lost the lock. Wait for the delay, which protects against its late writes.',
+      resources,
+    };
+  return {
+    title: 'Multi-lock waits for another lock',
+    text: `which has no holder, because the multi-lock of its first waiter also needs ${listText(names)}`,
+    advice: `Find out what blocks ${listText(names)}. Later waiters cannot overtake a multi-lock.`,
+    causedBy: resources[0] && idOf(resources[0]),
+    resources,
   };
 }
 

@@ -27,6 +27,7 @@ export function ticketView(kind: ResourceKind, ticket: KeyValue): TicketView {
     ...(info?.mode && { mode: info.mode }),
     ...(info?.permits !== undefined && { permits: info.permits }),
     ...(value !== undefined && { value: truncate(value, maxValueLength, '') }),
+    ...(content?.priority !== undefined && { priority: content.priority }),
   };
 }
 

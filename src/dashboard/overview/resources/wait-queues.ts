@@ -1,18 +1,22 @@
 import { decodeName } from '../../../base/keys.js';
-import type { Runtime } from '../../../base/runtime.js';
+import { isoTime, type Runtime } from '../../../base/runtime.js';
+import {
+  observeMutexes,
+  type ObservedWaitQueue,
+  observeWaitQueue,
+  statusOf,
+} from '../../../client/ticket-status.js';
 import { waitQueueAt, type WaitQueueKind, waitQueueKinds } from '../../../core/wait-queue/kinds.js';
 import { currentLimit } from '../../../core/wait-queue/rules.js';
 import { contentOf } from '../../../core/wait-queue/ticket-value.js';
 import type { KeyValue } from '../../../store/model/results.js';
 import type { CacheEntry, NamespaceCache } from '../cache/namespace-cache.js';
 import type { LockView, ResourceId, TicketView } from '../views.js';
-import { ticketView, permitsOf } from './tickets.js';
+import { permitsOf, sinceOf, ticketView } from './tickets.js';
 
 /** The wait queue of a lock or an election, divided into holders and waiters. */
-export interface DecodedWaitQueue extends ResourceId {
+export interface DecodedWaitQueue extends ResourceId, ObservedWaitQueue {
   readonly kind: WaitQueueKind;
-  readonly holders: readonly KeyValue[];
-  readonly waiters: readonly KeyValue[];
   readonly limit: number | undefined;
 }
 
@@ -22,7 +26,15 @@ const decoded = new WeakMap<CacheEntry, DecodedWaitQueue>();
 
 /** Returns the locks and elections of a namespace that have a holder or a waiter. */
 export function waitQueuesIn(cache: NamespaceCache): readonly DecodedWaitQueue[] {
-  return [...decodeWaitQueues(cache)];
+  const all = [...decodeWaitQueues(cache)];
+  const mutexes = all.filter(({ kind }) => kind === 'mutex');
+  const markers = [...cache.folders.delay.values()].flatMap(({ kvs }) => [...kvs.values()]);
+  return [...observeMutexes(mutexes, markers), ...all.filter(({ kind }) => kind !== 'mutex')];
+}
+
+/** Returns the start of the longest wait. In an election with priorities, that need not be the first waiter's. */
+export function oldestSinceOf({ waiters }: DecodedWaitQueue): number {
+  return waiters.reduce((oldest, ticket) => Math.min(oldest, sinceOf(ticket) ?? Infinity), Infinity);
 }
 
 /**
@@ -55,11 +67,11 @@ function* decodeWaitQueues({
 }
 
 function divide(namespace: string, kind: WaitQueueKind, name: string, { kvs }: CacheEntry): DecodedWaitQueue {
-  const { folder, divide: byRule } = waitQueueKinds[kind];
+  const { folder } = waitQueueKinds[kind];
   const waitQueue = waitQueueAt(kind, { prefix: `${namespace}/${folder}/${name}/`, title: name });
   const state = waitQueue.stateOf(0n, [...kvs.values()]);
   const limit = kind === 'semaphore' ? currentLimit(state) : undefined;
-  return { namespace, kind, name: decodeName(name), limit, ...byRule(state) };
+  return { namespace, kind, name: decodeName(name), limit, ...observeWaitQueue(kind, state) };
 }
 
 /**
@@ -67,22 +79,27 @@ function divide(namespace: string, kind: WaitQueueKind, name: string, { kvs }: C
  * @param leases sessions of which one ticket is shown regardless of its position
  */
 export function lockView(
-  { holders, waiters, limit, ...resource }: DecodedWaitQueue,
+  waitQueue: DecodedWaitQueue,
   maxTickets: number,
   leases: readonly bigint[] = [],
 ): LockView {
+  const { namespace, kind, name, holders, waiters, limit } = waitQueue;
+  const oldestSince = oldestSinceOf(waitQueue);
   const show = (tickets: readonly KeyValue[]): readonly TicketView[] => {
     const missing = new Set(leases);
     return tickets
       .filter(({ lease }, i) => missing.delete(lease) || i < maxTickets)
-      .map((ticket) => ticketView(resource.kind, ticket));
+      .map((ticket) => ({ ...ticketView(kind, ticket), ...statusOf(waitQueue, ticket) }));
   };
   return {
-    ...resource,
+    namespace,
+    kind,
+    name,
     holders: show(holders),
     holderCount: holders.length,
     waiters: show(waiters),
     waiterCount: waiters.length,
+    ...(oldestSince !== Infinity && { oldestSince: isoTime(oldestSince) }),
     ...(limit !== undefined && { limit, used: permitsOf(holders) }),
   };
 }

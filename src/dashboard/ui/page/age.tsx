@@ -1,6 +1,6 @@
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
-import { durationText, type HoldBounds, timeLeftText } from '../../../base/format.js';
+import { durationText, type HoldBounds, overdueText, timeLeftText } from '../../../base/format.js';
 import type { Summary } from '../../overview/views.js';
 
 /**
@@ -67,10 +67,14 @@ export function Until({ time }: { readonly time: string }): JSX.Element {
 export function TimeLeft({ of: holder }: { readonly of: HoldBounds }): JSX.Element {
   useEverySecond();
   const end = holder.reservedUntil ?? holder.maxHoldUntil;
+  const overdue = overdueText(holder, now());
   return (
-    <time class="nowrap" dateTime={end} title={end && new Date(end).toLocaleString()}>
-      {timeLeftText(holder, now())}
-    </time>
+    <>
+      <time class="nowrap" dateTime={end} title={end && new Date(end).toLocaleString()}>
+        {timeLeftText(holder, now())}
+      </time>
+      {overdue && <small>: {overdue}</small>}
+    </>
   );
 }
 

@@ -1,11 +1,18 @@
 import type { JSX } from 'preact';
-import { counted, numberText } from '../../../base/format.js';
+import { counted } from '../../../base/format.js';
 import type { LockView, TicketView, View } from '../../overview/views.js';
-import type { UiTarget } from '../action.js';
 import { Age } from './age.js';
 import { blockingChain, WaitChain, WaitCycles, hasLease } from './wait-chain.js';
-import { ActionButton } from './confirmation.js';
-import { HeldFor, permitsText, ticketKey, timeLeftColumn } from './locks.js';
+import { ForceRelease, RequestRelease } from './lock-actions.js';
+import {
+  HeldFor,
+  MutexLinks,
+  otherNames,
+  permitsText,
+  ticketKey,
+  timeLeftColumn,
+  WaitsFor,
+} from './locks.js';
 import { HolderName, kindLabels, Name, ResourceLink } from './names.js';
 import { ProblemList } from './problems.js';
 import { Section } from './section.js';
@@ -52,68 +59,46 @@ export function LockPage({
 
 /** Summarizes the holders and waiters in a sentence. */
 function Lead({ lock }: { readonly lock: LockView }): JSX.Element {
-  const { holders, holderCount, waiters, waiterCount, limit, used = holderCount } = lock;
-  const [first] = holders;
-  const label = lock.kind === 'election' ? 'Led by' : 'Held by';
-  if (first === undefined)
-    return <p class="lead">{waiterCount === 0 ? 'No holders or waiters.' : 'No holders.'}</p>;
+  const { holderCount, waiterCount, oldestSince } = lock;
+  if (holderCount + waiterCount === 0) return <p class="lead">No holders or waiters.</p>;
   return (
     <p class="lead">
-      {label} <HolderName holder={first.holder} owner={first.owner} />
-      {holderCount > 1 && ` and ${counted(holderCount - 1, 'other')}`}
-      {limit !== undefined && ` (${permitsText(used, limit)})`}
-      {(first.heldSince ?? first.since) !== undefined && (
+      <Holding lock={lock} />. {waiterCount === 0 ? 'No waiters' : counted(waiterCount, 'waiter')}
+      {oldestSince !== undefined && (
         <>
-          {' '}
-          for <HeldFor ticket={first} />
+          , longest wait <Age since={oldestSince} />
         </>
       )}
-      . {waiterCount === 0 ? 'No waiters.' : counted(waiterCount, 'waiter')}
-      {waiters[0]?.since !== undefined && (
-        <>
-          , longest wait <Age since={waiters[0].since} />.
-        </>
-      )}
-      {waiterCount > 0 && waiters[0]?.since === undefined && '.'}
+      .
     </p>
   );
 }
 
-function RequestRelease({ lock }: { readonly lock: LockView }): JSX.Element | null {
-  const [first] = lock.holders;
-  if (first?.holder === undefined) return null; // only a Conclave process can receive the request
-  const recipients =
-    lock.holderCount > 1 ? (
-      `its ${numberText(lock.holderCount)} holders`
-    ) : (
-      <HolderName holder={first.holder} />
+function Holding({ lock }: { readonly lock: LockView }): JSX.Element {
+  const { kind, holders, holderCount, waiters, limit, used = holderCount } = lock;
+  const [ticket] = holders;
+  if (ticket === undefined)
+    return (
+      <>
+        {kind === 'election' ? 'No leader' : 'No holder'}
+        {waiters[0]?.waitsFor && [': ', <WaitsFor lock={lock} ticket={waiters[0]} />]}
+      </>
     );
   return (
-    <ActionButton
-      about={lock.name}
-      confirmation={{
-        title: (
-          <>
-            Request the release of <Name>{lock.name}</Name>?
-          </>
-        ),
-        consequence: (
-          <>
-            This sends a release request with your reason to {recipients}. Applications that handle release
-            requests finish their current work first. Other applications ignore the request.
-          </>
-        ),
-        verb: 'Request release',
-        action: { do: 'ask', thing: targetOf(lock), reason: '' },
-      }}
-    >
-      Request release
-    </ActionButton>
+    <>
+      {kind === 'election' ? 'Led by' : 'Held by'} <HolderName holder={ticket.holder} owner={ticket.owner} />
+      {holderCount > 1 && ` and ${counted(holderCount - 1, 'other')}`}
+      {limit !== undefined && ` (${permitsText(used, limit)})`}
+      {(ticket.heldSince ?? ticket.since) !== undefined && [
+        ticket.mayBeWaiting ? ', which ' : ' for ',
+        <HeldFor ticket={ticket} />,
+      ]}
+      {ticket.multiLock && [
+        ', in a multi-lock with ',
+        <MutexLinks namespace={lock.namespace} names={otherNames({ lock, ticket })} />,
+      ]}
+    </>
   );
-}
-
-function targetOf({ namespace, kind, name }: LockView): UiTarget {
-  return { namespace, kind, name };
 }
 
 function holderColumns(lock: LockView, others: readonly LockView[]): Column<TicketView>[] {
@@ -121,7 +106,7 @@ function holderColumns(lock: LockView, others: readonly LockView[]): Column<Tick
     { title: 'Holder', cell: ({ holder, owner }) => <HolderName holder={holder} owner={owner} /> },
     { title: 'Held for', cell: (ticket) => <HeldFor ticket={ticket} /> },
     ...timeLeftColumn(lock.holders, (ticket) => ticket),
-    ...kindColumns(lock),
+    ...kindColumns(lock, lock.holders),
     { title: 'Other locks', cell: (ticket) => otherLocks(ticket, others) },
     { title: 'Fencing token', isNumber: true, cell: ({ fencingToken }) => fencingToken },
     { title: '', cell: (ticket) => <ForceRelease lock={lock} ticket={ticket} /> },
@@ -129,21 +114,44 @@ function holderColumns(lock: LockView, others: readonly LockView[]): Column<Tick
 }
 
 function waiterColumns(lock: LockView, others: readonly LockView[]): Column<TicketView>[] {
+  // A first waiter blocks the others as a holder does.
+  const removal: Column<TicketView> = {
+    title: '',
+    cell: (ticket) => ticket.waitsFor && <ForceRelease lock={lock} ticket={ticket} />,
+  };
   return [
     { title: 'Process', cell: ({ holder }) => <HolderName holder={holder} /> },
     { title: 'Wait time', cell: ({ since }) => since && <Age since={since} /> },
-    ...kindColumns(lock),
+    ...kindColumns(lock, lock.waiters),
     { title: 'Other locks', cell: (ticket) => otherLocks(ticket, others) },
+    ...(lock.waiters[0]?.waitsFor ? [removal] : []),
   ];
 }
 
-function kindColumns({ kind }: LockView): Column<TicketView>[] {
+function kindColumns(lock: LockView, tickets: readonly TicketView[]): Column<TicketView>[] {
+  const { kind, namespace } = lock;
   if (kind === 'rwLock') return [{ title: 'Mode', cell: ({ mode }) => mode }];
   if (kind === 'semaphore') return [{ title: 'Permits', isNumber: true, cell: ({ permits }) => permits }];
   if (kind === 'election')
-    return [{ title: 'Value', cell: ({ value }) => value !== undefined && <Name>{value}</Name> }];
-  return [];
+    return [
+      { title: 'Value', cell: ({ value }) => value !== undefined && <Name>{value}</Name> },
+      ...(tickets.some(({ priority }) => priority) ? [priorityColumn] : []),
+    ];
+  if (!tickets.some(({ multiLock }) => multiLock)) return [];
+  return [
+    {
+      title: 'Multi-lock with',
+      cell: (ticket) =>
+        ticket.multiLock && <MutexLinks namespace={namespace} names={otherNames({ lock, ticket })} />,
+    },
+  ];
 }
+
+const priorityColumn: Column<TicketView> = {
+  title: 'Priority',
+  isNumber: true,
+  cell: ({ priority = 0 }) => priority,
+};
 
 /** Shows the other locks that the ticket's session holds or waits for. */
 function otherLocks({ lease }: TicketView, others: readonly LockView[]): JSX.Element | undefined {
@@ -168,45 +176,5 @@ function otherLocks({ lease }: TicketView, others: readonly LockView[]): JSX.Ele
         </span>
       ))}
     </>
-  );
-}
-
-function ForceRelease({
-  lock,
-  ticket,
-}: {
-  readonly lock: LockView;
-  readonly ticket: TicketView;
-}): JSX.Element {
-  const { key, fencingToken, holder, owner } = ticket;
-  return (
-    <ActionButton
-      about={holder?.name ?? owner ?? key}
-      confirmation={{
-        title: (
-          <>
-            Force-release <Name>{lock.name}</Name> from <HolderName holder={holder} owner={owner} />?
-          </>
-        ),
-        consequence: (
-          <>
-            The holder immediately loses {lock.kind === 'election' ? 'leadership' : 'the lock'}, whatever it
-            is doing, and{' '}
-            {lock.waiterCount > 0 ? (
-              <HolderName holder={lock.waiters[0]?.holder} />
-            ) : (
-              'the next process to request it'
-            )}{' '}
-            takes over{lock.holderCount > 1 && ' once the remaining holders allow it'}. Later writes by the
-            old holder are rejected only by systems that check fencing tokens.
-            {holder ? ' The holder receives your reason.' : ' The holder is not notified.'}
-          </>
-        ),
-        verb: 'Force-release',
-        action: { do: 'force', thing: targetOf(lock), reason: '', key, fencingToken },
-      }}
-    >
-      Force-release
-    </ActionButton>
   );
 }

@@ -73,6 +73,8 @@ export function ticketKey({ key, fencingToken }: TicketView): string {
 
 /** Shows how long a ticket has been held, or an upper bound if only the time of its creation is known. */
 export function HeldFor({ ticket }: { readonly ticket: TicketView | undefined }): JSX.Element | null {
+  if (ticket?.mayBeWaiting)
+    return <span class="muted">may still be waiting, because the limit was lowered</span>;
   if (ticket?.heldSince !== undefined) return <Age since={ticket.heldSince} />;
   if (ticket?.since === undefined) return null;
   return (
@@ -83,13 +85,21 @@ export function HeldFor({ ticket }: { readonly ticket: TicketView | undefined })
   );
 }
 
-function HeldBy({
-  lock: { holders, holderCount, limit, used = holderCount },
-}: {
-  readonly lock: LockView;
-}): JSX.Element {
+function HeldBy({ lock }: { readonly lock: LockView }): JSX.Element {
+  const { holders, holderCount, waiters, limit, used = holderCount } = lock;
   const [first] = holders;
-  if (first === undefined) return <span class="muted">none</span>;
+  if (first === undefined)
+    return (
+      <span class="muted">
+        none
+        {waiters[0]?.waitsFor && (
+          <>
+            {': '}
+            <WaitsFor lock={lock} ticket={waiters[0]} />
+          </>
+        )}
+      </span>
+    );
   return (
     <>
       <HolderName holder={first.holder} owner={first.owner} />
@@ -99,17 +109,55 @@ function HeldBy({
   );
 }
 
+/** Explains in a clause why the first ticket of a wait queue does not hold. */
+export function WaitsFor({ lock, ticket: { holder, waitsFor } }: TicketProps): JSX.Element {
+  const names = <MutexLinks namespace={lock.namespace} names={waitsFor?.names ?? []} />;
+  return (
+    <>
+      <HolderName holder={holder} />{' '}
+      {waitsFor?.reason === 'yield' && 'is about to yield to a better candidate'}
+      {waitsFor?.reason === 'lock-delay' && <>waits for the lock delay of {names}</>}
+      {waitsFor?.reason === 'multi-lock' && <>waits for {names}, which its multi-lock also needs</>}
+    </>
+  );
+}
+
+export interface TicketProps {
+  readonly lock: LockView;
+  readonly ticket: TicketView;
+}
+
+interface MutexLinksProps {
+  readonly namespace: string;
+  readonly names: readonly string[];
+}
+
+export function MutexLinks({ namespace, names }: MutexLinksProps): JSX.Element {
+  return (
+    <>
+      {names.map((name, index) => [
+        index > 0 && ', ',
+        <ResourceLink key={name} resource={{ namespace, kind: 'mutex', name }} />,
+      ])}
+    </>
+  );
+}
+
+/** Returns the other names of a ticket's multi-lock. */
+export function otherNames({ lock, ticket }: TicketProps): readonly string[] {
+  return ticket.multiLock?.filter((name) => name !== lock.name) ?? [];
+}
+
 export function permitsText(used: number, limit: number): string {
   return `${numberText(used)} of ${counted(limit, 'permit')}`;
 }
 
 /** Shows the number of waiters, a dot for each one, and the longest wait. */
 export function Waiters({
-  of: { waiters, waiterCount },
+  of: { waiters, waiterCount, oldestSince = waiters[0]?.since },
 }: {
-  readonly of: Pick<LockView, 'waiters' | 'waiterCount'>;
+  readonly of: Pick<LockView, 'waiters' | 'waiterCount' | 'oldestSince'>;
 }): JSX.Element {
-  const [first] = waiters;
   return (
     <>
       <span class="nowrap">
@@ -120,11 +168,11 @@ export function Waiters({
         </span>{' '}
         {numberText(waiterCount)}
       </span>
-      {first?.since !== undefined && (
+      {oldestSince !== undefined && (
         <>
           {' '}
           <small class="nowrap">
-            longest <Age since={first.since} />
+            longest <Age since={oldestSince} />
           </small>
         </>
       )}

@@ -7,6 +7,8 @@ import { HolderName, type HolderProps, ResourceLink } from './names.js';
 interface Link extends HolderProps {
   readonly lease?: string | undefined;
   readonly holds: ResourceId;
+  /** Set if the process is only ahead in the wait queue of `holds`. */
+  readonly isWaiting?: true | undefined;
   readonly waitsFor?: ResourceId | undefined;
 }
 
@@ -25,11 +27,11 @@ export function WaitChain({ label, links, isClosed = false }: WaitChainProps): J
   return (
     <div class={isClosed ? 'chain closed' : 'chain'}>
       <ol aria-label={label}>
-        {links.map(({ holder, owner, lease, holds, waitsFor }) => (
+        {links.map(({ holder, owner, lease, holds, isWaiting, waitsFor }) => (
           <li key={`${lease ?? ''} ${holds.namespace} ${holds.kind} ${holds.name}`}>
             <HolderName holder={holder} owner={owner} />
-            <span class="holds">
-              holds <ResourceLink resource={holds} />
+            <span class={isWaiting ? 'waits' : 'holds'}>
+              {isWaiting ? 'is ahead in the wait queue of' : 'holds'} <ResourceLink resource={holds} />
             </span>
             {waitsFor && (
               <span class="waits">
@@ -54,9 +56,8 @@ export function WaitCycles({ cycles }: { readonly cycles: readonly WaitCycle[] }
           key={links.map(({ lease, thing }) => `${lease} ${thing.name}`).join()}
           label="Processes in the deadlock"
           isClosed
-          links={links.map(({ thing, holder, lease }, index) => ({
-            holder,
-            lease,
+          links={links.map(({ thing, ...link }, index) => ({
+            ...link,
             holds: thing,
             waitsFor: links[(index + 1) % links.length]?.thing,
           }))}

@@ -135,7 +135,10 @@ it('rejects a release request, and names the owner after a force-release', async
     const response = await fixture.world.run(ui.fetch(request));
     return [response.status, await response.text()];
   };
-  expect(await post({ do: 'ask' })).toEqual([409, expect.stringContaining(owner)]);
+  expect(await post({ do: 'ask', fencingTokens: [ticket.fencingToken] })).toEqual([
+    409,
+    expect.stringContaining(owner),
+  ]);
   expect(await post({ do: 'force', ...ticket })).toEqual([200, expect.stringContaining(owner)]);
   expect(await post({ do: 'force', ...ticket })).toEqual([409, expect.not.stringContaining('process')]);
 });

@@ -1,0 +1,183 @@
+import { describe, expect, it } from 'vitest';
+import type { LockView } from '../../../../src/dashboard/overview/views.js';
+import { createUi } from '../../../../src/dashboard/ui/index.js';
+import type { ListEntry, WaitQueueKind } from '../../../../src/index.js';
+import { fixtureForEach } from '../fixture.js';
+
+const fixture = fixtureForEach();
+const delayed = { lockDelayMs: 300_000 };
+
+/** Reads a lock's page, and checks that `list`, on which the command line relies, agrees with it. */
+async function shown(name: string, kind: WaitQueueKind = 'mutex'): Promise<LockView> {
+  await fixture.world.advance(1_000);
+  const { line } = await fixture.read({ view: 'line', thing: { namespace: 'conclave', kind, name } });
+  const listed = (await Array.fromAsync(fixture.viewer.list({ kind }))).find((each) => each.name === name);
+  const statuses = ({ holders, waiters }: LockView | ListEntry): unknown =>
+    [holders, waiters].map((all) => all.map((t) => [t.key, t.multiLock, t.waitsFor, t.mayBeWaiting]));
+  expect(statuses(listed!)).toEqual(statuses(line));
+  return line;
+}
+
+async function request(path: string, action?: object): Promise<[number, string]> {
+  await using ui = createUi(fixture.viewer, { allowChanges: true });
+  const init = action && { method: 'POST', headers: { 'x-conclave': '1' }, body: JSON.stringify(action) };
+  const response = await fixture.world.run(ui.fetch(new Request(`http://localhost/${path}`, init)));
+  return [response.status, await response.text()];
+}
+
+describe('a lock delay', () => {
+  it('makes the first ticket a waiter until it has elapsed', async () => {
+    await fixture.api.mutex('m', delayed).acquire();
+    await fixture.wait(fixture.worker.mutex('m', delayed).acquire());
+    expect(await shown('m')).toMatchObject({ holderCount: 1, waiterCount: 1 });
+    await fixture.viewer.forceRelease('mutex', 'm');
+
+    expect(await shown('m')).toMatchObject({
+      holders: [],
+      waiters: [{ holder: { name: 'worker' }, waitsFor: { reason: 'lock-delay', names: ['m'] } }],
+    });
+    const [, metrics] = await request('metrics');
+    expect(metrics).toMatch(/^conclave_lock_holders\{.*"mutex".*\} 0$/m);
+    expect(metrics).toMatch(/^conclave_lock_waiters\{.*"mutex".*\} 1$/m);
+    await fixture.world.advance(60_000);
+    expect(await fixture.problems()).toEqual([expect.stringMatching(/worker .* lock m.* lock delay/)]);
+
+    await fixture.world.advance(240_000);
+    expect(await shown('m')).toMatchObject({ holders: [{ holder: { name: 'worker' } }], waiters: [] });
+  });
+
+  it('does not hide a holder that ignores it', async () => {
+    await fixture.api.mutex('m', delayed).acquire();
+    await fixture.viewer.forceRelease('mutex', 'm');
+    const hold = await fixture.worker.mutex('m').acquire();
+    expect(await shown('m')).toMatchObject({ holderCount: 1 });
+    await hold.release();
+
+    await fixture.api.mutex('m', delayed).tryAcquire(); // starts the delay
+    await fixture.worker.mutex('m').acquire();
+    await fixture.world.advance(20_000);
+    expect(await shown('m')).toMatchObject({ holderCount: 1 });
+    await fixture.world.advance(delayed.lockDelayMs);
+  });
+
+  it('of one name delays all names of a multi-lock', async () => {
+    await fixture.api.mutex('b', delayed).acquire();
+    await fixture.wait(fixture.worker.multiLock(['a', 'b'], delayed).acquire());
+    await fixture.viewer.forceRelease('mutex', 'b');
+    expect(await shown('a')).toMatchObject({
+      holders: [],
+      waiters: [{ waitsFor: { reason: 'lock-delay', names: ['b'] } }],
+    });
+    await fixture.world.advance(delayed.lockDelayMs);
+    expect(await shown('a')).toMatchObject({ holderCount: 1 });
+  });
+});
+
+describe('a multi-lock', () => {
+  it('waits until it is first for all its names', async () => {
+    const hold = await fixture.api.mutex('b/1').acquire();
+    await fixture.wait(fixture.worker.multiLock(['c', 'b/1', 'a']).acquire());
+    const multiLock = ['a', 'b/1', 'c'];
+    expect(await shown('a')).toMatchObject({
+      holders: [],
+      waiters: [{ multiLock, waitsFor: { reason: 'multi-lock', names: ['b/1'] } }],
+    });
+    const { rows } = (await fixture.read({ view: 'processes', search: 'worker' })).page;
+    expect(rows).toMatchObject([{ holdCount: 0, waitCount: 3 }]);
+    await fixture.world.advance(60_000);
+    expect(await fixture.causes()).toEqual(['lock-wait b/1 > lock-wait a > lock-wait c']);
+
+    await hold.release();
+    expect(await shown('a')).toMatchObject({ holders: [{ multiLock }], waiters: [] });
+  });
+
+  it('is not confused with mutexes that one process acquires together', async () => {
+    await fixture.api.mutex('m0').acquire();
+    await fixture.wait(Promise.all([0, 1, 2, 3, 4, 5].map((i) => fixture.worker.mutex(`m${i}`).acquire())));
+    const { rows } = (await fixture.read({ view: 'locks' })).page;
+    expect(rows.map(({ holders }) => holders.map(({ multiLock }) => multiLock))).toEqual(
+      rows.map(() => [undefined]),
+    );
+  });
+});
+
+it('marks the permits beyond a lowered limit that no process has confirmed', async () => {
+  await fixture.api.semaphore('s').resize(2);
+  const hold = await fixture.api.semaphore('s').acquire();
+  for (const client of [fixture.worker, fixture.viewer]) await fixture.wait(client.semaphore('s').acquire());
+  await fixture.api.semaphore('s').resize(1);
+  await hold.release();
+  await fixture.world.advance(20_000);
+  const { holders } = await shown('s', 'semaphore');
+  expect(holders.map(({ holder, mayBeWaiting }) => [holder?.name, mayBeWaiting])).toEqual([
+    ['worker', undefined],
+    ['viewer', true],
+  ]);
+});
+
+describe('an election with priorities', () => {
+  it('shows the longest wait, although that candidate is not next', async () => {
+    await fixture.api.election('e').campaign('v');
+    await fixture.wait(fixture.worker.election('e').campaign('v'));
+    await fixture.world.advance(100_000);
+    await fixture.wait(fixture.viewer.election('e').campaign('v', { priority: 5 }));
+
+    const { waiters, oldestSince } = await shown('e', 'election');
+    expect(waiters).toMatchObject([{ holder: { name: 'viewer' }, priority: 5 }, { since: oldestSince }]);
+    expect(oldestSince).toBeDefined();
+    const { summary } = await fixture.read({ view: 'home' });
+    expect(summary.namespaces[0]?.lines).toMatchObject([{ oldestSince }]);
+  });
+
+  it('has no leader while its first candidate has yet to yield', async () => {
+    await fixture.putKeys(['conclave/election/e/1'], JSON.stringify({ v: 1, value: 'low' }));
+    const better = { v: 1, value: 'high', priority: 5, joined: '1' };
+    await fixture.putKeys(['conclave/election/e/2.1'], JSON.stringify(better));
+    expect(await shown('e', 'election')).toMatchObject({
+      holders: [],
+      waiters: [{ waitsFor: { reason: 'yield' } }, { value: 'high' }],
+    });
+  });
+});
+
+describe('a release request', () => {
+  const ask = ({ namespace, kind, name, holders }: LockView): Promise<[number, string]> => {
+    const fencingTokens = holders.map(({ fencingToken }) => fencingToken);
+    return request('do', { do: 'ask', thing: { namespace, kind, name }, reason: 'deploy', fencingTokens });
+  };
+
+  it('does not reach a leader that took over later', async () => {
+    const first = await fixture.api.election('e').campaign('v');
+    const campaign = fixture.worker.election('e').campaign('v');
+    const screen = await shown('e', 'election');
+    await first.release();
+    const second = await campaign;
+
+    expect(await ask(screen)).toEqual([409, expect.stringContaining('Nothing was changed')]);
+    await fixture.world.settle();
+    expect(second.releaseRequested.aborted).toBe(false);
+  });
+
+  it('reaches only those readers that were shown and still hold', async () => {
+    const gone = await fixture.api.rwLock('l').read.acquire();
+    const stays = await fixture.worker.rwLock('l').read.acquire();
+    const screen = await shown('l', 'rwLock');
+    await gone.release();
+    const later = await fixture.api.rwLock('l').read.acquire();
+
+    expect(await ask(screen)).toEqual([200, expect.stringContaining('Asked worker to release l. 1 other')]);
+    await fixture.world.settle();
+    expect([stays, later].map(({ releaseRequested }) => releaseRequested.aborted)).toEqual([true, false]);
+  });
+
+  it.each([[undefined], [[]], ['7'], [[7]], [['7x']]])(
+    'is rejected with the fencingTokens %j',
+    async (fencingTokens) => {
+      const thing = { namespace: 'conclave', kind: 'mutex', name: 'm' };
+      expect(await request('do', { do: 'ask', thing, reason: 'deploy', fencingTokens })).toEqual([
+        400,
+        expect.stringContaining('fencingTokens'),
+      ]);
+    },
+  );
+});
