@@ -82,6 +82,6 @@ export async function findJob(
   const { record, isAlone } = current;
   if (isAlone || !job) return { ...record, isRecordOnly: true };
   const { isValueOmitted, value, startedAt } = record;
-  const missing = job.state === 'dead' ? {} : isValueOmitted ? { isValueOmitted } : { value };
-  return { ...job, ...missing, ...(startedAt && { startedAt }) };
+  const recordedValue = isValueOmitted ? { isValueOmitted } : { value };
+  return { ...job, ...(job.state !== 'dead' && recordedValue), ...(startedAt && { startedAt }) };
 }

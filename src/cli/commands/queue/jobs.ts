@@ -2,6 +2,7 @@ import { counted, errorDetailLines, numberText, truncate } from '../../../base/f
 import { stringifyDeep } from '../../../base/json.js';
 import type { Conclave, JobInfo, JobsByState } from '../../../index.js';
 import {
+  findJob,
   type FoundJob,
   JobSearch,
   type JobSearchOptions,
@@ -133,7 +134,8 @@ export const queueShow: Command = command({
   description: `Show the details of a job.
 
 Shows the state of the job, its worker if it is running, and the errors of its failed attempts with their causes and
-stack. For a finished job, shows the outcome for as long as it is retained.`,
+stack. For a finished job, shows the outcome for as long as it is retained, and its newest record (keepRecent) with the
+value and times. isRecordOnly means that only the record remains, so a dead job is no longer in the dead-letter queue.`,
   examples: ['conclave queue show mails welcome-ada'],
   operands: ['NAME', 'ID'],
   options: {
@@ -141,11 +143,15 @@ stack. For a finished job, shows the outcome for as long as it is retained.`,
       description: 'add the attempts and times of a finished job, and the value of a dead-letter job',
     },
   },
-  statuses: { 66: 'job not found, or its outcome is no longer retained' },
-  async run(conclave, { operands: [name, id], options }, { isJson }) {
-    const job = await conclave.queue(name).get(id, options);
+  statuses: { 66: 'job not found, or neither its outcome nor its record is retained' },
+  async run(conclave, { operands: [name, id], options }, { isJson, signals }) {
+    const { store, namespace } = conclave;
+    const job = await findJob(store, { namespace, name, id }, { ...options, signal: signals.interruption() });
     if (!job)
-      throw await notFoundFailure(conclave, `no job or retained outcome with ID ${JSON.stringify(id)}`);
+      throw await notFoundFailure(
+        conclave,
+        `no job, retained outcome or recent record with ID ${JSON.stringify(id)}`,
+      );
     if (isJson) {
       printJson({ id, ...job });
       return;
