@@ -175,10 +175,10 @@ describe.each<ViewRequest & { readonly view: 'job' | 'home' }>([
     await finish('a');
     await addRecords(600);
     const latest = open(request);
-    await latest();
-    const requests = await visitsDuring(fixture.world, () => latest(90_000));
+    await latest(60_000); // the writer counts its records until the queue is quiet
+    const requests = await visitsDuring(fixture.world, () => latest(63_000));
     const own = requests.filter(({ visits }) => visits.some(({ from }) => from.includes('/recent/')));
-    expect(own.length).toBeLessThanOrEqual(request.view === 'job' ? 100 : 50);
+    expect(own.length).toBeLessThanOrEqual(request.view === 'job' ? 70 : 35);
     expect(Math.max(...recordsVisited(own))).toBeLessThanOrEqual(1);
   });
 
