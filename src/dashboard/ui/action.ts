@@ -51,6 +51,29 @@ export type UiAction =
        * deletes all waiting jobs of the group.
        */
       readonly group?: string;
+      /** Limits an action with the scope `'all'` to the jobs that its dialog counted, at this etcd revision. */
+      readonly revision?: string;
     }
   /** Opens a gate that was closed at exactly this etcd revision. A gate that was closed again stays closed. */
   | { readonly do: 'open'; readonly thing: UiTarget; readonly revision: string };
+
+/** @internal An action with the scope `'all'`. */
+export type BulkAction = Extract<UiAction, { readonly id: string }> & { readonly scope: 'all' };
+
+/** @internal What a bulk action applies to at `revision`. For finished jobs, `jobs` counts the retained outcomes. */
+export interface BulkScope {
+  readonly revision: string;
+  readonly jobs: number;
+  readonly records: number;
+}
+
+/** @internal One line of the response to an action. Only the last line is not `progress`. */
+export type ActionReport =
+  | { readonly progress: number }
+  | { readonly text: string }
+  | { readonly error: string };
+
+/** @internal */
+export function isBulk(action: UiAction): action is BulkAction {
+  return 'scope' in action && action.scope === 'all';
+}

@@ -45,6 +45,7 @@ export function checkAction(body: object): UiAction {
   const optional = [
     ...(action.do === 'ask' ? ['fencingTokens'] : []),
     ...(scopes.length > 0 ? ['scope'] : []),
+    ...(action.scope === 'all' ? ['revision'] : []),
     ...(allowsGroup ? [isClearing ? 'state' : 'group'] : []),
   ];
   checkOptions(action, ['do', 'thing', ...fields, ...optional], action.do);
@@ -55,6 +56,8 @@ export function checkAction(body: object): UiAction {
   for (const name of 'group' in action ? [...fields, 'group'] : fields)
     if (typeof action[name] !== 'string' || action[name] === '')
       throw new TypeError(`${name} must be a non-empty string`);
+  if ('reason' in action && (action.reason as string).trim() === '')
+    throw new TypeError('reason must not be blank');
   if (action.scope !== undefined && !scopes.some((scope) => scope === action.scope))
     throw new RangeError(
       `The scope of ${action.do} must be "${scopes.join('" or "')}", or be omitted to act on one job`,
@@ -70,7 +73,10 @@ export function checkAction(body: object): UiAction {
     throw new RangeError('fencingTokens must be a non-empty array of strings of decimal digits');
   if (action.do === 'force' && !areTokens([action.fencingToken]))
     throw new RangeError('fencingToken must be a string of decimal digits');
-  if (action.do === 'open' && !/^[1-9]\d{0,17}$/.test(action.revision))
+  if (
+    'revision' in action &&
+    !(typeof action.revision === 'string' && /^[1-9]\d{0,17}$/.test(action.revision))
+  )
     throw new RangeError('revision must be a positive integer, as a string of decimal digits');
   return action;
 }
@@ -81,7 +87,7 @@ function areTokens(tokens: unknown): boolean {
 }
 
 /**
- * Performs an action.
+ * Performs an action on one resource, job or schedule. See `BulkActions` for the others.
  *
  * @param conclave a client in the action's namespace
  * @returns a sentence that describes the result
@@ -109,13 +115,10 @@ export async function perform(conclave: Conclave, action: UiAction): Promise<str
       await conclave.queue(name).resume(groupOf(action));
       return `Resumed ${action.group === undefined ? name : subjectOf(action)}.`;
     case 'retry':
-      if (action.scope === 'all') return retryAll(conclave, action);
       if (await conclave.queue(name).deadLetters.retry(action.id))
         return `Moved job ${action.id} back to queue ${name}.`;
       throw conflict(`Queue ${name} has no dead-letter job ${action.id}`);
     case 'drop':
-      if (action.state === 'finished') return clearFinished(conclave, name);
-      if (action.scope === 'all') return dropAll(conclave, action);
       if (await conclave.queue(name).deadLetters.drop(action.id))
         return `Dropped job ${action.id} from queue ${name}.`;
       throw conflict(`Queue ${name} has no dead-letter job ${action.id}`);
@@ -124,7 +127,6 @@ export async function perform(conclave: Conclave, action: UiAction): Promise<str
         return `Removed the delay of job ${action.id} in queue ${name}.`;
       throw conflict(`Queue ${name} has no waiting job ${action.id}`);
     case 'cancel':
-      if (action.scope === 'all') return clear(conclave, action);
       if (action.scope === 'schedule') return deleteSchedule(conclave, name, action.id);
       if (await conclave.queue(name).cancel(action.id)) return `Canceled job ${action.id} in queue ${name}.`;
       throw conflict(`Queue ${name} has no waiting or running job ${action.id}`);
@@ -160,40 +162,12 @@ async function requestRelease(
 
 type QueueAction = Pick<JobAction, 'thing' | 'group'>;
 
-function groupOf({ group }: QueueAction): { readonly group?: string } {
+export function groupOf({ group }: QueueAction): { readonly group?: string } {
   return group === undefined ? {} : { group };
 }
 
-function subjectOf({ thing, group }: QueueAction): string {
+export function subjectOf({ thing, group }: QueueAction): string {
   return `${group === undefined ? '' : `group ${group} of `}queue ${thing.name}`;
-}
-
-function hasNo(what: string, { thing, group }: QueueAction): HttpError {
-  return conflict(`Queue ${thing.name} has no ${what}${group === undefined ? '' : ` in group ${group}`}`);
-}
-
-async function retryAll(conclave: Conclave, action: QueueAction): Promise<string> {
-  const count = await conclave.queue(action.thing.name).deadLetters.retryAll(groupOf(action));
-  if (count === 0) throw hasNo('dead-letter jobs that can be retried', action);
-  return `Moved ${counted(count, 'dead-letter job')} back to ${subjectOf(action)}.`;
-}
-
-async function dropAll(conclave: Conclave, action: QueueAction): Promise<string> {
-  const count = await conclave.queue(action.thing.name).deadLetters.dropAll(groupOf(action));
-  if (count === 0) throw hasNo('dead-letter jobs', action);
-  return `Dropped ${counted(count, 'dead-letter job')} from ${subjectOf(action)}.`;
-}
-
-async function clear(conclave: Conclave, action: QueueAction): Promise<string> {
-  const count = await conclave.queue(action.thing.name).clear(groupOf(action));
-  if (count === 0) throw hasNo('waiting jobs', action);
-  return `Deleted ${counted(count, 'waiting job')} from ${subjectOf(action)}.`;
-}
-
-/** A count of zero is no conflict, because it excludes the records. */
-async function clearFinished(conclave: Conclave, queue: string): Promise<string> {
-  const count = await conclave.queue(queue).clearFinished();
-  return `Deleted ${counted(count, 'retained outcome')} and the records of recent jobs from queue ${queue}.`;
 }
 
 async function deleteSchedule(conclave: Conclave, queue: string, schedule: string): Promise<string> {

@@ -35,7 +35,8 @@ function send(path: string, init?: RequestInit): Promise<Response> {
 async function change(action: unknown, headers: Record<string, string> = {}): Promise<unknown> {
   const body = JSON.stringify(action);
   const response = await send('/do', { method: 'POST', headers: { 'x-conclave': '1', ...headers }, body });
-  return { status: response.status, ...((await response.json()) as object) };
+  const lastLine = (await world.run(response.text())).trim().split('\n').at(-1)!;
+  return { status: response.status, ...(JSON.parse(lastLine) as object) };
 }
 
 function live(request: unknown = { view: 'locks' }, init?: RequestInit): Promise<Response> {
@@ -281,7 +282,10 @@ describe('a change', () => {
     [{ do: 'drop', thing: mails, id: '*', scope: 'all', state: 'dead' }, 'state'],
     [{ do: 'drop', thing: mails, id: 'only-this', scope: 'all', state: 'finished' }, 'id'],
     [{ do: 'drop', thing: mails, id: '*', scope: 'all', state: 'finished', group: 'acme' }, 'group'],
+    [{ do: 'drop', thing: mails, id: '*', scope: 'all', revision: 7 }, 'revision'],
+    [{ do: 'drop', thing: mails, id: '*', scope: 'all', revision: '0' }, 'revision'],
     [{ do: 'force', thing: orders, reason: 'r' }, 'key'],
+    [{ do: 'force', thing: orders, reason: '  ', key: 'k', fencingToken: '1' }, 'blank'],
     [{ do: 'force', thing: orders, reason: 'r', key: 'k', fencingToken: '0x1' }, 'fencingToken'],
   ])('is rejected with 400 for the body %j', async (action, reason) => {
     expect(await change(action)).toEqual({
@@ -298,10 +302,10 @@ describe('a change', () => {
     const failing = await world.run(queue.receive());
     expect(await change(clear)).toEqual({
       status: 200,
-      text: 'Deleted 1 retained outcome and the records of recent jobs from queue mails.',
+      text: 'Deleted 1 retained outcome and 1 record of recent jobs from queue mails.',
     });
     await world.run(failing.fail('no such user'));
-    expect(await change(clear)).toMatchObject({ status: 200 });
+    expect(await change(clear)).toHaveProperty('text', expect.stringContaining('1 record'));
     expect((await world.run(queue.recent())).total).toBe(0);
     expect((await world.run(queue.inspect())).dead).toBe(1);
   });
@@ -327,7 +331,7 @@ describe('a change', () => {
   it.each([
     ['retry', 'Moved 20 dead-letter jobs back to queue mails.', 20],
     ['drop', 'Dropped 20 dead-letter jobs from queue mails.', 0],
-  ])('can %s every dead letter, and responds with 409 once none is left', async (kind, text, ready) => {
+  ])('can %s every dead letter, and reports an error once none is left', async (kind, text, ready) => {
     const queue = shop.queue('mails');
     for (let i = 0; i < 20; i++) {
       await world.run(queue.enqueue(i));
@@ -340,7 +344,7 @@ describe('a change', () => {
     expect(await change(action)).toEqual({ status: 200, text });
 
     expect(await world.run(queue.inspect())).toMatchObject({ ready, dead: 0 });
-    expect(await change(action)).toMatchObject({ status: 409 });
+    expect(await change(action)).toHaveProperty('error', expect.stringContaining('None of these jobs'));
   });
 
   it('deletes only the named schedule, and responds with 409 once it is gone', async () => {
@@ -411,7 +415,7 @@ describe('an action on a job group', () => {
     await queue.enqueue(2, { group: 'globex' });
     for (const action of actions) {
       if (action.do === 'retry' || action.do === 'drop') await fail('acme');
-      expect(await change({ ...action, group: 'acme' })).toMatchObject({ status: 200 });
+      expect(await change({ ...action, group: 'acme' })).toHaveProperty('text');
       expect(await queue.inspect({ group: 'globex' })).toMatchObject({ isPaused: false, ready: 1, dead: 1 });
     }
     expect(await queue.inspect()).toMatchObject({ ready: 1, grouped: 0, dead: 1 });

@@ -23,10 +23,6 @@ function App(): JSX.Element {
   const address = hrefOf(route);
   const [confirmation, setConfirmation] = useState<Confirmation>();
   const [result, setResult] = useState<string>();
-  const close = (done?: string): void => {
-    setConfirmation(undefined);
-    if (done !== undefined) setResult(done);
-  };
   useLayoutEffect(() => {
     setConfirmation(undefined);
     setResult(undefined);
@@ -55,7 +51,13 @@ function App(): JSX.Element {
             </main>
           </ScrollAnchor>
         </IsLoading.Provider>
-        {confirmation && <ConfirmationDialog confirmation={confirmation} onClose={close} />}
+        {confirmation && (
+          <ConfirmationDialog
+            confirmation={confirmation}
+            onClose={() => setConfirmation(undefined)}
+            onResult={setResult}
+          />
+        )}
         <Toast text={result} onClose={() => setResult(undefined)} />
         <Announcements state={state} />
       </ShowsNamespaces.Provider>

@@ -1,15 +1,17 @@
 import type { ComponentChildren, Context, JSX } from 'preact';
 import { createContext } from 'preact';
-import { useContext, useEffect, useRef, useState } from 'preact/hooks';
-import type { UiAction } from '../action.js';
+import { useContext, useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
+import { numberText } from '../../../base/format.js';
+import { type BulkScope, isBulk, type UiAction } from '../action.js';
+import { countScope, RunningAction } from './action-requests.js';
 import { IsLoading } from './view-state.js';
-import { responseError } from './view-stream.js';
-import { authorization } from './token.js';
 
 /** An action and the dialog that confirms it. */
 export interface Confirmation {
   /** A question, such as "Force-release orders/42 from api-7?" */
   readonly title: ComponentChildren;
+  /** Says what a bulk action applies to, once the dialog has counted that. */
+  readonly describeScope?: (scope: BulkScope) => string;
   /** What will happen, and to which processes. */
   readonly consequence: ComponentChildren;
   /** The label of the button that confirms. */
@@ -47,45 +49,90 @@ export function ActionButton({ confirmation, about, children }: ActionButtonProp
 
 interface ConfirmationDialogProps {
   readonly confirmation: Confirmation;
-  /** Receives the server's response, or nothing if the user canceled. */
-  readonly onClose: (result?: string) => void;
+  readonly onClose: () => void;
+  /** Receives the result of the action, or an error that the dialog can no longer show because it was closed. */
+  readonly onResult: (text: string) => void;
 }
 
-export function ConfirmationDialog({ confirmation, onClose }: ConfirmationDialogProps): JSX.Element {
+/** `failed` is only for a bulk action, which has to count its jobs again before it is repeated. */
+type Phase = 'open' | 'running' | 'stopping' | 'failed';
+
+/** Confirms an action and shows its progress. Closing the dialog in any way stops a bulk action. */
+export function ConfirmationDialog({
+  confirmation,
+  onClose,
+  onResult,
+}: ConfirmationDialogProps): JSX.Element {
+  const { title, describeScope, consequence, verb, action } = confirmation;
   const dialog = useRef<HTMLDialogElement>(null);
-  const cancel = useRef<HTMLButtonElement>(null);
+  const dismiss = useRef<HTMLButtonElement>(null);
+  const running = useRef<RunningAction | undefined>(undefined);
   const [reason, setReason] = useState('');
-  const [isBusy, setIsBusy] = useState(false);
+  const [phase, setPhase] = useState<Phase>('open');
+  const [scope, setScope] = useState<BulkScope>();
+  const [progress, setProgress] = useState(0);
   const [error, setError] = useState<string>();
-  const needsReason = 'reason' in confirmation.action;
+  const needsReason = 'reason' in action;
+  const total = scope ? scope.jobs + scope.records : 0;
+  const canStop = phase === 'running' && isBulk(action);
+  const closeLabel = phase === 'open' ? 'Cancel' : 'Close';
 
   useEffect(() => {
     dialog.current?.showModal();
-    cancel.current?.focus();
+    dismiss.current?.focus();
   }, []);
+
+  useLayoutEffect(() => {
+    if (!isBulk(action)) return undefined;
+    const closing = new AbortController();
+    countScope(action, closing.signal).then(setScope, (failure: unknown) => {
+      setError(`The jobs could not be counted, so nothing was changed. Cause: ${messageOf(failure)}`);
+      setPhase('failed');
+    });
+    return () => {
+      closing.abort();
+      void running.current?.stop();
+    };
+  }, [action]);
+
+  const run = async (confirmed: UiAction): Promise<void> => {
+    setPhase('running');
+    setError(undefined);
+    dismiss.current?.focus();
+    try {
+      running.current = RunningAction.start(confirmed, setProgress);
+      onResult(await running.current.result);
+      if (dialog.current) onClose();
+    } catch (failure) {
+      if (!dialog.current) onResult(`${verb}: ${messageOf(failure)}`);
+      setError(messageOf(failure));
+      setPhase(isBulk(action) ? 'failed' : 'open');
+    }
+  };
 
   const submit = (event: Event): void => {
     event.preventDefault();
-    setIsBusy(true);
-    setError(undefined);
-    const action = needsReason ? { ...confirmation.action, reason: reason.trim() } : confirmation.action;
-    submitAction(action)
-      .then(onClose, (failure: unknown) =>
-        setError(failure instanceof Error ? failure.message : String(failure)),
-      )
-      .finally(() => setIsBusy(false));
+    if (isBulk(action)) void run({ ...action, revision: scope?.revision ?? '' });
+    else if (!needsReason) void run(action);
+    else if (reason.trim() === '') setError('Enter a reason.');
+    else void run({ ...action, reason: reason.trim() });
+  };
+
+  const stop = (): void => {
+    setPhase('stopping');
+    void running.current?.stop();
   };
 
   return (
-    <dialog
-      ref={dialog}
-      aria-labelledby="confirmation"
-      aria-describedby="consequence"
-      onClose={() => onClose()}
-    >
+    <dialog ref={dialog} aria-labelledby="confirmation" aria-describedby="consequence" onClose={onClose}>
       <form onSubmit={submit}>
-        <h2 id="confirmation">{confirmation.title}</h2>
-        <p id="consequence">{confirmation.consequence}</p>
+        <h2 id="confirmation">{title}</h2>
+        <div id="consequence">
+          {describeScope && phase !== 'failed' && (
+            <p aria-live="polite">{scope ? <b>{describeScope(scope)}</b> : 'Counting…'}</p>
+          )}
+          <p>{consequence}</p>
+        </div>
         {needsReason && (
           <label>
             Reason
@@ -97,17 +144,25 @@ export function ConfirmationDialog({ confirmation, onClose }: ConfirmationDialog
             />
           </label>
         )}
+        {(phase === 'running' || phase === 'stopping') && (
+          <label>
+            {scope
+              ? `${phase === 'stopping' ? 'Stopping' : 'Done'}: ${numberText(progress)} of ${numberText(total)}`
+              : 'Waiting for the result. Closing this dialog does not cancel the change.'}
+            <progress {...(scope && { value: progress, max: total })} />
+          </label>
+        )}
         {error !== undefined && (
           <p role="alert" class="failure">
             {error}
           </p>
         )}
         <p class="buttons">
-          <button type="button" ref={cancel} onClick={() => dialog.current?.close()}>
-            Cancel
+          <button type="button" ref={dismiss} onClick={canStop ? stop : () => dialog.current?.close()}>
+            {canStop ? 'Stop' : closeLabel}
           </button>
-          <button type="submit" class="danger" disabled={isBusy}>
-            {confirmation.verb}
+          <button type="submit" class="danger" disabled={phase !== 'open' || (isBulk(action) && total === 0)}>
+            {verb}
           </button>
         </p>
       </form>
@@ -115,20 +170,6 @@ export function ConfirmationDialog({ confirmation, onClose }: ConfirmationDialog
   );
 }
 
-async function submitAction(action: UiAction): Promise<string> {
-  const response = await fetch('do', {
-    method: 'POST',
-    headers: { 'content-type': 'application/json', 'x-conclave': '1', ...authorization() },
-    body: JSON.stringify(action),
-  }).catch(throwUnknownOutcome);
-  if (!response.ok) throw await responseError(response);
-  const { text } = (await response.json().catch(throwUnknownOutcome)) as { readonly text: string };
-  return text;
-}
-
-function throwUnknownOutcome(cause: unknown): never {
-  throw new Error(
-    'The server did not respond, so the change may have been made. Check the current state before you retry.',
-    { cause },
-  );
+function messageOf(failure: unknown): string {
+  return failure instanceof Error ? failure.message : String(failure);
 }

@@ -75,9 +75,11 @@ export function ClearGroupButton({
             Clear <Subject queue={queue} group={group} />?
           </>
         ),
+        describeScope: ({ jobs }) => `This applies to ${counted(jobs, 'waiting job')}.`,
         consequence:
-          `All waiting jobs of this group will be permanently deleted: ${counted(waitingJobs(group), 'job')} now, and any that arrive in the meantime. ` +
-          'Jobs that depend on them may be dead-lettered. Running and dead-letter jobs are kept.',
+          'They will be permanently deleted, whether they are delayed, held, grouped or ready, and regardless of the ' +
+          'selected tab or search. Jobs that depend on them may be dead-lettered. Running jobs, dead letters and ' +
+          'jobs that arrive after this count stay.',
         verb: 'Clear group',
         action: { do: 'cancel', thing: targetOf(queue), id: '*', scope: 'all', group: group.name },
       }}
@@ -121,9 +123,6 @@ export function DeadLetterButtons({
   queue,
   group,
 }: QueueProps & { readonly group?: JobGroupDetails }): JSX.Element {
-  const scope =
-    `This applies ${group ? 'only to this group' : 'to the whole queue, regardless of the selected error'}: ` +
-    `${counted((group ?? queue).jobs.dead, 'dead-letter job')} now, and any jobs that fail in the meantime.`;
   return (
     <>
       {bulkActions.map(({ do: name, verb, effect }) => (
@@ -136,7 +135,8 @@ export function DeadLetterButtons({
                 {verb} dead-letter jobs of <Subject queue={queue} group={group} />?
               </>
             ),
-            consequence: `${scope} ${effect}`,
+            describeScope: ({ jobs }) => `This applies to ${counted(jobs, 'dead-letter job')}.`,
+            consequence: `${effect} Jobs that are dead-lettered after this count stay.`,
             verb,
             action: {
               do: name,
@@ -164,10 +164,12 @@ export function ClearFinishedButton({ queue }: QueueProps): JSX.Element {
             Clear the finished jobs of queue <Name>{queue.name}</Name>?
           </>
         ),
+        describeScope: ({ jobs, records }) =>
+          `This applies to ${counted(jobs, 'retained outcome')} and ${counted(records, 'record')} of recent jobs.`,
         consequence:
-          'All records of recent jobs, regardless of the filter, and the retained outcomes and results will be ' +
+          'The outcomes and results of completed and canceled jobs, and all records on the Recent tab, will be ' +
           "permanently deleted. This frees their ids early, so a producer's retry can create a second job. " +
-          'Dead letters stay, as do the outcomes that held or dead jobs depend on.',
+          'Dead letters stay, as do outcomes that other jobs depend on, and jobs that finish after this count.',
         verb: 'Clear finished jobs',
         action: { do: 'drop', thing: targetOf(queue), id: '*', scope: 'all', state: 'finished' },
       }}

@@ -12,7 +12,7 @@ interface DeadLettersProps {
   readonly route: QueueRoute;
 }
 
-/** Shows the error groups, which filter the list of dead letters, and the actions on all dead letters. */
+/** Shows the error groups, which filter the list of dead letters, and without a filter the actions on all of them. */
 export function DeadLetterPanel({ view, route }: DeadLettersProps): JSX.Element {
   const { queue, errorGroups, groupedCount, jobs, order } = view;
   const unfiltered: QueueRoute = { view: 'queue', thing: route.thing, state: 'dead' };
@@ -53,7 +53,7 @@ export function DeadLetterPanel({ view, route }: DeadLettersProps): JSX.Element 
             <a href={hrefOf(unfiltered)}>Show all {numberText(queue.jobs.dead)}</a>
           </p>
         )}
-        <DeadLetterButtons queue={queue} />
+        {route.errorGroup === undefined && <DeadLetterButtons queue={queue} />}
       </div>
     </>
   );

@@ -4,6 +4,7 @@ import { SearchText } from '../names.js';
 import { Pagination } from '../pagination.js';
 import { hrefOf, type QueueRoute } from '../route.js';
 import { Table } from '../table.js';
+import { ClearFinishedButton } from './actions.js';
 import { DeadLetterPanel, GroupDeadLetters } from './dead-letters.js';
 import { jobColumns } from './job-columns.js';
 import { JobFilterForm, SearchStatus } from './job-search.js';
@@ -27,9 +28,13 @@ export function JobList({ view, route }: JobListProps): JSX.Element {
       {showsAllDead && jobGroup && <GroupDeadLetters queue={queue} group={jobGroup} />}
       {showsAllDead && !isFiltered && queue.jobs.dead > 0 && <DeadLetterPanel view={view} route={route} />}
       {state === 'completed' && (
-        <p class="note">
-          {isFiltered ? 'Ordered by id' : 'Newest first'}. Only retained outcomes are counted. {retentionNote}
-        </p>
+        <div class="list-toolbar">
+          <p class="note">
+            {isFiltered ? 'Ordered by id' : 'Newest first'}. Only retained outcomes are counted.{' '}
+            {retentionNote}
+          </p>
+          {!isFiltered && !search && jobs.count > 0 && <ClearFinishedButton queue={queue} />}
+        </div>
       )}
       {jobs.rows.length === 0 ? (
         <p class="empty">{emptyText({ view, route })}</p>

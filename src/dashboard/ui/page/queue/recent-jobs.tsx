@@ -32,7 +32,7 @@ const columns: readonly Column<RecentJobView>[] = [
 ];
 
 /** Shows the records that workers with `keepRecent` write. */
-export function RecentJobs({ view: { queue, recent }, route }: JobListProps): JSX.Element {
+export function RecentJobs({ view: { queue, recent, search }, route }: JobListProps): JSX.Element {
   if (!recent) return <p class="empty">Recent jobs cannot be read at the moment.</p>;
   // One id can finish several times, even with the same timestamp.
   const keys = recent.rows.map(({ id, state, finishedAt }) => `${finishedAt} ${state} ${id}`);
@@ -55,7 +55,7 @@ export function RecentJobs({ view: { queue, recent }, route }: JobListProps): JS
           ))}
         </nav>
         <p>{counted(recent.count, 'record')}, newest first</p>
-        <ClearFinishedButton queue={queue} />
+        {route.recent === 'all' && !search && recent.count > 0 && <ClearFinishedButton queue={queue} />}
       </div>
       {rows.length > 0 && (
         <Table<(typeof rows)[number]>
@@ -68,9 +68,8 @@ export function RecentJobs({ view: { queue, recent }, route }: JobListProps): JS
       )}
       {recent.count === 0 && route.recent === 'all' && (
         <p class="empty">
-          No records. A job is recorded only if the process that finishes it has the queue option{' '}
-          <code>keepRecent</code>. If your workers lack it, use{' '}
-          <code>conclave.queue(name, {'{ keepRecent: 1000 }'})</code>.
+          No records. Either they were cleared, or no job has finished yet in a process with the queue option{' '}
+          <code>keepRecent</code>.
         </p>
       )}
       <Pagination route={route} page={recent} />

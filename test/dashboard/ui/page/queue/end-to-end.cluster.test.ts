@@ -54,13 +54,14 @@ async function storedIds(state: 'ready' | 'delayed' | 'dead'): Promise<string[]>
   return jobs.map(({ id }) => id).sort();
 }
 
-it('groups dead letters by error, and retries all of them regardless of the filter', async () => {
+it('groups dead letters by error, and retries all of them', async () => {
   await failJobs({ b: 'mailbox 17 is full', c: 'no such user', a: 'mailbox 4 is full' });
   const page = await openQueue('?state=dead');
   await listedIds(page).toEqual(['a', 'c', 'b']);
   await page.getByRole('link', { name: 'mailbox … is full' }).click();
   await listedIds(page).toEqual(['a', 'b']);
 
+  await page.getByRole('link', { name: 'Show all 3' }).click();
   await confirm(page, 'Retry all');
   await page.getByRole('link', { name: 'Ready 3' }).waitFor();
   expect(await storedIds('ready')).toEqual(['a', 'b', 'c']);
@@ -140,10 +141,10 @@ it('lists, filters and clears recent jobs in a narrow window', async () => {
   expect(await table.locator('pre:visible').innerText()).toBe(error);
   expect(await page.evaluate(() => document.documentElement.scrollWidth)).toBe(390);
 
-  await confirm(page, 'Clear finished jobs');
-  await page.getByText('0 records').waitFor();
+  expect(await page.getByRole('button', { name: 'Clear finished jobs' }).count()).toBe(0);
   await page.getByRole('link', { name: 'All', exact: true }).click();
-  await page.getByText('has the queue option keepRecent').waitFor();
+  await confirm(page, 'Clear finished jobs');
+  await page.getByText('No records. Either they were cleared').waitFor();
   expect((await queue.recent()).total).toBe(0);
   expect(await storedIds('dead')).toEqual(['twice']);
 });

@@ -181,20 +181,15 @@ describe('dead letters', () => {
     expect(await page.locator('.error-groups .note').innerText()).toMatch(/2,000 of 9,000.* 500 /);
   });
 
-  it.each([
-    ['Retry all', 'retry'],
-    ['Drop all', 'drop'],
-  ])('offer "%s" for the whole queue, even if they are filtered', async (name, action) => {
+  it('offer no action on all of them while they are filtered by error', async () => {
     ui.server.show(() => queuePage({ ...deadLetters, ...changeable }));
     const page = await ui.open(`${address}?state=dead&errorGroup=no+such+user`);
-    await page.getByRole('button', { name }).click();
-    expect(await page.getByRole('dialog').innerText()).toMatch(/whole queue.*1,500.*in the meantime/);
-    expect(ui.server.actions).toEqual([]);
+    const showAll = page.getByRole('link', { name: 'Show all' });
+    await showAll.waitFor();
+    expect(await page.getByRole('button', { name: / all/ }).count()).toBe(0);
 
-    await page.locator(confirmButton).click();
-    await expect
-      .poll(() => ui.server.actions)
-      .toEqual([{ do: action, thing: sample.mails, id: '*', scope: 'all' }]);
+    await showAll.click();
+    await expect.poll(() => page.getByRole('button', { name: / all/ }).count()).toBe(2);
   });
 });
 
