@@ -103,7 +103,7 @@ function workerLimit(
   { activity: { workers, claimCount }, perMinute }: QueueSample,
   { runners }: Limits,
 ): Limit {
-  if (claimCount > 0 || (perMinute?.ended ?? 0) > 0) {
+  if (claimCount > 0 || (perMinute?.processed ?? 0) > 0) {
     const running =
       runners > 0
         ? `${numberText(Math.min(claimCount, runners))} of ${counted(runners, 'slot')} in use`

@@ -12,7 +12,7 @@ import { stored } from './stored.js';
 
 /** The number of dead letters that are read, once each, and grouped by error: the newest of those listed. */
 const maxSummaries = 1_000;
-/** The keys are listed when their number changes, and this often in case one has replaced another. */
+/** The keys are listed when they are known to have changed, and this often in case the queue is not watched. */
 const relistMs = 30_000;
 
 /** What is cached of a dead letter. */
@@ -57,7 +57,7 @@ export class DeadLetterIndex {
   readonly #layout: QueueLayout;
   readonly #summaries = new VersionCache(summaryOf);
   readonly #held: HeldJobs;
-  #listed = { count: 0, at: -Infinity };
+  #listed = { count: 0, changes: 0, at: -Infinity };
 
   constructor(store: Store, layout: QueueLayout) {
     this.#store = store;
@@ -65,16 +65,23 @@ export class DeadLetterIndex {
     this.#held = new HeldJobs(store, layout);
   }
 
-  /** @param counts the latest job counts @throws the same errors as `Store.txn` */
-  async refresh({ dead, held }: { dead: number; held: number }, signal: AbortSignal): Promise<void> {
+  /**
+   * @param counts the latest job counts, and a number that grows when a dead letter is seen to come or go
+   * @throws the same errors as `Store.txn`
+   */
+  async refresh(
+    { dead, held, changes }: Record<'dead' | 'held' | 'changes', number>,
+    signal: AbortSignal,
+  ): Promise<void> {
     const now = this.#store.runtime.now();
-    const isStale = dead !== this.#listed.count || (dead > 0 && now - this.#listed.at >= relistMs);
+    const mayBeReplaced = changes !== this.#listed.changes || now - this.#listed.at >= relistMs;
+    const isStale = dead !== this.#listed.count || (dead > 0 && mayBeReplaced);
     const keys = isStale ? await newestKeys(this.#store, this.#layout.dead, signal) : this.current[stored];
     const isComplete = this.current.summaries.length === Math.min(keys.length, maxSummaries);
     const summarized = isStale || !isComplete ? await this.#summarize(keys, signal) : this.current;
     const dependents = dead > 0 && held > 0 ? await this.#held.read(signal) : [];
     this.current = { ...summarized, [stored]: keys, blocked: blockedJobsIn(dependents, keys) };
-    if (isStale) this.#listed = { count: dead, at: now };
+    if (isStale) this.#listed = { count: dead, changes, at: now };
   }
 
   async #summarize(

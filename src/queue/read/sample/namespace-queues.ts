@@ -1,4 +1,5 @@
 import { whenAborted } from '../../../base/cancellation.js';
+import { isConclaveError } from '../../../base/errors.js';
 import { decodeName, isValidName } from '../../../base/keys.js';
 import { get, prefix } from '../../../store/model/operations.js';
 import { readInBatches } from '../../../store/read/read-together.js';
@@ -8,9 +9,9 @@ import type { Store } from '../../../store/store.js';
 import type { Watch } from '../../../store/watch/watch.js';
 import type { QueueLayout } from '../../model/keys.js';
 import { readQueues } from '../slicer.js';
+import { type FinishCounter, finishRange } from './finishes.js';
 import { ObservedQueue } from './observed-queue.js';
 import type { QueueSample } from './queue-sample.js';
-import { Rates } from './rates.js';
 
 /** The number of queues that share a read of their floors, which fits the lowest supported `--max-txn-ops`. */
 const queuesPerRead = 32;
@@ -111,8 +112,15 @@ export class NamespaceQueues {
     const { revision, results } = await readQueues(this.#store, reads, this.#signal);
     const pending = queues.map((queue, i) => queue.prepare(results[i] ?? [], revision));
     const moreReads = pending.flatMap((count) => count.reads);
-    const second = await readInBatches(this.#store, moreReads, this.#signal);
-    for (const count of pending) count.finish(second.splice(0, count.reads.length));
+    try {
+      const second = await readInBatches(this.#store, moreReads, this.#signal);
+      for (const count of pending) count.finish(second.splice(0, count.reads.length));
+    } catch (error) {
+      if (!isConclaveError(error, 'COMPACTED', 'FUTURE_REVISION')) throw error;
+      // The outcomes of the jobs that have just finished can no longer be read.
+      for (const queue of queues) this.#unwatch(queue);
+      await this.#count(queues);
+    }
   }
 
   async #withoutKeys(
@@ -126,30 +134,33 @@ export class NamespaceQueues {
 
   #forget(queues: Iterable<ObservedQueue>): void {
     for (const queue of queues) {
-      this.#watches.get(queue)?.cancel();
-      this.#watches.delete(queue);
+      this.#unwatch(queue);
       this.#queues.delete(queue.layout.prefix);
     }
   }
 
-  /** Watches the deletion of job bodies, which sends no values. After a compaction, the next count restarts it. */
+  /** Watches only deletions, which have no values. After a compaction, the next count restarts the watch. */
   #watchFinishingJobs(queue: ObservedQueue): void {
     if (this.#watches.has(queue) || this.#watches.size >= maxWatched) return;
+    let counter: FinishCounter | undefined;
     const watch = this.#store.listen(
-      prefix(queue.layout.jobs),
+      finishRange(queue.layout),
       { exclude: ['put'] },
       {
         created: () => {
-          queue.rates = new Rates();
+          counter = queue.startRates();
         },
-        events: (_, events) => queue.rates?.onFinished(events.map(({ kv }) => kv.key)),
-        ended: () => {
-          queue.rates = undefined;
-          this.#watches.delete(queue);
-        },
+        events: (revision, events) => counter?.onDeleted(revision, events),
+        ended: () => this.#unwatch(queue),
       },
     );
     this.#watches.set(queue, watch);
+  }
+
+  #unwatch(queue: ObservedQueue): void {
+    this.#watches.get(queue)?.cancel();
+    this.#watches.delete(queue);
+    queue.stopRates();
   }
 }
 

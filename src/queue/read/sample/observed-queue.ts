@@ -13,11 +13,12 @@ import { AheadSchedules } from './ahead-schedules.js';
 import { BacklogAges } from './backlog-ages.js';
 import { BlockedSchedules } from './blocked-schedules.js';
 import { DeadLetterIndex } from './dead-letter-index.js';
+import { FinishCounter, type Finishes } from './finishes.js';
 import { readGroupDeadlocks } from './group-deadlocks.js';
 import { JobGroupIndex } from './job-groups.js';
 import { PostponedJobs } from './postponed-jobs.js';
 import { type Completions, type Interval, maxIntervalMs, type QueueSample } from './queue-sample.js';
-import type { Rates } from './rates.js';
+import { Rates } from './rates.js';
 import { stored } from './stored.js';
 import { WorkerStatistics } from './worker-statistics.js';
 
@@ -31,14 +32,6 @@ interface Oldest {
   readonly enqueuedAt: number;
 }
 
-/** The totals at a count, from which the next `Interval` is computed. */
-interface Totals {
-  readonly at: number;
-  readonly dead: number;
-  readonly rates: Rates | undefined;
-  readonly finished: number;
-}
-
 /** The second phase of a count: more reads, and the function that takes their responses. */
 export interface PendingCount {
   readonly reads: readonly GetOp[];
@@ -49,8 +42,6 @@ export interface PendingCount {
 export class ObservedQueue {
   readonly layout: QueueLayout;
   readonly slicer: Slicer;
-  /** Undefined while the queue's finishing jobs are not watched. */
-  rates: Rates | undefined;
   /** Undefined before the first count. */
   state: QueueSample | undefined;
   readonly #store: Store;
@@ -66,7 +57,9 @@ export class ObservedQueue {
   #deadlocks: QueueSample['groupDeadlocks'] = [];
   #oldest: Oldest | undefined;
   #unattendedSince: number | undefined;
-  #totals: Totals | undefined;
+  /** Undefined while the queue's finishing jobs are not watched. */
+  #watched: { readonly counter: FinishCounter; readonly rates: Rates } | undefined;
+  #deadChanges = 0;
 
   /** @throws RangeError for an invalid name */
   constructor(store: Store, namespace: string, name: string) {
@@ -80,6 +73,16 @@ export class ObservedQueue {
     this.#postponed = new PostponedJobs(store, this.layout);
     this.#schedules = new BlockedSchedules(store, this.layout);
     this.#ahead = new AheadSchedules(store, this.layout);
+  }
+
+  /** Starts the measurement of rates over. @returns the counter to which a watch must pass the deletions */
+  startRates(): FinishCounter {
+    this.#watched = { counter: new FinishCounter(this.layout), rates: new Rates() };
+    return this.#watched.counter;
+  }
+
+  stopRates(): void {
+    this.#watched = undefined;
   }
 
   /** Returns the reads of the first phase of a count. */
@@ -107,11 +110,18 @@ export class ObservedQueue {
     // In a busy queue the job may have finished since, so its body is read at the same revision.
     const isNew = oldest !== undefined && oldest !== this.#oldest?.key;
     const bodyReads = isNew ? [get(layout.relatedTo(oldest).body, { revision })] : [];
+    const { counter, rates } = this.#watched ?? {};
+    const pending = counter?.prepare(
+      this.slicer.slicesOf(prefix(layout.dead), { floors: [], revision, now }),
+    );
+    const ownReads = [...bodyReads, ...activity.reads];
     const finish = (responses: readonly GetResult[]): void => {
+      const finishes = pending?.finish(responses.slice(ownReads.length));
+      this.#deadChanges += finishes?.deadChanges ?? 0;
       const seenAt = this.#ages.observe(oldest && layout.arrivalIn(oldest), revision, now);
       if (isNew) this.#oldest = oldestOf(oldest, responses[0]?.kvs[0], seenAt);
       else if (oldest === undefined) this.#oldest = undefined;
-      const current = activity.finish(responses.slice(bodyReads.length));
+      const current = activity.finish(responses.slice(bodyReads.length, ownReads.length));
       const { ready, grouped, delayed, held, dead } = counts.jobs;
       const unfinished = ready + grouped + delayed + held + current.runningCount;
       const [paused, limits] = [layout.paused, layout.limits].map((key) =>
@@ -119,7 +129,8 @@ export class ObservedQueue {
       );
       const isUnattended = ready > 0 && current.workers.length === 0 && !paused;
       this.#unattendedSince = isUnattended ? (this.#unattendedSince ?? now) : undefined;
-      const interval = this.#intervalUntil(now, dead, this.#statistics.observe(current.workers, now));
+      const reported = this.#statistics.observe(current.workers, now);
+      const interval = intervalAfter(this.state, { now, dead, reported, finishes });
       this.state = {
         namespace: this.#namespace,
         kind: 'queue',
@@ -134,26 +145,26 @@ export class ObservedQueue {
         oldestSince: this.#oldest?.since,
         oldestEnqueuedAt: this.#oldest?.enqueuedAt,
         due: counts.due,
-        perMinute: this.rates?.sample(this.#store.runtime.now(), unfinished),
+        perMinute: finishes && rates?.sample(this.#store.runtime.now(), unfinished, finishes),
         unattendedMs: now - (this.#unattendedSince ?? now),
         activity: current,
         durations: this.#statistics.durations,
-        hasRecovered: hasRecovered(this.state, interval, dead),
+        hasRecovered: Boolean(interval?.completed || (this.state?.hasRecovered && !interval?.failed)),
         overrides: limits && overridesIn(limits),
         defaults: this.#statistics.defaults,
         completions: completionsAfter(this.state, interval),
         ...this.#indexed(),
-        [stored]: { finished: this.rates?.recent ?? [] },
+        [stored]: { finished: counter?.recent ?? [] },
       };
     };
-    return { reads: [...bodyReads, ...activity.reads], finish };
+    return { reads: [...ownReads, ...(pending?.reads ?? [])], finish };
   }
 
   /** Reads the details of dead, grouped, postponed and scheduled jobs. @throws the same errors as `Store.txn` */
   async index(signal: AbortSignal): Promise<void> {
     if (!this.state) return;
     const { jobs, schedules, activity } = this.state;
-    await this.#deadLetters.refresh(jobs, signal);
+    await this.#deadLetters.refresh({ ...jobs, changes: this.#deadChanges }, signal);
     await this.#groups.refresh(jobs.grouped, signal);
     await this.#postponed.refresh(this.state, signal);
     await this.#schedules.refresh(this.state, signal);
@@ -175,32 +186,30 @@ export class ObservedQueue {
       groupDeadlocks: this.#deadlocks,
     };
   }
-
-  /** @param reported the failed attempts that the workers reported */
-  #intervalUntil(now: number, dead: number, reported: number): Interval | undefined {
-    const { rates } = this;
-    const previous = this.#totals;
-    this.#totals = { at: now, dead, rates, finished: rates?.finished ?? 0 };
-    if (!previous || now <= previous.at || now - previous.at > maxIntervalMs) return undefined;
-    const died = Math.max(0, dead - previous.dead);
-    const finished = rates && rates.finished - (rates === previous.rates ? previous.finished : 0);
-    return {
-      from: previous.at,
-      to: now,
-      completed: finished === undefined ? undefined : Math.max(0, finished - died),
-      failed: Math.max(reported, died),
-    };
-  }
 }
 
-/** While jobs are being dead-lettered, some count as completed, because the watch runs ahead of the count. */
-function hasRecovered(
+/** What a count has found. */
+interface Count {
+  readonly now: number;
+  readonly dead: number;
+  /** The failed attempts that the workers reported. */
+  readonly reported: number;
+  /** Undefined if the queue is not watched. */
+  readonly finishes: Finishes | undefined;
+}
+
+function intervalAfter(
   previous: QueueSample | undefined,
-  interval: Interval | undefined,
-  dead: number,
-): boolean {
-  if (!previous || dead > previous.jobs.dead) return false;
-  return Boolean(interval?.completed) || (previous.hasRecovered && !interval?.failed);
+  { now, dead, reported, finishes }: Count,
+): Interval | undefined {
+  if (!previous || now <= previous.countedAt || now - previous.countedAt > maxIntervalMs) return undefined;
+  const died = finishes?.died ?? dead - previous.jobs.dead;
+  return {
+    from: previous.countedAt,
+    to: now,
+    completed: finishes?.completed,
+    failed: Math.max(reported, died),
+  };
 }
 
 function completionsAfter(previous: QueueSample | undefined, interval: Interval | undefined): Completions {

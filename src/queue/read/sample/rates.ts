@@ -1,38 +1,33 @@
+import type { Finishes } from './finishes.js';
+
 /** Rates cover the last minute, and are reported once part of it has been observed. */
 const windowMs = 60_000;
 const minWindowMs = 10_000;
-const maxRecentIds = 100;
 
-export interface PerMinute {
+export interface PerMinute extends Pick<Finishes, 'ended' | 'processed' | 'completed'> {
   readonly enqueued: number;
-  readonly ended: number;
 }
 
-/**
- * Measures how many jobs of a queue are enqueued and finish. Only finishing jobs are watched, because those
- * events carry no values. The number of enqueued jobs follows from the total.
- */
+/** Measures how many jobs of a queue are enqueued and finish. The number of enqueued jobs follows from the total. */
 export class Rates {
-  /** The number of jobs that have finished since the watch started. */
-  finished = 0;
-  /** The body keys of the jobs that finished last, oldest first. */
-  recent: readonly Uint8Array[] = [];
-  readonly #samples: { readonly at: number; readonly jobs: number; readonly finished: number }[] = [];
+  readonly #samples: (Finishes & { readonly at: number; readonly jobs: number })[] = [];
 
-  /** @param bodies the keys of the bodies that were deleted */
-  onFinished(bodies: readonly Uint8Array[]): void {
-    this.finished += bodies.length;
-    this.recent = [...this.recent, ...bodies].slice(-maxRecentIds);
-  }
-
-  /** @param jobs the current number of unfinished jobs */
-  sample(now: number, jobs: number): PerMinute | undefined {
-    this.#samples.push({ at: now, jobs, finished: this.finished });
+  /**
+   * @param jobs the current number of unfinished jobs
+   * @param finishes the jobs that have finished since the previous call
+   */
+  sample(now: number, jobs: number, finishes: Finishes): PerMinute | undefined {
+    this.#samples.push({ ...finishes, at: now, jobs });
     while ((this.#samples[1]?.at ?? now) <= now - windowMs) this.#samples.shift();
-    const [first] = this.#samples;
+    const [first, ...later] = this.#samples;
     if (!first || now - first.at < minWindowMs) return undefined;
-    const ended = this.finished - first.finished;
+    const sum = (field: keyof Finishes): number => later.reduce((total, each) => total + each[field], 0);
     const perMinute = (count: number): number => Math.max(0, Math.round((count * 60_000) / (now - first.at)));
-    return { enqueued: perMinute(jobs - first.jobs + ended), ended: perMinute(ended) };
+    return {
+      enqueued: perMinute(jobs - first.jobs + sum('ended')),
+      ended: perMinute(sum('ended')),
+      processed: perMinute(sum('processed')),
+      completed: perMinute(sum('completed')),
+    };
   }
 }
