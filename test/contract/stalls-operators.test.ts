@@ -7,6 +7,8 @@ import type { Signals } from '../../src/cli/signals.js';
 import type { ViewRequest } from '../../src/dashboard/overview/views.js';
 import { Routes } from '../../src/dashboard/ui/ui.js';
 import type { Conclave } from '../../src/index.js';
+import { QueueLayout } from '../../src/queue/model/keys.js';
+import { positionOf, putRecord } from '../../src/queue/model/recent-list.js';
 import type { World } from '../../src/testing/index.js';
 import { type Visit, type VisitingRequest, visitsDuring } from '../support/visits.js';
 import { type Backlog, backlogStates, fill, maxKeysAtHead, openWorld, queueName, sizes } from './backlogs.js';
@@ -70,7 +72,7 @@ const readingCommands = [
     'schedules',
   ].map(onQueue),
   ...[...states, 'waiting', 'cancelled'].map((state) => onQueue(`jobs --state ${state}`)),
-  ...['jobs --group g', 'jobs --search 7'].map(onQueue),
+  ...['jobs --group g', 'jobs --search 7', 'jobs --search absent --state completed'].map(onQueue),
 ];
 const changingCommands = [
   ...['push value', 'push value --group g', 'push value --delay 1h', 'push value --id new'],
@@ -242,6 +244,26 @@ it.each(cases)(
       const whole = visits.filter((visit) => areaOf(visit) === 'queue' && visit.keys > sizes[0]);
       expect(whole, operation).toHaveLength(1);
     }
+  },
+);
+
+// A range can cover all records of an outcome, whose number `keepRecent` limits. Pages of `recent` visit each 150 times.
+it.each(sizes)(
+  'a search of %i recent jobs visits each fewer than ten times, and never writes',
+  async (size) => {
+    using stderr = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
+    await using world = await openWorld();
+    const layout = new QueueLayout('conclave', queueName);
+    const record = { state: 'completed', at: 1, startedAt: 1, value: 0 } as const;
+    for (let i = 1; i <= size; i++)
+      await world.store.txn({ then: [putRecord(layout, positionOf(BigInt(3 * i), i), `${i}`, record)] });
+    const client = await world.client();
+    const requests = await visitsDuring(world, () =>
+      runCommand(world, client, onQueue('jobs --search absent')),
+    );
+    expect(stderr.mock.calls.join('')).toContain(`${size.toLocaleString('en')} recent jobs`);
+    expect(requests.filter(({ isWrite }) => isWrite)).toEqual([]);
+    expect(requests.reduce((sum, { keys }) => sum + keys, 0) / size).toBeLessThan(10);
   },
 );
 

@@ -38,8 +38,8 @@ interface Part {
 }
 
 /**
- * Lists the keys of a queue's recent jobs, newest first, in linear time. Only the first read of an outcome visits all
- * of its records. Each read has its own revision, so the scan can miss a job that finishes after its start.
+ * Lists the keys of a queue's recent jobs, newest first. etcd visits each about seven times in the longest lists. Each
+ * read has its own revision, so the scan can miss a job that finishes after its start.
  */
 export class RecentScan {
   readonly #store: Store;
