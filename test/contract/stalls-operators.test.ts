@@ -195,7 +195,10 @@ async function measure(backlog: Backlog): Promise<ReadonlyMap<string, readonly V
         body: JSON.stringify({ ...action, thing }),
       };
       await record(`dashboard do ${Object.values(action).join(' ').replace(otherId, 'ID')}`, async () => {
-        expect([200, 409]).toContain((await send('do', init)).status);
+        if ('scope' in action) expect((await send('count', init)).status).toBe(200);
+        const response = await send('do', init);
+        expect([200, 409]).toContain(response.status);
+        await world.run(response.text());
       });
     }
   }
