@@ -1,12 +1,13 @@
 // What the dashboard and the CLI may know about queues. Everything here is plain data, or reads or explains it. No
 // signature has a key or a stored record, so the stored format can change behind this file. Cursors are opaque.
 
-export type { PauseInfo } from '../limits/pause.js';
+export { type PauseInfo, unpausedVersion, type VersionedPause } from '../limits/pause.js';
 export type { FailedAttempt } from '../model/attempts.js';
 export { awaitingAfterMs, deadlockAdvice } from '../model/awaiting.js';
 export type { StoredResult } from '../model/records.js';
+export { ifVersion, isNextRunVersion } from '../model/version.js';
 export type { WorkerProfile } from '../model/worker-profile.js';
-export { aheadAdvice, type Schedule } from '../schedule/schedule.js';
+export { aheadAdvice } from '../schedule/schedule.js';
 
 // The sample of a queue
 export { type Claim, maxRetries, maxTickets, type Retry, type Worker } from './sample/activity.js';
@@ -36,7 +37,8 @@ export type { Outcome, StoredJob } from './stored-job.js';
 
 // Whole queues
 export { observeQueue, type QueueProgress, remaining } from './observe.js';
-export { groupNames, isGroupInUse, isQueueInUse } from './presence.js';
+export { groupNames, hasActiveJobs, isGroupInUse, isQueueInUse } from './presence.js';
+export { readSchedules, type VersionedSchedule } from './schedules.js';
 export { estimateQueues, type QueueUsage } from './usage.js';
 
 // Bulk changes

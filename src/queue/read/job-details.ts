@@ -9,6 +9,7 @@ import type { QueueLayout } from '../model/keys.js';
 import { locate } from '../model/locate.js';
 import { isUnfinished, type JobLocation } from '../model/location.js';
 import type { JobBody, Step } from '../model/records.js';
+import { jobVersion, nextRunVersion } from '../model/version.js';
 import { letterAt } from './dead-letter.js';
 import { HeldJobs } from './held-jobs.js';
 import { infoOf, type JobInfo, nextRunInfo } from './job-info.js';
@@ -117,11 +118,13 @@ export class JobDetailsReader {
 }
 
 function storedOf(location: JobLocation): Stored | undefined {
-  if (isUnfinished(location)) return { job: infoOf(location), steps: stepsOf(location.body) };
-  if (location.state === 'absent')
-    return location.nextRun && { job: nextRunInfo(location.id, location.nextRun), steps: [] };
+  const { id, nextRun } = location;
+  const version = jobVersion(location);
+  if (isUnfinished(location)) return { job: { ...infoOf(location), version }, steps: stepsOf(location.body) };
+  if (nextRun) return { job: { ...nextRunInfo(id, nextRun), version: nextRunVersion(nextRun) }, steps: [] };
+  if (location.state === 'absent') return undefined;
   if (location.state !== 'dead') return { job: outcomeOf(location), steps: [] };
-  const job = { state: 'dead', ...letterAt(location) } as const;
+  const job = { state: 'dead', ...letterAt(location), version } as const;
   if (!location.letter) return { job, steps: [] };
   const { body, record } = location.letter;
   const beforeDeath = {
@@ -129,7 +132,7 @@ function storedOf(location: JobLocation): Stored | undefined {
     attempts: maxAttemptsOf(body, record),
     failures: record.failures,
     crashes: record.crashes,
-    ...(record.after && { after: record.after.map(({ id }) => id) }),
+    ...(record.after && { after: record.after.map((each) => each.id) }),
   };
   return { job, beforeDeath, steps: stepsOf(body) };
 }

@@ -34,6 +34,12 @@ export function isGroupInUse(store: Store, queue: QueueId, group: string): Promi
   );
 }
 
+/** Checks whether a group has ready, grouped or running jobs. */
+export function hasActiveJobs(store: Store, queue: QueueId, group: string): Promise<boolean> {
+  const layout = layoutOf(queue);
+  return hasKeyIn(store, [prefix(layout.slotsOf(group)), prefix(layout.group(group).prefix)]);
+}
+
 /** Lists the groups that have waiting jobs, until it has read `maxKeys` keys. */
 export async function groupNames(store: Store, queue: QueueId, maxKeys: number): Promise<readonly string[]> {
   const names = await scanNames(store, layoutOf(queue).groups, { maxKeys });

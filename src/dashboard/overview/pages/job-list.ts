@@ -5,7 +5,8 @@ import {
   JobPageReader,
   listsDeadLettersByTime,
   type QueueSample,
-  type Schedule,
+  readSchedules,
+  type VersionedSchedule,
 } from '../../../queue/read/index.js';
 import type { JobScope, JobView, Page, QueueRequest, ScheduleView } from '../views.js';
 import type { SearchResult } from './job-search.js';
@@ -42,12 +43,11 @@ export class JobListReader implements PageReader<JobListRequest, JobListData> {
 
   /** @throws the same errors as `Queue.jobs`; RangeError for an `after` of another list */
   async read(request: JobListRequest): Promise<JobListData> {
-    const { namespace, name } = request.queue;
-    await using client = this.#conclave.inNamespace(namespace);
+    const { store } = this.#conclave;
     const [schedules, jobs, completedCount] = await Promise.all([
-      client.queue(name).schedules().catch(unlessNewerVersion),
+      readSchedules(store, request.queue).catch(unlessNewerVersion),
       this.#jobs.read({ ...request, maxLength: visibleLength }).catch(unlessNewerVersion),
-      countOutcomes(client.store, request.queue),
+      countOutcomes(store, request.queue),
     ]);
     return {
       schedules: schedules?.map(scheduleView),
@@ -58,8 +58,8 @@ export class JobListReader implements PageReader<JobListRequest, JobListData> {
   }
 }
 
-function scheduleView({ name, cron, timeZone, everyMs, next }: Schedule): ScheduleView {
+function scheduleView({ name, cron, timeZone, everyMs, next, version }: VersionedSchedule): ScheduleView {
   const timing =
     cron === undefined ? `every ${exactDurationText(everyMs ?? 0)}` : [cron, timeZone].join(', ');
-  return { name, timing, ...timeField('next', next) };
+  return { name, timing, version, ...timeField('next', next) };
 }

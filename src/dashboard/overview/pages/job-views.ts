@@ -26,8 +26,9 @@ export function visibleLength(job: SearchedJob): number {
 }
 
 export function storedJobView(job: StoredJob, maxLength: number = maxListedLength): JobView {
-  if (job.state === 'dead') return deadLetterView(job, maxLength);
-  return 'value' in job ? jobView(job, maxLength) : outcomeView(job, maxLength);
+  if (!('value' in job)) return outcomeView(job, maxLength);
+  const view = job.state === 'dead' ? deadLetterView(job, maxLength) : jobView(job, maxLength);
+  return { ...view, ...(job.version !== undefined && { version: job.version }) };
 }
 
 function jobView(job: JobInfo, maxLength: number): JobView {
@@ -45,6 +46,7 @@ function jobView(job: JobInfo, maxLength: number): JobView {
     ...timeField('enqueuedAt', enqueuedAt),
     ...timeField('runAt', runAt),
     ...(after && { after }),
+    ...(job.isNextRun && { isNextRun: true }),
     ...(nextRun && { nextValue: truncatedJson(nextRun.value, maxLength) }),
     errors: errors.map(errorView),
     ...(running?.holder && { worker: running.holder }),

@@ -4,8 +4,9 @@ import {
   limitingFactor,
   limitsOfGroup,
   limitsOfQueue,
-  type PauseInfo,
   type QueueSample,
+  unpausedVersion,
+  type VersionedPause,
 } from '../../../queue/read/index.js';
 import { resourceOf } from '../resource-id.js';
 import type { Snapshot } from '../snapshot.js';
@@ -65,11 +66,12 @@ export function jobGroupView(queue: QueueSample, group: JobGroup): JobGroupView 
   };
 }
 
-function pauseView(pause: PauseInfo | undefined): PauseView {
-  if (!pause) return { isPaused: false };
+function pauseView(pause: VersionedPause | undefined): PauseView {
+  if (!pause) return { isPaused: false, pauseVersion: unpausedVersion };
   const { by, since, until } = pause;
   return {
     isPaused: true,
+    pauseVersion: pause.version,
     ...(by && { pausedBy: by }),
     ...timeField('pausedSince', since),
     ...timeField('pausedUntil', until),
@@ -79,5 +81,13 @@ function pauseView(pause: PauseInfo | undefined): PauseView {
 /** Returns the view of a queue that has no keys. */
 export function emptyQueueView(queue: ResourceId): QueueView {
   const jobs = { ready: 0, grouped: 0, delayed: 0, held: 0, running: 0, dead: 0 };
-  return { ...resourceOf(queue), kind: 'queue', jobs, workers: 0, processes: 0, claims: 0, isPaused: false };
+  return {
+    ...resourceOf(queue),
+    kind: 'queue',
+    jobs,
+    workers: 0,
+    processes: 0,
+    claims: 0,
+    ...pauseView(undefined),
+  };
 }
