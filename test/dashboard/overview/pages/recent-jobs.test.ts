@@ -37,7 +37,7 @@ async function recordReads(): Promise<readonly VisitingRequest[]> {
   );
 }
 
-it('lists each finish, newest first, with whole values, because a record has no page of its own', async () => {
+it('lists each finish, newest first, with whole values, because an id has only one page', async () => {
   await finish('a', { to: 'ann' }, (job) => job.fail('no such user'));
   await recording().deadLetters.drop('a');
   await finish('a', 'v'.repeat(3_000), (job) => job.ack('r'.repeat(3_000)));

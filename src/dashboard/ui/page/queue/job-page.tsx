@@ -114,8 +114,8 @@ function MissingJob({ view }: { readonly view: JobPageView }): JSX.Element {
         </li>
         <li>{retentionNote}</li>
         <li>
-          With the queue option <code>keepRecent</code>, the most recently finished jobs can also be found
-          here.
+          The exception is a queue with <code>keepRecent</code>, which also records its most recently finished
+          jobs.
         </li>
         <li>The id must match exactly, including case and spaces.</li>
       </ul>
