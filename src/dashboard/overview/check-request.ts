@@ -11,10 +11,11 @@ interface Shape {
 
 const jobFilters = ['state', 'errorGroup', 'group', 'type', 'search', 'recent'];
 const list: Shape = { fields: ['namespace', 'search', 'after'] };
+const locks: Shape = { fields: [...list.fields, 'sort'] };
 const shapes: Readonly<Record<ViewRequest['view'], Shape>> = {
   home: { fields: ['namespace', 'search', 'history'] },
-  locks: list,
-  elections: list,
+  locks,
+  elections: locks,
   queues: list,
   groups: list,
   gates: list,
@@ -61,6 +62,7 @@ export function checkViewRequest(request: ViewRequest): void {
     throw new RangeError(
       'cannot search completed jobs, because their values are not retained. Use another state',
     );
+  if (fields['sort'] !== undefined) checkChoice(fields['sort'], ['held'], 'sort');
   if (shape.kinds) checkResource(fields['thing'], shape.kinds);
   if (request.view === 'job') checkJobId(request.id);
   if (request.view === 'process') checkProcess(request.process);

@@ -137,7 +137,11 @@ function briefText(
 }
 
 /** Formats a table. If it is too wide, drops optional columns and truncates the longest cells. */
-function tableLines({ header, rows, count }: TextTable, limit: number, width: number): readonly string[] {
+function tableLines(
+  { header, rows, count, notes = [] }: TextTable,
+  limit: number,
+  width: number,
+): readonly string[] {
   const shown = rows.slice(0, limit).map((row) => row.map(escapeControls));
   const dropped = new Set<string | undefined>();
   const cutTo = (cell: number): readonly string[] =>
@@ -150,7 +154,16 @@ function tableLines({ header, rows, count }: TextTable, limit: number, width: nu
   for (const heading of droppableColumns) if (!fits(readableCellWidth)) dropped.add(heading);
   let cell = Math.min(width, Math.max(...shown.flat().map(({ length }) => length)));
   while (cell > minWidth && !fits(cell)) cell--;
-  return ['', ...cutTo(cell).map((line) => truncateMiddle(line, width)), ...more(count - shown.length)];
+  const explained = notes
+    .slice(0, limit)
+    .flat()
+    .flatMap((note) => wrap(escapeControls(note), width));
+  return [
+    '',
+    ...cutTo(cell).map((line) => truncateMiddle(line, width)),
+    ...more(count - shown.length),
+    ...explained,
+  ];
 }
 
 /** Returns the totals that replace the tables when no rows are shown. */

@@ -8,6 +8,7 @@ import type {
   ResourceId,
 } from '../../../dashboard/overview/views.js';
 import { wordFor } from '../kinds.js';
+import { notesOn } from '../ticket-notes.js';
 import { ageOf } from '../../io/printing.js';
 
 /** The first rows of a list. Columns whose cells are all empty are hidden. */
@@ -18,6 +19,8 @@ export interface TextTable {
   readonly rows: readonly (readonly string[])[];
   /** The total number of rows in the list. */
   readonly count: number;
+  /** The explanations for each row. */
+  readonly notes?: readonly (readonly string[])[];
 }
 
 /** The columns that a narrow terminal omits, least important first. */
@@ -50,8 +53,12 @@ export function tablesOf(
     const cellsOf = (row: Row): string[] => Object.values(columns).map((cell) => cell(row));
     return { noun, count, header: Object.keys(columns), rows: rows.map(cellsOf) };
   };
+  const lockTable = (noun: string, page: Page<LockView>, own: Columns<LockView>): TextTable => ({
+    ...table(noun, page, own),
+    notes: page.rows.map((lock) => notesOn(lock.name, lock, now)),
+  });
   return [
-    table('lock', first.locks, {
+    lockTable('lock', first.locks, {
       KIND: ({ kind }) => (kind === 'mutex' ? '' : wordFor(kind)),
       HOLDER: holdersOf,
       'HELD FOR': (lock) => heldFor(lock, now),
@@ -71,7 +78,7 @@ export function tablesOf(
       'IN/OUT PER MIN': ({ perMinute }) => (perMinute ? `${perMinute.enqueued}/${perMinute.ended}` : ''),
       WHY: ({ problem, note }) => problem?.title ?? note ?? '',
     }),
-    table('election', first.elections, {
+    lockTable('election', first.elections, {
       LEADER: holdersOf,
       VALUE: ({ holders }) => holders[0]?.value ?? '',
       FOR: (lock) => heldFor(lock, now),
@@ -107,8 +114,15 @@ const barrierKinds: Readonly<Record<BarrierView['kind'], string>> = {
   latch: 'latch',
 };
 
-function waitersOf({ waiterCount, waiters }: Pick<LockView, 'waiterCount' | 'waiters'>, now: number): string {
-  return [unlessZero(waiterCount), ageOf(waiters[0]?.since, now)].filter(Boolean).join(', for ');
+function waitersOf(
+  {
+    waiterCount,
+    waiters,
+    oldestSince = waiters[0]?.since,
+  }: Pick<LockView, 'waiterCount' | 'waiters' | 'oldestSince'>,
+  now: number,
+): string {
+  return [unlessZero(waiterCount), ageOf(oldestSince, now)].filter(Boolean).join(', for ');
 }
 
 function unlessZero(number: number): string {

@@ -5,8 +5,8 @@ import type { KeyValue } from '../../../store/model/results.js';
 import { compareIds, idOf } from '../resource-id.js';
 import { barrierView } from '../resources/barriers.js';
 import { rateLimiterView } from '../resources/rate-limiters.js';
-import { holderOf } from '../resources/tickets.js';
-import { lockView } from '../resources/wait-queues.js';
+import { heldSinceOf, holderOf } from '../resources/tickets.js';
+import { type DecodedWaitQueue, lockView } from '../resources/wait-queues.js';
 import type { Snapshot } from '../snapshot.js';
 import type { ListName, ListRequest, ListRows, Page, ResourceId, TopRows } from '../views.js';
 import { processesIn } from './processes.js';
@@ -31,7 +31,7 @@ interface Matches<Item, Row> {
 type Select = <Item, Row>(matches: Matches<Item, Row>) => Page<Row>;
 type Lists = { readonly [Name in ListName]: () => Page<ListRows[Name]> };
 
-/** Returns a page of a list, ordered by namespace and name. @throws RangeError for an invalid `after` */
+/** Returns a page of a list, by default ordered by namespace and name. @throws RangeError for an invalid `after` */
 export function listPage<Name extends ListName>(
   snapshot: Snapshot,
   name: Name,
@@ -73,17 +73,19 @@ interface Traits<Item, Row> {
   readonly namesOf: (item: Item) => readonly (string | undefined)[];
   readonly sizeOf: (item: Item) => number;
   readonly rowOf: (item: Item) => Row;
+  /** Returns a time that orders the list ahead of the name. @default the list is ordered by name */
+  readonly timeOf?: ((item: Item) => number) | undefined;
 }
 
-function listsOf(snapshot: Snapshot, { namespace, search = '' }: ListRequest, select: Select): Lists {
+function listsOf(snapshot: Snapshot, { namespace, search = '', sort }: ListRequest, select: Select): Lists {
   const wanted = search.trim().toLowerCase();
   const matches = (name: string | undefined): boolean => name?.toLowerCase().includes(wanted) ?? false;
   const resources = <Item extends ResourceId, Row extends ResourceId>(
     all: readonly Item[],
-    { namesOf, sizeOf, rowOf }: Traits<Item, Row>,
+    { namesOf, sizeOf, rowOf, timeOf }: Traits<Item, Row>,
   ): Page<Row> =>
     select({
-      items: all.filter(
+      items: (timeOf ? all.toSorted((a, b) => timeOf(a) - timeOf(b)) : all).filter(
         (item) =>
           (namespace === undefined || item.namespace === namespace) &&
           (wanted === '' || matches(item.name) || namesOf(item).some(matches)),
@@ -91,8 +93,9 @@ function listsOf(snapshot: Snapshot, { namespace, search = '' }: ListRequest, se
       rowOf: (item) => withProblem(snapshot, rowOf(item)),
       rankOf: (item) => ranks[snapshot.severityOf(item) ?? 'none'],
       sizeOf,
-      cursorOf: idOf,
-      follows: followsResource,
+      cursorOf: (item) =>
+        timeOf ? JSON.stringify([item.namespace, item.name, item.kind, timeOf(item)]) : idOf(item),
+      follows: (cursor) => followsResource(cursor, timeOf),
     });
   const waitQueues = (isElection: boolean): Page<ListRows['locks']> =>
     resources(
@@ -101,6 +104,7 @@ function listsOf(snapshot: Snapshot, { namespace, search = '' }: ListRequest, se
         namesOf: ({ holders, waiters }) => namesIn([...holders, ...waiters]),
         sizeOf: ({ waiters }) => waiters.length,
         rowOf: (waitQueue) => lockView(waitQueue, maxInRow),
+        timeOf: sort === 'held' ? longestHoldOf : undefined,
       },
     );
   return {
@@ -161,12 +165,20 @@ function namesIn(tickets: readonly KeyValue[]): readonly (string | undefined)[] 
   return tickets.map((ticket) => holderOf(ticket)?.name ?? reservationOf(ticket)?.owner);
 }
 
-function followsResource(cursor: string): (item: ResourceId) => boolean {
+/** Returns the start of the first holder's hold, which the row shows. A lock without one is listed last. */
+function longestHoldOf({ holders: [first] }: DecodedWaitQueue): number {
+  return (first && (heldSinceOf(first) ?? reservationOf(first)?.since)) ?? Number.MAX_SAFE_INTEGER;
+}
+
+function followsResource<Item extends ResourceId>(
+  cursor: string,
+  timeOf: (item: Item) => number = () => 0,
+): (item: Item) => boolean {
   try {
-    const [namespace, name, kind] = JSON.parse(cursor) as unknown[];
+    const [namespace, name, kind, time = 0] = JSON.parse(cursor) as unknown[];
     const last = { namespace, name, kind } as ResourceId;
-    if (Object.values(last).every((part) => typeof part === 'string'))
-      return (item) => compareIds(item, last) > 0;
+    if (Object.values(last).every((part) => typeof part === 'string') && typeof time === 'number')
+      return (item) => (timeOf(item) - time || compareIds(item, last)) > 0;
   } catch {
     // Rejected below, like any other invalid cursor.
   }

@@ -10,7 +10,7 @@ import { Pagination } from './pagination.js';
 import { ProcessTable } from './processes.js';
 import { QueueTable } from './queues.js';
 import { RateLimiterTable } from './rate-limiters.js';
-import { hrefOf, type ListRoute, listTitles } from './route.js';
+import { hrefOf, isSortable, type ListRoute, listTitles } from './route.js';
 
 interface ListPageProps {
   readonly view: Extract<View, { readonly page: unknown }>;
@@ -29,6 +29,7 @@ export function ListPage({ view: { view: name, page }, route }: ListPageProps): 
           </small>
         )}
       </h1>
+      {isSortable(name) && page.count > 1 && <Sorting route={route} />}
       {page.rows.length === 0 ? (
         <p class="empty">Nothing to show.</p>
       ) : (
@@ -36,6 +37,15 @@ export function ListPage({ view: { view: name, page }, route }: ListPageProps): 
       )}
       <Pagination route={route} page={page} />
     </>
+  );
+}
+
+function Sorting({ route: { sort, after: _, ...route } }: { readonly route: ListRoute }): JSX.Element {
+  return (
+    <p>
+      {sort ? 'Sorted by time held, longest first.' : 'Sorted by name.'}{' '}
+      <a href={hrefOf(sort ? route : { ...route, sort: 'held' })}>Sort by {sort ? 'name' : 'time held'}</a>
+    </p>
   );
 }
 

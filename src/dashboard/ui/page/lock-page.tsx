@@ -5,13 +5,13 @@ import { Age } from './age.js';
 import { blockingChain, WaitChain, WaitCycles, hasLease } from './wait-chain.js';
 import { ForceRelease, RequestRelease } from './lock-actions.js';
 import {
+  FirstWaiter,
   HeldFor,
   MutexLinks,
   otherNames,
   permitsText,
   ticketKey,
   timeLeftColumn,
-  WaitsFor,
 } from './locks.js';
 import { HolderName, kindLabels, Name, ResourceLink } from './names.js';
 import { ProblemList } from './problems.js';
@@ -75,13 +75,13 @@ function Lead({ lock }: { readonly lock: LockView }): JSX.Element {
 }
 
 function Holding({ lock }: { readonly lock: LockView }): JSX.Element {
-  const { kind, holders, holderCount, waiters, limit, used = holderCount } = lock;
+  const { kind, holders, holderCount, limit, used = holderCount } = lock;
   const [ticket] = holders;
   if (ticket === undefined)
     return (
       <>
         {kind === 'election' ? 'No leader' : 'No holder'}
-        {waiters[0]?.waitsFor && [': ', <WaitsFor lock={lock} ticket={waiters[0]} />]}
+        <FirstWaiter lock={lock} />
       </>
     );
   return (

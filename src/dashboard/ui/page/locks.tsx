@@ -1,5 +1,6 @@
 import type { JSX } from 'preact';
 import { counted, numberText } from '../../../base/format.js';
+import type { WaitReason } from '../../../client/ticket-status.js';
 import type { LockView, TicketView } from '../../overview/views.js';
 import { Age, TimeLeft } from './age.js';
 import { HolderName, kindLabels, ResourceLink } from './names.js';
@@ -86,18 +87,13 @@ export function HeldFor({ ticket }: { readonly ticket: TicketView | undefined })
 }
 
 function HeldBy({ lock }: { readonly lock: LockView }): JSX.Element {
-  const { holders, holderCount, waiters, limit, used = holderCount } = lock;
+  const { holders, holderCount, limit, used = holderCount } = lock;
   const [first] = holders;
   if (first === undefined)
     return (
       <span class="muted">
         none
-        {waiters[0]?.waitsFor && (
-          <>
-            {': '}
-            <WaitsFor lock={lock} ticket={waiters[0]} />
-          </>
-        )}
+        <FirstWaiter lock={lock} />
       </span>
     );
   return (
@@ -109,17 +105,28 @@ function HeldBy({ lock }: { readonly lock: LockView }): JSX.Element {
   );
 }
 
-/** Explains in a clause why the first ticket of a wait queue does not hold. */
-export function WaitsFor({ lock, ticket: { holder, waitsFor } }: TicketProps): JSX.Element {
-  const names = <MutexLinks namespace={lock.namespace} names={waitsFor?.names ?? []} />;
+/** Names the first waiter of a lock that has no holder, and explains why it does not hold. */
+export function FirstWaiter({
+  lock: {
+    namespace,
+    waiters: [first],
+  },
+}: {
+  readonly lock: LockView;
+}): JSX.Element | null {
+  if (!first?.waitsFor) return null;
   return (
     <>
-      <HolderName holder={holder} />{' '}
-      {waitsFor?.reason === 'yield' && 'is about to yield to a better candidate'}
-      {waitsFor?.reason === 'lock-delay' && <>waits for the lock delay of {names}</>}
-      {waitsFor?.reason === 'multi-lock' && <>waits for {names}, which its multi-lock also needs</>}
+      : <HolderName holder={first.holder} /> <WaitsFor namespace={namespace} {...first.waitsFor} />
     </>
   );
+}
+
+export function WaitsFor({ reason, ...mutexes }: WaitReason & MutexLinksProps): JSX.Element {
+  const names = <MutexLinks {...mutexes} />;
+  if (reason === 'yield') return <>is about to yield to a better candidate</>;
+  if (reason === 'lock-delay') return <>waits for the lock delay of {names}</>;
+  return <>waits for {names}, which its multi-lock also needs</>;
 }
 
 export interface TicketProps {

@@ -2,7 +2,7 @@ import type { JSX } from 'preact';
 import { counted, numberText, plural } from '../../../base/format.js';
 import type { ProcessDetails, ResourceId, ResourceKind, WaitView } from '../../overview/views.js';
 import { Age } from './age.js';
-import { HeldFor, ticketKey } from './locks.js';
+import { HeldFor, ticketKey, WaitsFor } from './locks.js';
 import { HolderName, JobIdLink, kindLabels, Name, ProcessLink, ResourceLink } from './names.js';
 import { ProblemList, whyColumn } from './problems.js';
 import { resourceKey } from './route.js';
@@ -82,8 +82,12 @@ function WaitTable({ waits }: { readonly waits: readonly WaitView[] }): JSX.Elem
     ...whyColumn(waits),
     {
       title: 'Held by',
-      cell: ({ holders, owner }) =>
-        owner !== undefined ? (
+      cell: ({ resource, holders, owner, waitsFor }) =>
+        waitsFor ? (
+          <span class="muted">
+            none: this process <WaitsFor namespace={resource.namespace} {...waitsFor} />
+          </span>
+        ) : owner !== undefined ? (
           <HolderName owner={owner} />
         ) : (
           holders.map((holder, index) => [index > 0 && ', ', <ProcessLink process={holder} />])

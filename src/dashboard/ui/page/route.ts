@@ -80,8 +80,8 @@ function partsOf(route: PageRoute): Parts {
     return { path: pathOf(thing), query };
   }
   if ('thing' in route) return { path: pathOf(route.thing) };
-  const { view, namespace, search, after } = route;
-  return { path: [view], query: { namespace, search, after } };
+  const { view, namespace, search, sort, after } = route;
+  return { path: [view], query: { namespace, search, sort, after } };
 }
 
 function pathOf({ kind, namespace, name }: ResourceId): string[] {
@@ -101,10 +101,17 @@ export function parseRoute(hash: string): PageRoute {
   const [first = '', ...rest] = path.split('/').map(decode);
   const filter = pick(query, ['namespace', 'search']);
   const list = listNames.find((each) => each === first);
-  if (list !== undefined) return { view: list, ...filter, ...pick(query, ['after']) };
+  if (list !== undefined) {
+    const isSorted = isSortable(list) && query.get('sort') === 'held';
+    return { view: list, ...filter, ...(isSorted && { sort: 'held' }), ...pick(query, ['after']) };
+  }
   if (first === 'etcd') return { view: 'etcd' };
   const route = first === 'process' ? parseProcess(rest) : parseResource([first, ...rest], query);
   return route ?? { view: 'home', ...filter };
+}
+
+export function isSortable(list: ListName): boolean {
+  return list === 'locks' || list === 'elections';
 }
 
 function parseProcess([host, pid = '', name]: readonly string[]): PageRoute | undefined {

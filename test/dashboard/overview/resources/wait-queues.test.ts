@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import type { LockView } from '../../../../src/dashboard/overview/views.js';
 import { createUi } from '../../../../src/dashboard/ui/index.js';
 import type { ListEntry, WaitQueueKind } from '../../../../src/index.js';
-import { fixtureForEach } from '../fixture.js';
+import { fixtureForEach, times } from '../fixture.js';
 
 const fixture = fixtureForEach();
 const delayed = { lockDelayMs: 300_000 };
@@ -180,4 +180,19 @@ describe('a release request', () => {
       ]);
     },
   );
+});
+
+it('lists locks by the time held, across pages', async () => {
+  await fixture.api.mutex('reserved').tryReserve({ owner: 'run-7', ttlMs: 3_600_000 });
+  await fixture.world.advance(1_000);
+  const batch = times(120, (i) => `m${100 + i}`);
+  await Promise.all(batch.map((name) => fixture.api.mutex(name).acquire()));
+  await fixture.world.advance(1_000);
+  await fixture.api.mutex('b').acquire();
+  await fixture.wait(fixture.worker.multiLock(['a', 'b']).acquire());
+
+  const { page } = await fixture.read({ view: 'locks', sort: 'held' });
+  const rest = (await fixture.read({ view: 'locks', sort: 'held', after: page.next! })).page;
+  expect([...page.rows, ...rest.rows].map(({ name }) => name)).toEqual(['reserved', ...batch, 'b', 'a']);
+  await expect(fixture.read({ view: 'queues', sort: 'held' })).rejects.toThrow('sort');
 });
