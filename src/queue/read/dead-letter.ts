@@ -17,9 +17,10 @@ export interface DeadLetter extends ScheduleOrigin {
   /**
    * The reason why the job was dead-lettered:
    *
-   * - `failed`: its last attempt failed, or its handler failed it permanently (`fail`, `FailJob`).
+   * - `failed`: its last attempt failed, or its handler failed it permanently (`fail`, `FailJob`). If `attempts` is 0,
+   *   it never ran because of a dependency, which `error` names.
    * - `crashed`: too many workers were lost while running it (`maxCrashes`).
-   * - `expired`: no worker claimed it before `expiresAt`.
+   * - `expired`: it was waiting for an attempt at `expiresAt`.
    * - `unreadable`: the worker's schema rejected its value on the last attempt, or another application
    *   overwrote the job.
    */

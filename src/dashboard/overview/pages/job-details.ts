@@ -103,6 +103,7 @@ function detailsView(queue: ResourceId, details: StoredDetails): JobDetails {
     ...storedJobView(job, maxValueLength),
     ...beforeDeath,
     ...(job.state === 'dead' && { reason: job.reason }),
+    ...(job.state === 'dead' && job.attempts === 0 && { errors: [], ...(job.error && { error: job.error }) }),
     ...('schedule' in job && { schedule: job.schedule, ...timeField('scheduledAt', job.scheduledAt) }),
     ...(progress !== undefined && { progress: truncatedJson(progress) }),
     steps: steps.slice(0, maxOnPage).map(([name, step]) => ({

@@ -19,6 +19,7 @@ export function jobColumns(queue: QueueView, state: JobScope, jobs: readonly Job
   if (state === 'completed')
     return [
       name,
+      { title: 'Outcome', cell: (job) => <span class={`state-${job.state}`}>{stateLabels[job.state]}</span> },
       {
         title: 'Result',
         cell: (job) =>
@@ -84,11 +85,10 @@ interface JobProps {
   readonly job: JobView;
 }
 
-function JobName({ queue, job: { id, state, group, priority, isCancelled } }: JobProps): JSX.Element {
+function JobName({ queue, job: { id, group, priority, isCancelled } }: JobProps): JSX.Element {
   return (
     <>
       <JobIdLink queue={queue} id={id} />
-      {state === 'cancelled' && <small> {stateLabels[state]}</small>}
       {isCancelled && <small> cancellation requested</small>}
       {group !== undefined && (
         <small>

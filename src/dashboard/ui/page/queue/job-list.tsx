@@ -8,7 +8,7 @@ import { ClearFinishedButton } from './actions.js';
 import { DeadLetterPanel, GroupDeadLetters } from './dead-letters.js';
 import { jobColumns } from './job-columns.js';
 import { JobFilterForm, SearchStatus } from './job-search.js';
-import { retentionNote, stateLabels } from './states.js';
+import { retentionNote, tabDescriptions, tabLabels } from './states.js';
 
 export interface JobListProps {
   readonly view: Extract<View, { readonly view: 'queue' }>;
@@ -30,8 +30,8 @@ export function JobList({ view, route }: JobListProps): JSX.Element {
       {state === 'completed' && (
         <div class="list-toolbar">
           <p class="note">
-            {isFiltered ? 'Ordered by id' : 'Newest first'}. Only retained outcomes are counted.{' '}
-            {retentionNote}
+            {tabDescriptions.completed}. {isFiltered ? 'Ordered by id' : 'Newest first'}. Only retained
+            outcomes are counted. {retentionNote}
           </p>
           {!isFiltered && !search && jobs.count > 0 && <ClearFinishedButton queue={queue} />}
         </div>
@@ -43,7 +43,7 @@ export function JobList({ view, route }: JobListProps): JSX.Element {
           <Table
             // A table keeps its rows under the pointer, but must not keep the rows of another list.
             key={hrefOf(route)}
-            label={`Jobs: ${state === 'all' ? 'All states' : stateLabels[state]}`}
+            label={`Jobs: ${state === 'all' ? 'All states' : tabLabels[state]}`}
             columns={jobColumns(queue, state, jobs.rows)}
             rows={jobs.rows}
             // A running job and its pending next run share an id.
@@ -69,7 +69,7 @@ function emptyText({ view: { jobs, state, summary, isUnread, search }, route }: 
   if (route.group !== undefined && jobs.next !== undefined)
     return 'No jobs of this group were found so far. The search continues on the next page.';
   if (route.after !== undefined) return 'No more jobs.';
-  if (state === 'completed') return 'No completed jobs are retained.';
+  if (state === 'completed') return 'No finished jobs are retained.';
   if (state !== 'dead') return `No ${state} jobs.`;
   return route.errorGroup === undefined ? 'No dead-letter jobs.' : 'No dead-letter jobs with this error.';
 }

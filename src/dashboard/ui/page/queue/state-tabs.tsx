@@ -3,7 +3,7 @@ import { useLayoutEffect } from 'preact/hooks';
 import { numberText } from '../../../../base/format.js';
 import type { JobScope, JobTab } from '../../../overview/views.js';
 import { hrefOf, parseRoute, type QueueRoute } from '../route.js';
-import { listedStates, stateDescriptions, stateLabels } from './states.js';
+import { listedStates, tabDescriptions, tabLabels } from './states.js';
 
 interface StateTabsProps {
   readonly route: QueueRoute;
@@ -25,11 +25,11 @@ export function StateTabs({ route, selected, counts }: StateTabsProps): JSX.Elem
             ...(route.group !== undefined && { group: route.group }),
             ...(state !== 'completed' && { type: route.type ?? '', search: route.search ?? '' }),
           })}
-          title={stateDescriptions[state]}
+          title={tabDescriptions[state]}
           aria-current={state === selected ? 'true' : undefined}
           class={counts[state] === 0 ? 'state-empty' : `state-${state}`}
         >
-          {stateLabels[state]}{' '}
+          {tabLabels[state]}{' '}
           {counts[state] !== undefined && (
             <b>
               {numberText(counts[state])}

@@ -25,12 +25,19 @@ export const stateLabels: Readonly<Record<JobView['state'], string>> = {
 export const stateDescriptions: Readonly<Record<JobView['state'], string>> = {
   delayed: 'Waiting for a due time or a retry',
   held: 'Waiting for other jobs to finish',
-  grouped: 'Waiting for the concurrency, rate or pause of its group',
+  grouped: 'Waiting for a slot in its group, which its concurrency, rate or pause can delay',
   ready: 'Waiting for a worker',
   running: 'Claimed by a worker',
   completed: 'Finished successfully',
   cancelled: 'Canceled before it completed',
   dead: 'In the dead-letter queue',
+};
+
+/** The tab `completed` has every outcome of a job that ran, because etcd cannot count them by their state. */
+export const tabLabels: Readonly<Record<JobTab, string>> = { ...stateLabels, completed: 'Finished' };
+export const tabDescriptions: Readonly<Record<JobTab, string>> = {
+  ...stateDescriptions,
+  completed: 'Completed, or canceled while running',
 };
 
 /** Explains why most queues list fewer completed jobs than they have run. */

@@ -111,7 +111,7 @@ it('lists completed jobs whose result is kept, newest first', async () => {
     await (await queue.receive()).ack(id && { sent: id });
   }
   const page = await openQueue();
-  await page.getByRole('link', { name: 'Completed 2' }).click();
+  await page.getByRole('link', { name: 'Finished 2' }).click();
   await listedIds(page).toEqual(['b', 'a']);
 
   await page.getByRole('link', { name: 'a', exact: true }).click();
@@ -270,7 +270,7 @@ it('explains a paused group and a count of zero completed jobs', async () => {
   const page = await browser.open(`${url}#/queues?search=${cli.name}`);
   await page.getByRole('cell', { name: 'Group acme paused' }).waitFor();
   await openQueue();
-  await page.getByRole('link', { name: 'Completed 0 retained' }).click();
+  await page.getByRole('link', { name: 'Finished 0 retained' }).click();
   await page.getByText('Only retained outcomes are counted').waitFor();
 });
 

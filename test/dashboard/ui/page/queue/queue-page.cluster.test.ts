@@ -93,10 +93,10 @@ describe('the tabs', () => {
     const requests = showStates('running');
     const page = await ui.open(address);
     await expect.poll(() => requests.at(-1)).toMatchObject({ state: 'running' });
-    await page.getByRole('link', { name: `Completed ${requests.length}` }).waitFor();
+    await page.getByRole('link', { name: `Finished ${requests.length}` }).waitFor();
 
     showStates('dead');
-    await page.getByRole('link', { name: 'Completed 1' }).waitFor();
+    await page.getByRole('link', { name: 'Finished 1' }).waitFor();
     expect(await selectedTab(page).innerText()).toContain('Running');
     expect(await jobIds(page)).toEqual(['running-job']);
   });
@@ -129,7 +129,10 @@ describe('the tabs', () => {
     expect(await row(page, 'c1').innerText()).toContain('{"sent":true}');
     expect(await row(page, 'c2').innerText()).toContain('Canceled');
     expect(await page.locator('.job-list .note').innerText()).toContain('keepMs');
-    expect(await page.locator('.job-list button').allInnerTexts()).toEqual(['Search']);
+    expect(await page.locator('.job-list button').allInnerTexts()).toEqual([
+      'Search',
+      'Clear finished jobs…',
+    ]);
   });
 
   it('do not claim that a list is empty while etcd is unreachable', async () => {
