@@ -28,7 +28,13 @@ export type UiAction =
       readonly fencingToken: string;
     }
   /** Acts on a queue or, with `group`, on one of its job groups. */
-  | { readonly do: 'pause' | 'resume'; readonly thing: UiTarget; readonly group?: string }
+  | {
+      readonly do: 'pause' | 'resume';
+      readonly thing: UiTarget;
+      readonly group?: string;
+      /** Identifies the pause that the page showed, or its absence. If that has changed, the action is rejected. */
+      readonly version?: string;
+    }
   /**
    * Acts on one job: `retry` or `drop` a dead-letter job, `run` a delayed job immediately, or `cancel` an
    * unfinished job.
@@ -37,6 +43,11 @@ export type UiAction =
       readonly do: 'retry' | 'drop' | 'run' | 'cancel';
       readonly thing: UiTarget;
       readonly id: string;
+      /**
+       * Identifies the job or schedule as the page showed it. If it has changed, the action is rejected. With the
+       * version of a pending next run, `cancel` deletes only that run.
+       */
+      readonly version?: string;
       /**
        * Set if the action is not about one job. With `'all'`, `retry` and `drop` act on all dead-letter jobs
        * of the queue, and `id` is `'*'`. With `'schedule'`, `cancel` deletes the schedule whose name is `id`.

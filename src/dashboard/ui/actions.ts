@@ -3,6 +3,7 @@ import { checkNamespace, encodeName } from '../../base/keys.js';
 import { checkOptions } from '../../base/wait.js';
 import { describeOwner } from '../../core/wait-queue/ticket-value.js';
 import type { Conclave, WaitQueueKind } from '../../index.js';
+import { hasActiveJobs, ifVersion, isNextRunVersion } from '../../queue/read/index.js';
 import { ownerName } from '../overview/diagnosis/finding.js';
 import type { UiAction, UiTargetKind } from './action.js';
 import { HttpError } from './responses.js';
@@ -43,6 +44,7 @@ export function checkAction(body: object): UiAction {
   const allowsGroup = action.do === 'pause' || action.do === 'resume' || action.scope === 'all';
   const isClearing = action.do === 'drop' && action.scope === 'all' && action.state === 'finished';
   const optional = [
+    ...(kinds.includes('queue') && action.scope !== 'all' ? ['version'] : []),
     ...(action.do === 'ask' ? ['fencingTokens'] : []),
     ...(scopes.length > 0 ? ['scope'] : []),
     ...(action.scope === 'all' ? ['revision'] : []),
@@ -53,7 +55,7 @@ export function checkAction(body: object): UiAction {
   checkNamespace(action.thing.namespace);
   encodeName(action.thing.name);
   if (!kinds.includes(action.thing.kind)) throw new RangeError(`thing.kind must be ${kinds.join(' or ')}`);
-  for (const name of 'group' in action ? [...fields, 'group'] : fields)
+  for (const name of [...fields, ...['group', 'version'].filter((each) => each in action)])
     if (typeof action[name] !== 'string' || action[name] === '')
       throw new TypeError(`${name} must be a non-empty string`);
   if ('reason' in action && (action.reason as string).trim() === '')
@@ -109,27 +111,24 @@ export async function perform(conclave: Conclave, action: UiAction): Promise<str
       return `Force-released ${name} from ${released.holder?.name ?? describeOwner(released.owner)}.`;
     }
     case 'pause':
-      await conclave.queue(name).pause(groupOf(action));
-      return `Paused ${action.group === undefined ? name : subjectOf(action)}.`;
+      return pause(conclave, action);
     case 'resume':
-      await conclave.queue(name).resume(groupOf(action));
-      return `Resumed ${action.group === undefined ? name : subjectOf(action)}.`;
+      return resume(conclave, action);
     case 'retry':
-      if (await conclave.queue(name).deadLetters.retry(action.id))
+      if (await conclave.queue(name).deadLetters.retry(action.id, asShown(action)))
         return `Moved job ${action.id} back to queue ${name}.`;
       throw conflict(`Queue ${name} has no dead-letter job ${action.id}`);
     case 'drop':
-      if (await conclave.queue(name).deadLetters.drop(action.id))
+      if (await conclave.queue(name).deadLetters.drop(action.id, asShown(action)))
         return `Dropped job ${action.id} from queue ${name}.`;
       throw conflict(`Queue ${name} has no dead-letter job ${action.id}`);
     case 'run':
-      if (await conclave.queue(name).change(action.id, { delayMs: 0 }))
+      if (await conclave.queue(name).change(action.id, { delayMs: 0 }, asShown(action)))
         return `Removed the delay of job ${action.id} in queue ${name}.`;
       throw conflict(`Queue ${name} has no waiting job ${action.id}`);
     case 'cancel':
-      if (action.scope === 'schedule') return deleteSchedule(conclave, name, action.id);
-      if (await conclave.queue(name).cancel(action.id)) return `Canceled job ${action.id} in queue ${name}.`;
-      throw conflict(`Queue ${name} has no waiting or running job ${action.id}`);
+      if (action.scope === 'schedule') return deleteSchedule(conclave, action);
+      return cancel(conclave, action);
     case 'open':
       return openGate(conclave, name, BigInt(action.revision));
   }
@@ -170,8 +169,45 @@ export function subjectOf({ thing, group }: QueueAction): string {
   return `${group === undefined ? '' : `group ${group} of `}queue ${thing.name}`;
 }
 
-async function deleteSchedule(conclave: Conclave, queue: string, schedule: string): Promise<string> {
-  if (await conclave.queue(queue).unschedule(schedule))
+/** Returns the options that restrict a change to what the page showed. */
+function asShown({ version }: Pick<JobAction, 'version'>): object {
+  return { [ifVersion]: version };
+}
+
+type PauseAction = QueueAction & Pick<JobAction, 'version'>;
+
+async function pause(conclave: Conclave, action: PauseAction): Promise<string> {
+  const { thing, group } = action;
+  const isIdle = group !== undefined && !(await hasActiveJobs(conclave.store, thing, group));
+  await conclave.queue(thing.name).pause({ ...groupOf(action), ...asShown(action) });
+  const note = isIdle ? ' It has no ready, grouped or running jobs, so check its name.' : '';
+  return `Paused ${group === undefined ? thing.name : subjectOf(action)}.${note}`;
+}
+
+async function resume(conclave: Conclave, action: PauseAction): Promise<string> {
+  const { thing, group } = action;
+  const queue = conclave.queue(thing.name);
+  const note =
+    group !== undefined && (await queue.limits()).paused ? ' The whole queue is still paused.' : '';
+  await queue.resume({ ...groupOf(action), ...asShown(action) });
+  return `Resumed ${group === undefined ? thing.name : subjectOf(action)}.${note}`;
+}
+
+async function cancel(conclave: Conclave, action: JobAction): Promise<string> {
+  const { thing, id, version } = action;
+  const was = await conclave.queue(thing.name).cancel(id, asShown(action));
+  const job = `job ${id} in queue ${thing.name}`;
+  if (!was) throw conflict(`Queue ${thing.name} has no waiting or running job ${id}`);
+  if (was === 'running') return `Requested the cancellation of running ${job}. It may still complete.`;
+  return isNextRunVersion(version) ? `Canceled only the next run of ${job}.` : `Canceled ${job}.`;
+}
+
+async function deleteSchedule(conclave: Conclave, action: JobAction): Promise<string> {
+  const {
+    thing: { name: queue },
+    id: schedule,
+  } = action;
+  if (await conclave.queue(queue).unschedule(schedule, asShown(action)))
     return `Deleted schedule ${schedule} of queue ${queue}. Jobs that it already enqueued stay in the queue.`;
   throw conflict(`Queue ${queue} has no schedule ${schedule}`);
 }

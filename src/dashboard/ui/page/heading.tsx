@@ -1,7 +1,7 @@
 import type { ComponentChildren, JSX } from 'preact';
 import { useContext } from 'preact/hooks';
 import type { ResourceId } from '../../overview/views.js';
-import { ShowsNamespaces, Name } from './names.js';
+import { ExactName, Name, ShowsNamespaces } from './names.js';
 
 interface HeadingProps {
   readonly kind: string;
@@ -16,7 +16,7 @@ export function Heading({ kind, resource, children }: HeadingProps): JSX.Element
   return (
     <header class="heading">
       <h1 tabIndex={-1}>
-        <span class="kind">{kind}</span> <Name>{resource.name}</Name>
+        <span class="kind">{kind}</span> <ExactName>{resource.name}</ExactName>
         {showsNamespace && (
           <small>
             {' '}

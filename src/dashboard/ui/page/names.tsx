@@ -1,6 +1,7 @@
 import type { Context, JSX } from 'preact';
 import { createContext } from 'preact';
 import { useContext } from 'preact/hooks';
+import { trimPasted } from '../../../base/pasted-text.js';
 import type { ProcessId, ResourceId, ResourceKind } from '../../overview/views.js';
 import { hrefOf, routeOf } from './route.js';
 
@@ -49,6 +50,20 @@ export function Name({ children, isFull = false }: NameProps): JSX.Element {
   );
 }
 
+/** Shows a whole name. Whitespace around it appears as code points too, so that it cannot pass for another name. */
+export function ExactName({ children }: Pick<NameProps, 'children'>): JSX.Element {
+  const inner = trimPasted(children);
+  const start = children.indexOf(inner);
+  const marks = (text: string): JSX.Element[] => Array.from(text, codePoint);
+  return (
+    <>
+      {marks(children.slice(0, start))}
+      <Name>{inner}</Name>
+      {marks(children.slice(start + inner.length))}
+    </>
+  );
+}
+
 function truncated(text: string): string {
   return text.length <= maxNameLength ? text : text.replace(/^(.{90}).*(.{29})$/su, '$1…$2');
 }
@@ -57,11 +72,12 @@ function truncated(text: string): string {
 function withVisibleControls(text: string): (string | JSX.Element)[] {
   return text
     .split(/((?![\n\t\u200c\u200d])[\p{Cc}\p{Cf}\p{Zl}\p{Zp}])/u)
-    .map((part, index) => (index % 2 === 0 ? part : <i class="control-character">{codeOf(part)}</i>));
+    .map((part, index) => (index % 2 === 0 ? part : codePoint(part)));
 }
 
-function codeOf(character: string): string {
-  return `U+${(character.codePointAt(0) ?? 0).toString(16).toUpperCase().padStart(4, '0')}`;
+function codePoint(character: string): JSX.Element {
+  const code = (character.codePointAt(0) ?? 0).toString(16).toUpperCase().padStart(4, '0');
+  return <i class="control-character">{`U+${code}`}</i>;
 }
 
 export interface HolderProps {
@@ -111,7 +127,7 @@ export function ResourceLink({ resource }: { readonly resource: ResourceId }): J
           <Name>{resource.namespace}</Name>:
         </span>
       )}
-      <Name>{resource.name}</Name>
+      <ExactName>{resource.name}</ExactName>
     </a>
   );
 }
@@ -120,7 +136,7 @@ export function ResourceLink({ resource }: { readonly resource: ResourceId }): J
 export function JobIdLink({ queue, id }: { readonly queue: ResourceId; readonly id: string }): JSX.Element {
   return (
     <a class="job" href={hrefOf({ view: 'job', thing: queue, id })}>
-      <Name>{id}</Name>
+      <ExactName>{id}</ExactName>
     </a>
   );
 }

@@ -1,10 +1,18 @@
-import type { JSX } from 'preact';
+import type { ComponentChildren, JSX } from 'preact';
 import { counted } from '../../../../base/format.js';
-import type { JobGroupDetails, JobGroupView, JobView, QueueView } from '../../../overview/views.js';
-import type { UiAction, UiTarget } from '../../action.js';
+import type {
+  JobGroupDetails,
+  JobGroupView,
+  JobView,
+  QueueView,
+  ScheduleView,
+} from '../../../overview/views.js';
+import type { UiTarget } from '../../action.js';
+import { Until } from '../age.js';
 import { ActionButton } from '../confirmation.js';
-import { Name } from '../names.js';
+import { ExactName, Name } from '../names.js';
 import { waitingJobs } from '../queues.js';
+import { actionsOn } from './job-actions.js';
 
 // The buttons that change a queue, with the text of their confirmations. They render nothing unless the
 // server allows changes.
@@ -13,52 +21,83 @@ interface QueueProps {
   readonly queue: QueueView;
 }
 
-export function PauseButton({ queue }: QueueProps): JSX.Element {
-  const verb = queue.isPaused ? 'Resume' : 'Pause';
-  return (
-    <ActionButton
-      about={queue.name}
-      confirmation={{
-        title: (
-          <>
-            {verb} <Name>{queue.name}</Name>?
-          </>
-        ),
-        consequence: queue.isPaused
-          ? `Workers will start claiming jobs again. The queue has ${counted(waitingJobs(queue), 'waiting job')}.`
-          : `Workers will not claim jobs until the queue is resumed. ${counted(queue.jobs.running, 'running job')} will continue.`,
-        verb,
-        action: { do: queue.isPaused ? 'resume' : 'pause', thing: targetOf(queue) },
-      }}
-    >
-      {verb}
-    </ActionButton>
-  );
+export const noJobsNote =
+  'This group has no waiting, running or dead jobs. Check its name, which must match exactly.';
+
+export function hasNoJobs(group: JobGroupView | JobGroupDetails): boolean {
+  return 'jobs' in group && Object.values(group.jobs).every((count) => count === 0);
 }
 
-export function PauseGroupButton({
-  queue,
-  group,
-}: QueueProps & { readonly group: JobGroupView }): JSX.Element {
-  const verb = group.isPaused ? 'Resume' : 'Pause';
-  return (
+interface PauseProps extends QueueProps {
+  /** @default the whole queue */
+  readonly group?: JobGroupView;
+}
+
+/** Offers to pause or resume a queue or group. A timed pause can be ended early, or made to last. */
+export function PauseButtons({ queue, group }: PauseProps): JSX.Element {
+  const { isPaused, pausedUntil, pauseVersion } = group ?? queue;
+  const button = (
+    verb: 'Pause' | 'Resume',
+    consequence: ComponentChildren,
+    label: string = verb,
+  ): JSX.Element => (
     <ActionButton
-      about={`group ${group.name}`}
+      about={group ? `group ${group.name}` : queue.name}
       confirmation={{
         title: (
           <>
             {verb} <Subject queue={queue} group={group} />?
           </>
         ),
-        consequence: group.isPaused
-          ? `Its jobs will start again, within the limits of the group and the queue. It has ${counted(group.grouped, 'grouped job')}.`
-          : 'No job of this group will start until the group is resumed. Running jobs and other groups will continue.',
-        verb: `${verb} group`,
-        action: { do: group.isPaused ? 'resume' : 'pause', thing: targetOf(queue), group: group.name },
+        consequence,
+        verb: group ? `${verb} group` : verb,
+        action: {
+          do: verb === 'Pause' ? 'pause' : 'resume',
+          thing: targetOf(queue),
+          ...(group && { group: group.name }),
+          ...versionOf(pauseVersion),
+        },
       }}
     >
-      {verb}
+      {label}
     </ActionButton>
+  );
+  return (
+    <>
+      {isPaused && button('Resume', <ResumeConsequence queue={queue} {...(group && { group })} />)}
+      {!isPaused && button('Pause', pauseConsequence(queue, group))}
+      {pausedUntil !== undefined &&
+        button(
+          'Pause',
+          <>
+            This replaces the pause that ends <Until time={pausedUntil} />. {pauseConsequence(queue, group)}
+          </>,
+          'Keep paused',
+        )}
+    </>
+  );
+}
+
+function pauseConsequence(queue: QueueView, group: JobGroupView | undefined): string {
+  if (!group)
+    return `Workers will not claim jobs until the queue is resumed. ${counted(queue.jobs.running, 'running job')} will continue, and producers and schedules will keep enqueueing.`;
+  return hasNoJobs(group)
+    ? `${noJobsNote} Jobs that join it later will not start until it is resumed.`
+    : 'No job of this group will start until the group is resumed. Running jobs and other groups will continue.';
+}
+
+function ResumeConsequence({ queue, group }: PauseProps): JSX.Element {
+  const { pausedBy, pausedUntil } = group ?? queue;
+  const effect = !group
+    ? `Workers will start claiming jobs again, except in paused groups. The queue has ${counted(waitingJobs(queue), 'waiting job')}.`
+    : queue.isPaused
+      ? 'Its jobs will not start yet, because the whole queue is paused too.'
+      : `Its jobs will start again, within the limits of the group and the queue. It has ${counted(group.grouped, 'grouped job')}.`;
+  return (
+    <>
+      This ends the pause{pausedBy && [' that ', <Name>{pausedBy.name}</Name>, ' set']}
+      {pausedUntil !== undefined && [', which would end ', <Until time={pausedUntil} />]}. {effect}
+    </>
   );
 }
 
@@ -94,15 +133,13 @@ function Subject({ queue, group }: QueueProps & { readonly group: JobGroupView |
     <>
       {group && (
         <>
-          group <Name>{group.name}</Name> of{' '}
+          group <ExactName>{group.name}</ExactName> of{' '}
         </>
       )}
-      queue <Name>{queue.name}</Name>
+      queue <ExactName>{queue.name}</ExactName>
     </>
   );
 }
-
-const dependentsNote = 'Jobs that depend on it may be dead-lettered.';
 
 const bulkActions = [
   {
@@ -161,7 +198,7 @@ export function ClearFinishedButton({ queue }: QueueProps): JSX.Element {
       confirmation={{
         title: (
           <>
-            Clear the finished jobs of queue <Name>{queue.name}</Name>?
+            Clear the finished jobs of queue <ExactName>{queue.name}</ExactName>?
           </>
         ),
         describeScope: ({ jobs, records }) =>
@@ -181,22 +218,26 @@ export function ClearFinishedButton({ queue }: QueueProps): JSX.Element {
 
 export function DeleteScheduleButton({
   queue,
-  schedule,
-}: QueueProps & { readonly schedule: string }): JSX.Element {
+  schedule: { name, timing, version },
+}: QueueProps & { readonly schedule: ScheduleView }): JSX.Element {
   return (
     <ActionButton
-      about={`schedule ${schedule}`}
+      about={`schedule ${name}`}
       confirmation={{
         title: (
           <>
-            Delete schedule <Name>{schedule}</Name> of queue <Name>{queue.name}</Name>?
+            Delete schedule <ExactName>{name}</ExactName> of queue <ExactName>{queue.name}</ExactName>?
           </>
         ),
-        consequence:
-          'The schedule will enqueue no more jobs. Jobs that it already enqueued stay in the queue. An ' +
-          'application that calls schedule() when it starts will create the schedule again.',
+        consequence: (
+          <>
+            The schedule (<Name>{timing}</Name>) will enqueue no more jobs. Jobs that it already enqueued stay
+            in the queue. An application that calls schedule() or scheduleAll() when it starts will create the
+            schedule again.
+          </>
+        ),
         verb: 'Delete schedule',
-        action: { do: 'cancel', thing: targetOf(queue), id: schedule, scope: 'schedule' },
+        action: { do: 'cancel', thing: targetOf(queue), id: name, scope: 'schedule', ...versionOf(version) },
       }}
     >
       Delete
@@ -204,67 +245,24 @@ export function DeleteScheduleButton({
   );
 }
 
-interface JobAction {
-  readonly do: Extract<UiAction, { readonly id: string }>['do'];
-  /** The text of the button that opens the confirmation. */
-  readonly label: string;
-  /** The text of the button that confirms. It must differ from the dialog's own "Cancel". */
-  readonly verb: string;
-  readonly consequence: string;
-}
-
-const retry: JobAction = {
-  do: 'retry',
-  label: 'Retry',
-  verb: 'Retry job',
-  consequence: 'The job will run again, with its attempt count reset.',
-};
-const drop: JobAction = {
-  do: 'drop',
-  label: 'Drop',
-  verb: 'Drop job',
-  consequence: `The job and its value will be permanently deleted. ${dependentsNote}`,
-};
-const run: JobAction = {
-  do: 'run',
-  label: 'Run now',
-  verb: 'Run job',
-  consequence: 'The job will skip its delay and run as soon as a worker is free.',
-};
-const cancel: JobAction = {
-  do: 'cancel',
-  label: 'Cancel',
-  verb: 'Cancel job',
-  consequence: `The job will be permanently deleted. If it is running, its handler is signaled to stop, but may still complete. ${dependentsNote}`,
-};
-const actionsByState: Readonly<Record<JobView['state'], readonly JobAction[]>> = {
-  delayed: [run, cancel],
-  held: [cancel],
-  grouped: [cancel],
-  ready: [cancel],
-  running: [cancel],
-  completed: [],
-  cancelled: [],
-  dead: [retry, drop],
-};
-
 /** Offers the actions that apply to a job in its current state. */
 export function JobButtons({ queue, job }: QueueProps & { readonly job: JobView }): JSX.Element {
   return (
     <>
-      {actionsByState[job.state].map(({ do: name, label, verb, consequence }) => (
+      {actionsOn(job, queue).map(({ do: name, label, verb, consequence }) => (
         <ActionButton
           key={name}
-          about={job.id}
+          about={job.isNextRun ? `next run of ${job.id}` : job.id}
           confirmation={{
             title: (
               <>
-                {verb} <Name>{job.id}</Name> in queue <Name>{queue.name}</Name>?
+                {verb} {job.isNextRun && 'of '}
+                <ExactName>{job.id}</ExactName> in queue <ExactName>{queue.name}</ExactName>?
               </>
             ),
             consequence,
             verb,
-            action: { do: name, thing: targetOf(queue), id: job.id },
+            action: { do: name, thing: targetOf(queue), id: job.id, ...versionOf(job.version) },
           }}
         >
           {label}
@@ -272,6 +270,10 @@ export function JobButtons({ queue, job }: QueueProps & { readonly job: JobView 
       ))}
     </>
   );
+}
+
+function versionOf(version: string | undefined): { readonly version?: string } {
+  return version === undefined ? {} : { version };
 }
 
 function targetOf({ namespace, kind, name }: QueueView): UiTarget {

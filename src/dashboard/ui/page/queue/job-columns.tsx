@@ -85,10 +85,11 @@ interface JobProps {
   readonly job: JobView;
 }
 
-function JobName({ queue, job: { id, group, priority, isCancelled } }: JobProps): JSX.Element {
+function JobName({ queue, job: { id, group, priority, isCancelled, isNextRun } }: JobProps): JSX.Element {
   return (
     <>
       <JobIdLink queue={queue} id={id} />
+      {isNextRun && <small> next run</small>}
       {isCancelled && <small> cancellation requested</small>}
       {group !== undefined && (
         <small>
@@ -101,7 +102,8 @@ function JobName({ queue, job: { id, group, priority, isCancelled } }: JobProps)
   );
 }
 
-function Dependencies({ queue, job: { after = [] } }: JobProps): JSX.Element {
+function Dependencies({ queue, job: { after = [], isNextRun } }: JobProps): JSX.Element {
+  if (isNextRun) return <>Its current run</>;
   return (
     <>
       {after.slice(0, maxDependencies).map((id, index) => (

@@ -9,11 +9,12 @@ import type {
   ResourceId,
 } from '../../../overview/views.js';
 import { Age } from '../age.js';
-import { Name } from '../names.js';
+import { ExactName } from '../names.js';
 import { waitingJobs } from '../queues.js';
 import { hrefOf } from '../route.js';
 import { type Column, Table } from '../table.js';
-import { ClearGroupButton, PauseGroupButton } from './actions.js';
+import { ClearGroupButton, hasNoJobs, noJobsNote, PauseButtons } from './actions.js';
+import { LookAlikeNote } from './entered-name.js';
 import { Limit } from './limits.js';
 import { PauseEnd, PauseNotice, Stat } from './queue-stats.js';
 
@@ -36,7 +37,7 @@ export function JobGroupLink({
 }): JSX.Element {
   return (
     <a href={hrefOf({ view: 'queue', thing: queue, group })}>
-      <Name>{group}</Name>
+      <ExactName>{group}</ExactName>
     </a>
   );
 }
@@ -64,7 +65,7 @@ export function JobGroupTable({ queue, groups }: JobGroupTableProps): JSX.Elemen
     },
     { title: 'Concurrency', cell: ({ limits }) => <Limit limit={limits.concurrency} /> },
     { title: 'Rate', cell: ({ limits }) => <Limit limit={limits.rate} /> },
-    { title: '', cell: (group) => <PauseGroupButton queue={queue} group={group} /> },
+    { title: '', cell: (group) => <PauseButtons queue={queue} group={group} /> },
   ];
   return (
     <section class="job-groups" aria-labelledby="job-groups">
@@ -104,14 +105,16 @@ export function SelectedGroup({ queue, name, group }: SelectedGroupProps): JSX.E
     <section class="selected-group" aria-labelledby="selected-group">
       <div class="list-toolbar">
         <h2 id="selected-group">
-          Group <Name>{name}</Name>
+          Group <ExactName>{name}</ExactName>
         </h2>
         <p>
           <a href={hrefOf({ view: 'queue', thing: queue })}>Show the whole queue</a>
         </p>
-        {group && <PauseGroupButton queue={queue} group={group} />}
+        {group && <PauseButtons queue={queue} group={group} />}
         {group && waitingJobs(group) > 0 && <ClearGroupButton queue={queue} group={group} />}
       </div>
+      <LookAlikeNote name={name} routeTo={(other) => ({ view: 'queue', thing: queue, group: other })} />
+      {group && hasNoJobs(group) && <p class="note">{noJobsNote}</p>}
       {group?.isPaused && <PauseNotice pause={group} />}
       {group && (
         <dl class="stats">

@@ -8,6 +8,7 @@ import { hrefOf, resourceKey } from '../route.js';
 import { type Column, Table } from '../table.js';
 import { JobButtons } from './actions.js';
 import { Attempts } from './attempts.js';
+import { LookAlikeNote } from './entered-name.js';
 import { hasActions, ResultNote } from './job-columns.js';
 import { JobSearch } from './job-search.js';
 import { JobStatus } from './job-status.js';
@@ -24,6 +25,7 @@ export function JobDetailsPage({ view }: { readonly view: JobPageView }): JSX.El
       <Heading kind="job" resource={{ namespace: queue.namespace, name: id }}>
         {job && !job.isRecordOnly && hasActions(job) && <JobButtons queue={queue} job={job} />}
       </Heading>
+      <LookAlikeNote name={id} routeTo={(other) => ({ view: 'job', thing: queue, id: other })} />
       {job ? <Job queue={queue} job={job} /> : <MissingJob view={view} />}
     </div>
   );

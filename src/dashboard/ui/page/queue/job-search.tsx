@@ -1,9 +1,11 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import { counted, numberText } from '../../../../base/format.js';
+import { pastedName, trimPasted } from '../../../../base/pasted-text.js';
 import type { ResourceId, SearchProgress } from '../../../overview/views.js';
 import { useDraft } from '../draft.js';
 import { hrefOf, type PageRoute, type QueueRoute } from '../route.js';
+import { openEntered } from './entered-name.js';
 import { Ago } from './job-columns.js';
 import { listedStates, stateLabels } from './states.js';
 
@@ -32,7 +34,7 @@ export function JobFilterForm({ route }: { readonly route: QueueRoute }): JSX.El
   const all = { ...route, type: '', search: '', after: '', errorGroup: '', isStopped: false };
   const submit = (event: Event): void => {
     event.preventDefault();
-    const filter = { type: type.trim(), search: search.trim() };
+    const filter = { type: pastedName(type), search: trimPasted(search) };
     const wanted = listedStates.find((each) => each === state) ?? 'all';
     location.hash = hrefOf(filter.type || filter.search ? { ...all, ...filter, state: wanted } : all);
   };
@@ -89,7 +91,7 @@ function Search({ name, label, routeTo }: SearchProps): JSX.Element {
   const [text, setText] = useState('');
   const submit = (event: Event): void => {
     event.preventDefault(); // The Content Security Policy forbids submitting forms.
-    if (text !== '') location.hash = hrefOf(routeTo(text));
+    if (text !== '') openEntered(text, routeTo);
     setText('');
   };
   return (

@@ -4,7 +4,7 @@ import { HistoryCharts } from '../chart.js';
 import { Heading } from '../heading.js';
 import { ProblemList } from '../problems.js';
 import { type QueueRoute, resourceKey } from '../route.js';
-import { PauseButton } from './actions.js';
+import { PauseButtons } from './actions.js';
 import { JobGroupTable, SelectedGroup } from './job-groups.js';
 import { JobList } from './job-list.js';
 import { GroupSearch, JobSearch } from './job-search.js';
@@ -27,7 +27,7 @@ export function QueuePage({ view, route }: QueuePageProps): JSX.Element {
       <Heading kind="queue" resource={queue}>
         <JobSearch queue={queue} />
         <GroupSearch queue={queue} />
-        {group === undefined && <PauseButton queue={queue} />}
+        {group === undefined && <PauseButtons queue={queue} />}
       </Heading>
       {queue.isPaused && <PauseNotice pause={queue} />}
       {problems.length > 0 && <ProblemList problems={problems} subject={queue} />}

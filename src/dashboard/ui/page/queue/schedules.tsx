@@ -17,7 +17,7 @@ export function ScheduleTable({ queue, schedules }: SchedulesProps): JSX.Element
     { title: 'Schedule', cell: ({ name }) => <Name>{name}</Name> },
     { title: 'Timing', cell: ({ timing }) => <Name>{timing}</Name> },
     { title: 'Next run', cell: ({ next }) => (next ? <Until time={next} /> : 'none') },
-    { title: '', cell: ({ name }) => <DeleteScheduleButton queue={queue} schedule={name} /> },
+    { title: '', cell: (schedule) => <DeleteScheduleButton queue={queue} schedule={schedule} /> },
   ];
   return (
     <section aria-labelledby="schedules">
