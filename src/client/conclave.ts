@@ -175,7 +175,9 @@ export class Conclave extends Primitives implements AsyncDisposable {
 
   /**
    * Lists the locks, semaphores and elections in this namespace that have a holder or a waiter, ordered by
-   * kind and name. Results are read from etcd in pages.
+   * kind and name. Results are read from etcd in pages, but all mutexes before the first is returned.
+   *
+   * Unlike `inspect`, it lists a first ticket as a waiter if other keys show that it is still waiting.
    *
    * @throws TypeError for an unknown kind
    * @throws UnavailableError if etcd is unreachable for `dialTimeoutMs`
@@ -185,8 +187,8 @@ export class Conclave extends Primitives implements AsyncDisposable {
   }
 
   /**
-   * Asks all current holders to release. Each holder sees `hold.releaseRequested` abort and decides whether
-   * to comply.
+   * Asks all current holders to release, or only those with `fencingTokens`. Each holder sees
+   * `hold.releaseRequested` abort and decides whether to comply.
    *
    * A hold is notified only once, and a request never carries over to a later holder. The request remains in
    * etcd until the holder releases or the session of this Conclave ends.
@@ -208,7 +210,8 @@ export class Conclave extends Primitives implements AsyncDisposable {
 
   /**
    * Removes a ticket (the key of a holder or waiter) without its owner's consent. Use this as a last resort,
-   * when a holder is hung but its session is still alive. The next waiter acquires the lock immediately.
+   * when a holder is hung but its session is still alive. The next waiter acquires the lock, after any lock
+   * delay. A multi-lock also loses its other names.
    *
    * The owner finds out through its watch. It may keep writing until then, or even later if its process is
    * paused. Only fencing (`guard()` or `fencingToken`) prevents those writes.

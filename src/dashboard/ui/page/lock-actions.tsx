@@ -25,7 +25,7 @@ export function RequestRelease({ lock }: { readonly lock: LockView }): JSX.Eleme
           <>
             This sends a release request with your reason to{' '}
             {recipients.length > 1 ? (
-              `the ${numberText(recipients.length)} processes that are listed as holders${share}`
+              `the ${numberText(recipients.length)} listed holders${share}`
             ) : (
               <HolderName holder={first.holder} />
             )}
@@ -102,7 +102,9 @@ function Loss({ lock, ticket }: TicketProps): JSX.Element {
           The next waiter is <HolderName holder={next.holder} />.{' '}
         </>
       )}
-      {lock.kind === 'mutex' && owner === undefined && 'Any lock delay applies before the next hold. '}
+      {lock.kind === 'mutex' &&
+        owner === undefined &&
+        'If the lock has a lock delay, the next holder waits for it. '}
       Later writes by the old holder are rejected only by systems that check fencing tokens.{' '}
       {holder ? 'The process receives your reason.' : 'It is not notified.'}
     </>

@@ -54,7 +54,8 @@ it('shows the time that a reservation has left at least, and a limited hold at m
 
   const lines = await report(terminal);
 
-  expect(lines.slice(-5)).toEqual([
+  expect(lines.slice(-2).join(' ')).toMatch(mentioning('late', 'overdue', 'etcd election'));
+  expect(lines.slice(-7, -2)).toEqual([
     'LOCK       HOLDER                HELD FOR  TIME LEFT',
     'cart       checkout (reserved)   2 m 0 s   ≥ 29 d 23 h',
     'late       prolonged (reserved)  2 m 0 s   overdue',

@@ -85,6 +85,13 @@ describe('a cycle through a read/write lock', () => {
     expect(await deadlocks()).toHaveLength(1);
   });
 
+  it('is no deadlock if another task of the only reader waits behind a writer', async () => {
+    await fixture.api.rwLock('l').read.acquire();
+    await fixture.wait(fixture.worker.rwLock('l').write.acquire());
+    await fixture.wait(fixture.api.rwLock('l').read.acquire());
+    expect(await deadlocks()).toEqual([]);
+  });
+
   it('is a deadlock if two readers wait to write', async () => {
     for (const mode of ['read', 'write'] as const)
       for (const client of [fixture.api, fixture.worker])

@@ -2,6 +2,7 @@ import { describe, expect, it } from 'vitest';
 import type { LockView } from '../../../../src/dashboard/overview/views.js';
 import { createUi } from '../../../../src/dashboard/ui/index.js';
 import type { ListEntry, WaitQueueKind } from '../../../../src/index.js';
+import { visitsDuring } from '../../../support/visits.js';
 import { fixtureForEach, times } from '../fixture.js';
 
 const fixture = fixtureForEach();
@@ -58,6 +59,15 @@ describe('a lock delay', () => {
     await fixture.world.advance(20_000);
     expect(await shown('m')).toMatchObject({ holderCount: 1 });
     await fixture.world.advance(delayed.lockDelayMs);
+  });
+
+  it('costs no requests while none is running', async () => {
+    await fixture.api.mutex('m', delayed).acquire();
+    await fixture.read({ view: 'home' });
+    const requests = await visitsDuring(fixture.world, () => fixture.world.advance(31_000));
+    const starts = requests.flatMap(({ visits }) => visits.map(({ from }) => from));
+    expect(starts).toContain('conclave/lock/');
+    expect(starts).not.toContain('conclave/delay/');
   });
 
   it('of one name delays all names of a multi-lock', async () => {
@@ -168,6 +178,11 @@ describe('a release request', () => {
     expect(await ask(screen)).toEqual([200, expect.stringContaining('Asked worker to release l. 1 other')]);
     await fixture.world.settle();
     expect([stays, later].map(({ releaseRequested }) => releaseRequested.aborted)).toEqual([true, false]);
+  });
+
+  it.each<[unknown]>([[7n], [[7]]])('of the library rejects the fencingTokens %o', async (fencingTokens) => {
+    const options = { fencingTokens: fencingTokens as bigint[] };
+    await expect(fixture.viewer.requestRelease('mutex', 'm', options)).rejects.toThrow(/fencingTokens must/);
   });
 
   it.each([[undefined], [[]], ['7'], [[7]], [['7x']]])(
