@@ -22,7 +22,7 @@ export type { DeadLetter } from './dead-letter.js';
 export { JobDetailsReader, type StoredDetails } from './job-details.js';
 export { findJob, JobFinder } from './job-finder.js';
 export type { JobInfo } from './job-info.js';
-export { countOutcomes, JobPageReader, jobsPerPage, listsDeadLettersByTime } from './job-pages.js';
+export { countListed, JobPageReader, jobsPerPage, listsDeadLettersByTime } from './job-pages.js';
 export {
   type FoundJob,
   JobSearch,
@@ -31,7 +31,7 @@ export {
   type TextMatch,
   typeIn,
 } from './job-search.js';
-export type { RecentJob } from './recent.js';
+export { readRecentPage, type RecentJob } from './recent.js';
 export { currentRecord, type RecordSearch } from './record-lookup.js';
 export type { Outcome, StoredJob } from './stored-job.js';
 

@@ -42,12 +42,6 @@ export async function firstKeys(
   return keys;
 }
 
-/** Counts the keys under a prefix of job ids. */
-export async function countKeys(store: Store, start: string): Promise<number> {
-  const reads = slicesById(start).map((slice) => get(slice, { countOnly: true }));
-  return (await readInBatches(store, reads)).reduce((sum, { count }) => sum + count, 0);
-}
-
 export function newestFirst(a: DatedKey, b: DatedKey): number {
   if (a.modRevision === b.modRevision) return compareStrings(a.key, b.key);
   return a.modRevision > b.modRevision ? -1 : 1;

@@ -5,14 +5,16 @@ import { readInBatches } from '../../store/read/read-together.js';
 import { versionId } from '../../store/read/version-cache.js';
 import type { Store } from '../../store/store.js';
 import type { QueueLayout } from '../model/keys.js';
+import { slicesById } from '../model/id-slices.js';
 import { idIn } from '../model/lane.js';
 import { outcomeAt } from '../model/location.js';
 import type { JobState } from '../model/state.js';
 import { letterIn } from './dead-letter.js';
-import { countKeys, type DatedKey, maxScannedKeys, newestFirst, newestKeys } from './job-keys.js';
+import { type DatedKey, maxScannedKeys, newestFirst, newestKeys } from './job-keys.js';
 import { checkJob, type JobFilter, readsOfMatch } from './job-search.js';
-import { type JobValues, listJobs, readValues, versionIn } from './jobs.js';
-import { layoutOf, type QueueId } from './queue-id.js';
+import { type JobValues, listJobs, rangesOf, readValues, versionIn } from './jobs.js';
+import { rangesBefore } from './list-keys.js';
+import { layoutOf } from './queue-id.js';
 import type { QueueSample } from './sample/queue-sample.js';
 import { stored } from './sample/stored.js';
 import { outcomeOf, type StoredJob } from './stored-job.js';
@@ -45,6 +47,8 @@ interface Found {
 
 export interface JobRows {
   readonly rows: readonly StoredJob[];
+  /** The number of jobs before a later page of a list that is ordered by time. See `countListed` for the others. */
+  readonly offset?: number;
   readonly next?: string;
 }
 
@@ -138,6 +142,7 @@ export class JobPageReader {
     const last = values.length < rest.length ? rest[values.length - 1] : undefined;
     return {
       rows: values.flatMap(([kv]) => (kv ? rowOf(kv) : [])),
+      ...(cursor && { offset: keys.length - rest.length }),
       ...(last && { next: `${last.modRevision} ${last.key}` }),
     };
   }
@@ -195,7 +200,34 @@ function parseCursor(after: string): DatedKey {
   return { key, modRevision: BigInt(revision) };
 }
 
-/** Counts the retained outcomes of a queue. @throws the same errors as `Store.txn` */
-export function countOutcomes(store: Store, queue: QueueId): Promise<number> {
-  return countKeys(store, layoutOf(queue).results);
+/**
+ * Counts the retained outcomes of a queue and, in the same request, the jobs before a later page of a list that is
+ * ordered by key. Of a group's jobs, only the `grouped` ones have keys that etcd can count.
+ *
+ * @throws the same errors as `JobPageReader.read`
+ */
+export async function countListed(
+  store: Store,
+  request: JobPageRequest,
+): Promise<{ readonly completedCount: number; readonly offset?: number }> {
+  const { queue, state, after, group, found } = request;
+  const layout = layoutOf(queue);
+  const isByKey = state !== 'all' && state !== 'completed' && !found && !listsDeadLettersByTime(request);
+  const before =
+    after !== undefined && isByKey && (group === undefined || state === 'grouped')
+      ? rangesBefore(after, rangesOf(layout, state, group), `${layout.title}: jobs`)
+      : [];
+  // The claims are stored among the running jobs, and only their keys identify them.
+  const options = state === 'running' ? { keysOnly: true } : { countOnly: true };
+  const isClaim = ({ key }: KeyValue): boolean => layout.parse(toText(key))?.role === 'claim';
+  const results = await readInBatches(store, [
+    ...before.map((range) => get(range, options)),
+    ...slicesById(layout.results).map((slice) => get(slice, { countOnly: true })),
+  ]);
+  const jobsIn = (parts: typeof results): number =>
+    parts.reduce((sum, { count, kvs }) => sum + count - kvs.filter(isClaim).length, 0);
+  return {
+    completedCount: jobsIn(results.slice(before.length)),
+    ...(before.length > 0 && { offset: jobsIn(results.slice(0, before.length)) }),
+  };
 }

@@ -13,6 +13,7 @@ import { RecentList } from '../model/recent-list.js';
 import { type DeadReason, decode, type RecentRecord } from '../model/records.js';
 import { finishedStates } from '../model/state.js';
 import type { JobPage, JobsOptions } from './jobs.js';
+import { layoutOf, type QueueId } from './queue-id.js';
 
 /** The record of a finished job. An id that has finished several times has several records. */
 export interface RecentJob<Value = unknown, Result = unknown> {
@@ -62,6 +63,24 @@ export async function listRecent(
   layout: QueueLayout,
   options: RecentOptions,
 ): Promise<RecentPage> {
+  const { jobs, total, next } = await readPage(store, layout, options);
+  return { jobs, total, next };
+}
+
+/** Like `Queue.recent`, and also counts the records before the page. */
+export function readRecentPage(
+  store: Store,
+  queue: QueueId,
+  options: RecentOptions,
+): ReturnType<typeof readPage> {
+  return readPage(store, layoutOf(queue), options);
+}
+
+async function readPage(
+  store: Store,
+  layout: QueueLayout,
+  options: RecentOptions,
+): Promise<RecentPage & { readonly offset: number }> {
   const what = `${layout.title}: recent`;
   checkOptions(options, ['state', 'after', 'limit', 'signal'], what);
   const { state, after, limit = 20 } = options;
@@ -91,7 +110,12 @@ export async function listRecent(
   }
   const newest = found.sort((a, b) => (a.name < b.name ? -1 : 1)).slice(0, limit);
   const jobs = newest.flatMap(({ name, kv }) => recentJobIn(name, kv) ?? []);
-  return { jobs, total, next: remaining > limit ? newest.at(-1)?.name : undefined };
+  return {
+    jobs,
+    total,
+    offset: total - remaining,
+    next: remaining > limit ? newest.at(-1)?.name : undefined,
+  };
 }
 
 /** Decodes the record with this name. @returns undefined if another application wrote the key */

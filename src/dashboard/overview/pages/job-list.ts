@@ -1,7 +1,7 @@
 import { exactDurationText } from '../../../base/format.js';
 import type { Conclave } from '../../../client/conclave.js';
 import {
-  countOutcomes,
+  countListed,
   JobPageReader,
   listsDeadLettersByTime,
   type QueueSample,
@@ -44,14 +44,14 @@ export class JobListReader implements PageReader<JobListRequest, JobListData> {
   /** @throws the same errors as `Queue.jobs`; RangeError for an `after` of another list */
   async read(request: JobListRequest): Promise<JobListData> {
     const { store } = this.#conclave;
-    const [schedules, jobs, completedCount] = await Promise.all([
+    const [schedules, jobs, { completedCount, ...position }] = await Promise.all([
       readSchedules(store, request.queue).catch(unlessNewerVersion),
       this.#jobs.read({ ...request, maxLength: visibleLength }).catch(unlessNewerVersion),
-      countOutcomes(store, request.queue),
+      countListed(store, request),
     ]);
     return {
       schedules: schedules?.map(scheduleView),
-      jobs: jobs && { ...jobs, rows: jobs.rows.map((job) => storedJobView(job)) },
+      jobs: jobs && { ...position, ...jobs, rows: jobs.rows.map((job) => storedJobView(job)) },
       completedCount,
       ...(!request.found && listsDeadLettersByTime(request) && { order: 'newest' }),
     };

@@ -43,7 +43,12 @@ export function listPage<Name extends ListName>(
     const page = start < 0 ? [] : items.slice(start, start + rowsPerPage);
     const last = page.at(-1);
     const next = last !== undefined && last !== items.at(-1) && { next: cursorOf(last) };
-    return { rows: page.map(rowOf), count: items.length, ...next };
+    return {
+      rows: page.map(rowOf),
+      count: items.length,
+      ...(after !== undefined && { offset: start < 0 ? items.length : start }),
+      ...next,
+    };
   })[name]();
 }
 

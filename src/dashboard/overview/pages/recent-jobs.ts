@@ -1,5 +1,5 @@
 import type { Conclave } from '../../../client/conclave.js';
-import { jobsPerPage, type RecentJob } from '../../../queue/read/index.js';
+import { jobsPerPage, readRecentPage, type RecentJob } from '../../../queue/read/index.js';
 import type { Page, QueueRequest, RecentJobView } from '../views.js';
 import { maxValueLength, timeField, truncatedJson } from './job-views.js';
 
@@ -9,9 +9,13 @@ export async function readRecentJobs(
   { thing, recent, after }: QueueRequest,
 ): Promise<Page<RecentJobView>> {
   const options = { state: recent === 'all' ? undefined : recent, after, limit: jobsPerPage };
-  await using client = conclave.inNamespace(thing.namespace);
-  const { jobs, total, next } = await client.queue(thing.name).recent(options);
-  return { rows: jobs.map(recentJobView), count: total, ...(next !== undefined && { next }) };
+  const { jobs, total, offset, next } = await readRecentPage(conclave.store, thing, options);
+  return {
+    rows: jobs.map(recentJobView),
+    count: total,
+    ...(after !== undefined && { offset }),
+    ...(next !== undefined && { next }),
+  };
 }
 
 function recentJobView(job: RecentJob): RecentJobView {

@@ -10,8 +10,9 @@ interface PaginationProps {
 }
 
 /** Shows the links to the first and next page of a long list. */
-export function Pagination({ route, page: { rows, count, next } }: PaginationProps): JSX.Element | null {
+export function Pagination({ route, page }: PaginationProps): JSX.Element | null {
   const { after, ...first } = route;
+  const { next } = page;
   const nav = useRef<HTMLElement>(null);
   const isPaging = useRef(false);
   useLayoutEffect(() => {
@@ -27,17 +28,24 @@ export function Pagination({ route, page: { rows, count, next } }: PaginationPro
     </a>
   );
   if (next === undefined && after === undefined) return null;
+  const range = rangeText(after === undefined ? { ...page, offset: 0 } : page);
   return (
     <nav class="pagination" aria-label="Pages" ref={nav}>
       {after !== undefined && link('First page', first)}
-      {count !== undefined && (
-        <span>
-          {numberText(rows.length)} of {numberText(count)}
-        </span>
-      )}
+      {range !== undefined && <span>{range}</span>}
       {next !== undefined && link('Next page', { ...route, after: next })}
     </nav>
   );
+}
+
+/** Returns a label such as "21–40 of 601", which claims no position or total that is unknown. */
+function rangeText({ rows, count, offset }: PaginationProps['page']): string | undefined {
+  if (count === undefined || rows.length === 0) return undefined;
+  if (offset === undefined) return `${numberText(rows.length)} on this page, ${numberText(count)} in total`;
+  const last = offset + rows.length;
+  const range = rows.length === 1 ? numberText(last) : `${numberText(offset + 1)}–${numberText(last)}`;
+  // The total may have been counted a moment before the rows were read.
+  return `${range} of ${numberText(Math.max(count, last))}`;
 }
 
 /** Scrolls to the start of the table above the links if it is out of view. The focus stays in view. */

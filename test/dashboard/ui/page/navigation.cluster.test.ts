@@ -134,7 +134,7 @@ describe('paging', () => {
     ui.server.show((request) => {
       const offset = Number('after' in request ? request.after : 0);
       const rows = Array.from({ length: size }, (_, i) => sample.job(`job-${offset + i + 1}.`));
-      return queuePage({ jobs: { rows, count: 601, next: String(offset + size) } });
+      return queuePage({ jobs: { rows, count: 601, offset, next: String(offset + size) } });
     });
     return ui.open('#/queue/shop/mails?state=ready', { height: 400 });
   }
@@ -156,6 +156,7 @@ describe('paging', () => {
     const page = await openPaged(20);
     await page.locator(nextPage).click();
     await row(page, 'job-21.').waitFor();
+    expect(await page.locator('.pagination span').innerText()).toBe('21–40 of 601');
 
     const [bar, table] = [
       await page.locator('.top').boundingBox(),
