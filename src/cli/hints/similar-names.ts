@@ -1,5 +1,6 @@
 import { didYouMean } from '../../base/did-you-mean.js';
 import { decodeName } from '../../base/keys.js';
+import { pastedName } from '../../base/pasted-text.js';
 import type { Conclave } from '../../index.js';
 import { scanNames } from '../../store/read/skip-scan.js';
 import { warn } from '../io/printing.js';
@@ -19,9 +20,11 @@ export function lookAlikes(names: Iterable<string>): readonly string[] {
     const normalized = name.normalize();
     sets.set(normalized, (sets.get(normalized) ?? new Set()).add(name));
   }
-  return [...sets.values()]
-    .filter(({ size }) => size > 1)
-    .map((set) => `${[...set].map(escapeNonAscii).join(' and ')} look identical but are different names`);
+  return [...sets.values()].filter(({ size }) => size > 1).map(describeLookAlikes);
+}
+
+function describeLookAlikes(names: Iterable<string>): string {
+  return `${[...new Set(names)].map(escapeNonAscii).join(' and ')} look identical but are different names`;
 }
 
 /** Prints a warning to stderr for each set of names that look identical. */
@@ -43,8 +46,9 @@ export async function lookAlikesOf(conclave: Conclave, name: string): Promise<re
 /** Returns a sentence to append to a message about an unknown name, or an empty string if no name is similar. */
 export function similarNameHint(name: string, names: readonly string[]): string {
   const others = names.filter((other) => other !== name);
-  const [lookAlike] = lookAlikes([name, ...others.filter((other) => other.normalize() === name.normalize())]);
-  return lookAlike === undefined ? didYouMean(name, others) : `. ${lookAlike}`;
+  const asSeen = (each: string): string => pastedName(each).normalize();
+  const twins = others.filter((other) => asSeen(other) === asSeen(name));
+  return twins.length === 0 ? didYouMean(name, others) : `. ${describeLookAlikes([name, ...twins])}`;
 }
 
 /** Lists the names of the resources under some key prefixes. Never rejects. */

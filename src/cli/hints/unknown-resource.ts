@@ -1,7 +1,7 @@
 import { shellWord } from '../../base/format.js';
 import { configKey, folderPrefix, gateKey, waitQueuePrefix } from '../../base/keys.js';
 import { type Conclave, type KeyRange, type NameOrPath, prefix } from '../../index.js';
-import { groupNames, isGroupInUse, isQueueInUse } from '../../queue/read/index.js';
+import { groupNames, hasActiveJobs, isGroupInUse, isQueueInUse } from '../../queue/read/index.js';
 import { exitStatus, Failure } from '../failure.js';
 import { nameOf, warn } from '../io/printing.js';
 import { namespaceHint, notFoundFailure } from './other-namespaces.js';
@@ -9,7 +9,13 @@ import { maxKeys, namesUnder, similarNameHint } from './similar-names.js';
 
 /** A resource that a command changes, and that is expected to exist already. */
 export type Resource =
-  | { readonly kind: 'queue'; readonly name: string; readonly group?: string | undefined }
+  | {
+      readonly kind: 'queue';
+      readonly name: string;
+      readonly group?: string | undefined;
+      /** Counts a group without jobs as unknown, even if it had jobs once, or has limits or a pause. */
+      readonly needsJobs?: true;
+    }
   | { readonly kind: 'semaphore' | 'latch' | 'gate' | 'config'; readonly place: NameOrPath };
 
 /**
@@ -76,7 +82,7 @@ async function describeIfUnknown(conclave: Conclave, resource: Resource): Promis
 
 async function describeUnknownQueue(
   conclave: Conclave,
-  { name, group }: Resource & { readonly kind: 'queue' },
+  { name, group, needsJobs }: Resource & { readonly kind: 'queue' },
 ): Promise<string | undefined> {
   const { store, namespace } = conclave;
   const queue = { namespace, name };
@@ -86,7 +92,8 @@ async function describeUnknownQueue(
       place: name,
       siblings: [folderPrefix(namespace, 'queue')],
     });
-  if (group === undefined || (await isGroupInUse(store, queue, group))) return undefined;
+  const isKnown = needsJobs ? hasActiveJobs : isGroupInUse;
+  if (group === undefined || (await isKnown(store, queue, group))) return undefined;
   const similar = similarNameHint(group, await groupNames(store, queue, maxKeys).catch(() => []));
   return `group ${JSON.stringify(group)} of ${title} has no ready or running jobs ${await namespaceHint(conclave)}${similar}`;
 }

@@ -105,3 +105,17 @@ it('a denied read is not an error', async () => {
   expect(await warningFor(client, { kind: 'config', place: 'own' })).toContain('"own"');
   world.allow(client);
 });
+
+it('a group to pause is reported if it has no jobs, even if it had jobs or was paused before', async () => {
+  await using world = await World.open();
+  const client = await world.client();
+  const queue = client.queue('q');
+  const warning = (group: string): Promise<string> =>
+    warningFor(client, { kind: 'queue', name: 'q', group, needsJobs: true });
+  await queue.enqueue(1, { id: 'a', group: 'acme' });
+  await queue.pause({ group: 'acme \u200b' });
+  expect(await warning('acme')).toBe('');
+  expect(await warning('acme \u200b')).toContain('"acme \\u200b" and "acme" look identical');
+  await world.run(queue.cancel('a'));
+  expect(await warning('acme')).toContain('has no ready or running jobs');
+});

@@ -6,7 +6,7 @@ export const queueCancel: Command = command({
   description: `Cancel a waiting or running job.
 
 A waiting job never starts. A running job is signaled to stop and is not retried; under "conclave queue work", its
-command receives SIGTERM. If the job still succeeds, it counts as completed.`,
+command receives SIGTERM. If the job still succeeds, it counts as completed. A pending next run of the job is deleted too.`,
   examples: ['conclave queue cancel mails welcome-ada'],
   operands: ['NAME', 'ID'],
   options: {},

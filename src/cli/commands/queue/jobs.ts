@@ -243,6 +243,7 @@ function matchCells(job: FoundJob): readonly string[] {
 function stateCell(job: FoundJob): string {
   // The search omits the record of a dead letter that still exists.
   if ('isRecent' in job) return job.state === 'dead' ? 'was dead' : job.state;
+  if (job.state === 'held' && job.isNextRun) return 'held, next run';
   return job.state === 'running' && job.running?.isCancelled ? 'running, canceled' : job.state;
 }
 
@@ -264,6 +265,7 @@ function cellsOf({
   enqueuedAt,
   runAt,
   after = [],
+  isNextRun,
   running,
   value,
 }: JobInfo): readonly string[] {
@@ -275,7 +277,7 @@ function cellsOf({
     String(failures),
     enqueuedAt.toISOString(),
     runAt?.toISOString() ?? '',
-    shortened(after.join(', ')),
+    isNextRun ? '(next run)' : shortened(after.join(', ')),
     who,
     running?.isCancelled ? 'yes' : '',
     preview(value),

@@ -35,7 +35,7 @@ longer pause is never shortened.`,
   },
   async run(conclave, { name, scope, end }, { print }) {
     const queue = conclave.queue(name);
-    await warnIfUnknown(conclave, { kind: 'queue', name, ...scope });
+    await warnIfUnknown(conclave, { kind: 'queue', name, ...scope, needsJobs: true });
     await queue.pause({ ...scope, ...end });
     // An earlier pause may last longer than this one.
     const { paused } = (end.forMs ?? end.until) ? await queue.limits(scope) : {};
