@@ -107,7 +107,7 @@ it('stops when its dialog is closed, and leaves the next dialog open', async () 
   expect(await page.getByRole('dialog', { name: /^Pause/ }).isVisible()).toBe(true);
 });
 
-it('clears finished jobs from the Completed tab, except those that finished after the count', async () => {
+it('clears finished jobs from the Finished tab, except those that finished after the count', async () => {
   await finish(3, 'completed');
   await finish(1, 'dead');
   const page = await openDialog(
@@ -120,7 +120,7 @@ it('clears finished jobs from the Completed tab, except those that finished afte
   await page.locator(confirmButton).click();
 
   await page.getByText('Deleted 3 retained outcomes and 4 records of recent jobs').waitFor();
-  await page.getByRole('link', { name: 'Completed 2' }).waitFor();
+  await page.getByRole('link', { name: 'Finished 2' }).waitFor();
   expect((await queue.recent()).total).toBe(2);
 });
 
