@@ -4,6 +4,7 @@ import type {
   TopRows,
   LockView,
   Page,
+  QueueView,
   Summary,
   ResourceId,
 } from '../../../dashboard/overview/views.js';
@@ -25,7 +26,7 @@ export interface TextTable {
 
 /** The columns that a narrow terminal omits, least important first. */
 export const droppableColumns: readonly string[] = [
-  'IN/OUT PER MIN',
+  'IN/DONE PER MIN',
   'HELD',
   'DELAYED',
   'WORKERS',
@@ -75,7 +76,8 @@ export function tablesOf(
       HELD: ({ jobs }) => unlessZero(jobs.held),
       DEAD: ({ jobs }) => unlessZero(jobs.dead),
       WORKERS: ({ isPaused, processes }) => (isPaused ? 'paused' : numberText(processes)),
-      'IN/OUT PER MIN': ({ perMinute }) => (perMinute ? `${perMinute.enqueued}/${perMinute.ended}` : ''),
+      'IN/DONE PER MIN': ({ perMinute }) => (perMinute ? `${perMinute.enqueued}/${perMinute.completed}` : ''),
+      'PAUSED GROUPS': pausedGroupsOf,
       WHY: ({ problem, note }) => problem?.title ?? note ?? '',
     }),
     lockTable('election', first.elections, {
@@ -123,6 +125,11 @@ function waitersOf(
   now: number,
 ): string {
   return [unlessZero(waiterCount), ageOf(oldestSince, now)].filter(Boolean).join(', for ');
+}
+
+function pausedGroupsOf({ pausedGroups }: QueueView): string {
+  const { names = [], count = 0 } = pausedGroups ?? {};
+  return names.join(', ') + (count > names.length ? ` +${numberText(count - names.length)}` : '');
 }
 
 function unlessZero(number: number): string {

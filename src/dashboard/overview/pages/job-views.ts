@@ -51,6 +51,7 @@ function jobView(job: JobInfo, maxLength: number): JobView {
     errors: errors.map(errorView),
     ...(running?.holder && { worker: running.holder }),
     ...(running?.since !== undefined && { runningSince: running.since }),
+    ...(running?.isOrphan && { isOrphan: true }),
     ...(running?.isCancelled && { isCancelled: true }),
     ...(running?.progress !== undefined && { progress: truncatedJson(running.progress) }),
   };

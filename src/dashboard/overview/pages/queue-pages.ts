@@ -35,7 +35,7 @@ import { unlessNewerVersion, visibleLength } from './job-views.js';
 import { PageCache } from './page-cache.js';
 import { waitView } from './processes.js';
 import { readRecentJobs } from './recent-jobs.js';
-import { emptyQueueView, jobGroupView, maxOnPage, queueView, withProblem } from './rows.js';
+import { emptyQueueView, jobGroupView, maxOnPage, pausedGroupViews, queueView, withProblem } from './rows.js';
 
 const maxErrorGroups = 20;
 /** The number of queues in which a job id is looked up. */
@@ -146,6 +146,7 @@ export class QueuePages {
       queue: { ...view, ...(problems[0] && { problem: problems[0] }) },
       workers: (queue?.activity.workers ?? []).slice(0, maxOnPage).map(workerView),
       ...(queue && { jobGroups: queue.groups.longest.map((each) => jobGroupView(queue, each)) }),
+      ...(queue && { pausedGroups: pausedGroupViews(queue) }),
       ...(jobGroup && { jobGroup }),
       jobs: { ...jobs, count: state === 'all' ? total : (counts[state] ?? jobs.rows.length) },
       ...(found && { search: found.progress }),

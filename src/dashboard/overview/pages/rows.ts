@@ -1,3 +1,4 @@
+import { without } from '../../../base/collections.js';
 import { isoTime } from '../../../base/runtime.js';
 import {
   type JobGroup,
@@ -10,12 +11,13 @@ import {
 } from '../../../queue/read/index.js';
 import { resourceOf } from '../resource-id.js';
 import type { Snapshot } from '../snapshot.js';
-import type { JobGroupView, PauseView, Problem, QueueView, ResourceId } from '../views.js';
+import type { GroupPauseView, JobGroupView, PauseView, Problem, QueueView, ResourceId } from '../views.js';
 import { timeField } from './job-views.js';
 
 /** The number of holders, waiters, members or parties in a row of a list, and on the page of a resource. */
 export const maxInRow = 5;
 export const maxOnPage = 100;
+const maxPausedInRow = 3;
 
 /** Adds the most urgent problem of a resource to its view. */
 export function withProblem<Row extends ResourceId>(
@@ -27,9 +29,10 @@ export function withProblem<Row extends ResourceId>(
 }
 
 export function queueView(queue: QueueSample): QueueView {
-  const { jobs, idleWorkers, activity, paused, oldestSince, perMinute, due = Infinity } = queue;
+  const { jobs, idleWorkers, activity, paused, oldestSince, perMinute, pausedGroups, due = Infinity } = queue;
   const group = queue.groups.longest.find((each) => !each.paused || each.paused.until);
   const limits = limitsOfQueue(queue);
+  const names = pausedGroups.slice(0, maxPausedInRow).map(({ name }) => name);
   return {
     ...resourceOf(queue),
     kind: 'queue',
@@ -42,7 +45,8 @@ export function queueView(queue: QueueSample): QueueView {
     ...(group && { oldestGroupedSince: isoTime(group.since) }),
     ...(oldestSince !== undefined && { oldestSince: isoTime(oldestSince) }),
     ...(due < queue.countedAt && { overdueSince: isoTime(due) }),
-    ...(perMinute && { perMinute }),
+    ...(perMinute && { perMinute: without(perMinute, 'processed') }),
+    ...(names.length > 0 && { pausedGroups: { names, count: pausedGroups.length } }),
     ...pauseNote(queue),
   };
 }
@@ -64,6 +68,10 @@ export function jobGroupView(queue: QueueSample, group: JobGroup): JobGroupView 
     ...(grouped > 0 && { limitedBy: limitingFactor(queue, group) }),
     ...(grouped > 0 && since !== undefined && { oldestSince: isoTime(since) }),
   };
+}
+
+export function pausedGroupViews({ pausedGroups }: QueueSample): readonly GroupPauseView[] {
+  return pausedGroups.slice(0, maxOnPage).map(({ name, paused }) => ({ name, ...pauseView(paused) }));
 }
 
 function pauseView(pause: VersionedPause | undefined): PauseView {

@@ -1,8 +1,8 @@
 import type { JSX } from 'preact';
-import { numberText } from '../../../base/format.js';
+import { numberText, plural } from '../../../base/format.js';
 import type { QueueView } from '../../overview/views.js';
 import { Age } from './age.js';
-import { ProcessLink, ResourceLink } from './names.js';
+import { Name, ProcessLink, ResourceLink } from './names.js';
 import { whyColumn } from './problems.js';
 import { resourceKey } from './route.js';
 import { type Column, Table } from './table.js';
@@ -26,6 +26,7 @@ function columns(queues: readonly QueueView[]): Column<QueueView>[] {
         <>
           <ResourceLink resource={queue} />
           {queue.isPaused && <PausedBy queue={queue} />}
+          <PausedGroups queue={queue} />
         </>
       ),
     },
@@ -41,9 +42,9 @@ function columns(queues: readonly QueueView[]): Column<QueueView>[] {
     { title: 'Running', isNumber: true, cell: ({ jobs }) => numberText(jobs.running) },
     { title: 'Worker processes', isNumber: true, cell: ({ processes }) => numberText(processes) },
     {
-      title: 'Finished per minute',
+      title: 'Completed per minute',
       isNumber: true,
-      cell: ({ perMinute }) => (perMinute ? numberText(Math.round(perMinute.ended)) : '–'),
+      cell: ({ perMinute }) => (perMinute ? numberText(Math.round(perMinute.completed)) : '–'),
     },
     {
       title: 'Dead letters',
@@ -70,6 +71,18 @@ function PausedBy({ queue: { pausedBy, pausedSince } }: { readonly queue: QueueV
           <Age since={pausedSince} /> ago
         </>
       )}
+    </small>
+  );
+}
+
+function PausedGroups({ queue: { pausedGroups } }: { readonly queue: QueueView }): JSX.Element | null {
+  if (!pausedGroups) return null;
+  const { names, count } = pausedGroups;
+  return (
+    <small>
+      {' '}
+      paused {plural(count, 'group')}: <Name>{names.join(', ')}</Name>
+      {count > names.length && ` and ${numberText(count - names.length)} more`}
     </small>
   );
 }

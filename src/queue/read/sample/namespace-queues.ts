@@ -135,6 +135,7 @@ export class NamespaceQueues {
   #forget(queues: Iterable<ObservedQueue>): void {
     for (const queue of queues) {
       this.#unwatch(queue);
+      queue.close();
       this.#queues.delete(queue.layout.prefix);
     }
   }

@@ -16,6 +16,7 @@ import { DeadLetterIndex } from './dead-letter-index.js';
 import { FinishCounter, type Finishes } from './finishes.js';
 import { readGroupDeadlocks } from './group-deadlocks.js';
 import { JobGroupIndex } from './job-groups.js';
+import { PausedGroups } from './paused-groups.js';
 import { PostponedJobs } from './postponed-jobs.js';
 import { type Completions, type Interval, maxIntervalMs, type QueueSample } from './queue-sample.js';
 import { Rates } from './rates.js';
@@ -51,6 +52,7 @@ export class ObservedQueue {
   readonly #activity: ActivityReader;
   readonly #deadLetters: DeadLetterIndex;
   readonly #groups: JobGroupIndex;
+  readonly #pausedGroups: PausedGroups;
   readonly #postponed: PostponedJobs;
   readonly #schedules: BlockedSchedules;
   readonly #ahead: AheadSchedules;
@@ -70,6 +72,7 @@ export class ObservedQueue {
     this.#activity = new ActivityReader(this.layout);
     this.#deadLetters = new DeadLetterIndex(store, this.layout);
     this.#groups = new JobGroupIndex(store, this.layout);
+    this.#pausedGroups = new PausedGroups(store, this.layout);
     this.#postponed = new PostponedJobs(store, this.layout);
     this.#schedules = new BlockedSchedules(store, this.layout);
     this.#ahead = new AheadSchedules(store, this.layout);
@@ -83,6 +86,10 @@ export class ObservedQueue {
 
   stopRates(): void {
     this.#watched = undefined;
+  }
+
+  close(): void {
+    this.#pausedGroups.close();
   }
 
   /** Returns the reads of the first phase of a count. */
@@ -163,9 +170,11 @@ export class ObservedQueue {
   /** Reads the details of dead, grouped, postponed and scheduled jobs. @throws the same errors as `Store.txn` */
   async index(signal: AbortSignal): Promise<void> {
     if (!this.state) return;
-    const { jobs, schedules, activity } = this.state;
+    const { jobs, schedules, activity, overrides } = this.state;
     await this.#deadLetters.refresh({ ...jobs, changes: this.#deadChanges }, signal);
     await this.#groups.refresh(jobs.grouped, signal);
+    // Without overrides, no group has a pause, but a watch that was lost may have left some to remove.
+    if (overrides || this.#pausedGroups.current.length > 0) await this.#pausedGroups.refresh(signal);
     await this.#postponed.refresh(this.state, signal);
     await this.#schedules.refresh(this.state, signal);
     await this.#ahead.refresh(schedules, signal);
@@ -175,11 +184,18 @@ export class ObservedQueue {
 
   #indexed(): Pick<
     QueueSample,
-    'deadLetters' | 'groups' | 'postponedSince' | 'blockedSchedules' | 'aheadSchedules' | 'groupDeadlocks'
+    | 'deadLetters'
+    | 'groups'
+    | 'pausedGroups'
+    | 'postponedSince'
+    | 'blockedSchedules'
+    | 'aheadSchedules'
+    | 'groupDeadlocks'
   > {
     return {
       deadLetters: this.#deadLetters.current,
       groups: this.#groups.current,
+      pausedGroups: this.#pausedGroups.current,
       postponedSince: this.#postponed.since,
       blockedSchedules: this.#schedules.current,
       aheadSchedules: this.#ahead.current,

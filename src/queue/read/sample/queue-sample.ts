@@ -8,6 +8,7 @@ import type { AheadSchedule } from './ahead-schedules.js';
 import type { BlockedSchedule } from './blocked-schedules.js';
 import type { IndexedDeadLetters } from './dead-letter-index.js';
 import type { JobGroups } from './job-groups.js';
+import type { PausedGroup } from './paused-groups.js';
 import type { PerMinute } from './rates.js';
 import type { stored } from './stored.js';
 import type { DefaultLimits, Durations } from './worker-statistics.js';
@@ -33,6 +34,8 @@ export interface QueueSample extends QueueId {
   readonly overrides: LimitOverrides | undefined;
   readonly defaults: DefaultLimits;
   readonly groups: JobGroups;
+  /** See `PausedGroups.current`. */
+  readonly pausedGroups: readonly PausedGroup[];
   /** See `PostponedJobs.since`. */
   readonly postponedSince: number | undefined;
   readonly completions: Completions;

@@ -17,7 +17,7 @@ async function throughput(): Promise<readonly [inChart: number, perMinute: numbe
   await fixture.world.advance(15_000);
   const view = await fixture.read({ view: 'queue', thing: mails, history: true });
   const sum = (view.history?.completed ?? []).reduce<number>((total, rate) => total + (rate ?? 0), 0);
-  return [Math.round(sum / 12), (view.queue.perMinute as { completed?: number }).completed];
+  return [Math.round(sum / 12), view.queue.perMinute?.completed];
 }
 
 async function fail(count: number, error = 'down'): Promise<void> {

@@ -1,6 +1,7 @@
 import type { ComponentChildren, JSX } from 'preact';
 import { counted } from '../../../../base/format.js';
 import type {
+  GroupPauseView,
   JobGroupDetails,
   JobGroupView,
   JobView,
@@ -24,13 +25,13 @@ interface QueueProps {
 export const noJobsNote =
   'This group has no waiting, running or dead jobs. Check its name, which must match exactly.';
 
-export function hasNoJobs(group: JobGroupView | JobGroupDetails): boolean {
+export function hasNoJobs(group: GroupPauseView | JobGroupDetails): boolean {
   return 'jobs' in group && Object.values(group.jobs).every((count) => count === 0);
 }
 
 interface PauseProps extends QueueProps {
   /** @default the whole queue */
-  readonly group?: JobGroupView;
+  readonly group?: GroupPauseView | JobGroupView;
 }
 
 /** Offers to pause or resume a queue or group. A timed pause can be ended early, or made to last. */
@@ -78,7 +79,7 @@ export function PauseButtons({ queue, group }: PauseProps): JSX.Element {
   );
 }
 
-function pauseConsequence(queue: QueueView, group: JobGroupView | undefined): string {
+function pauseConsequence(queue: QueueView, group: GroupPauseView | undefined): string {
   if (!group)
     return `Workers will not claim jobs until the queue is resumed. ${counted(queue.jobs.running, 'running job')} will continue, and producers and schedules will keep enqueueing.`;
   return hasNoJobs(group)
@@ -92,7 +93,7 @@ function ResumeConsequence({ queue, group }: PauseProps): JSX.Element {
     ? `Workers will start claiming jobs again, except in paused groups. The queue has ${counted(waitingJobs(queue), 'waiting job')}.`
     : queue.isPaused
       ? 'Its jobs will not start yet, because the whole queue is paused too.'
-      : `Its jobs will start again, within the limits of the group and the queue. It has ${counted(group.grouped, 'grouped job')}.`;
+      : `Its jobs will start again, within the limits of the group and the queue.${'grouped' in group ? ` It has ${counted(group.grouped, 'grouped job')}.` : ''}`;
   return (
     <>
       This ends the pause{pausedBy && [' that ', <Name>{pausedBy.name}</Name>, ' set']}
@@ -128,7 +129,7 @@ export function ClearGroupButton({
   );
 }
 
-function Subject({ queue, group }: QueueProps & { readonly group: JobGroupView | undefined }): JSX.Element {
+function Subject({ queue, group }: QueueProps & { readonly group: GroupPauseView | undefined }): JSX.Element {
   return (
     <>
       {group && (

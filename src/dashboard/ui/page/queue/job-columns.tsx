@@ -85,11 +85,15 @@ interface JobProps {
   readonly job: JobView;
 }
 
-function JobName({ queue, job: { id, group, priority, isCancelled, isNextRun } }: JobProps): JSX.Element {
+function JobName({
+  queue,
+  job: { id, group, priority, isCancelled, isNextRun, isOrphan },
+}: JobProps): JSX.Element {
   return (
     <>
       <JobIdLink queue={queue} id={id} />
       {isNextRun && <small> next run</small>}
+      {isOrphan && <small> worker lost</small>}
       {isCancelled && <small> cancellation requested</small>}
       {group !== undefined && (
         <small>

@@ -3,13 +3,14 @@ import { useState } from 'preact/hooks';
 import { counted, numberText } from '../../../../base/format.js';
 import type {
   GroupLimitName,
+  GroupPauseView,
   JobGroupDetails,
   JobGroupView,
   QueueView,
   ResourceId,
 } from '../../../overview/views.js';
 import { Age } from '../age.js';
-import { ExactName } from '../names.js';
+import { ExactName, HolderName } from '../names.js';
 import { waitingJobs } from '../queues.js';
 import { hrefOf } from '../route.js';
 import { type Column, Table } from '../table.js';
@@ -44,48 +45,68 @@ export function JobGroupLink({
 
 interface JobGroupTableProps {
   readonly queue: QueueView;
-  readonly groups: readonly JobGroupView[];
+  readonly waiting: readonly JobGroupView[];
+  readonly paused: readonly GroupPauseView[];
 }
 
-export function JobGroupTable({ queue, groups }: JobGroupTableProps): JSX.Element | null {
+/** Only the groups with the longest waits have counts and limits. */
+type GroupRow = GroupPauseView & Partial<JobGroupView>;
+
+export function JobGroupTable({ queue, waiting, paused }: JobGroupTableProps): JSX.Element | null {
   const [isExpanded, setIsExpanded] = useState(false);
+  const others = paused.filter(({ name }) => !waiting.some((group) => group.name === name));
+  const groups: readonly GroupRow[] = [
+    ...waiting,
+    ...others.map((group) => ({ ...group, limitedBy: 'pause' as const })),
+  ];
   if (groups.length === 0) return null;
-  const columns: readonly Column<JobGroupView>[] = [
+  const firstPaused = groups.filter(({ isPaused }) => isPaused).slice(0, collapsedRows);
+  const collapsed = groups.filter((group, index) => index < collapsedRows || firstPaused.includes(group));
+  const pausedCount = queue.pausedGroups?.count ?? 0;
+  const columns: readonly Column<GroupRow>[] = [
     { title: 'Group', cell: ({ name }) => <JobGroupLink queue={queue} group={name} /> },
-    { title: 'Grouped jobs', cell: ({ grouped }) => numberText(grouped) },
+    { title: 'Grouped jobs', cell: ({ grouped }) => grouped !== undefined && numberText(grouped) },
     { title: 'Longest wait', cell: ({ oldestSince }) => oldestSince && <Age since={oldestSince} /> },
     {
       title: 'Limited by',
       cell: (group) => (
         <>
           {group.limitedBy && limitLabels[group.limitedBy]}
+          {group.pausedBy && [' by ', <HolderName holder={group.pausedBy} />]}
           <PauseEnd pause={group} />
         </>
       ),
     },
-    { title: 'Concurrency', cell: ({ limits }) => <Limit limit={limits.concurrency} /> },
-    { title: 'Rate', cell: ({ limits }) => <Limit limit={limits.rate} /> },
+    { title: 'Concurrency', cell: ({ limits }) => limits && <Limit limit={limits.concurrency} /> },
+    { title: 'Rate', cell: ({ limits }) => limits && <Limit limit={limits.rate} /> },
     { title: '', cell: (group) => <PauseButtons queue={queue} group={group} /> },
   ];
   return (
     <section class="job-groups" aria-labelledby="job-groups">
       <h2 id="job-groups">
-        Job groups <small>longest waits first</small>
+        Job groups <small>longest waits first{others.length > 0 && ', then other paused groups'}</small>
       </h2>
       <Table
         label="Job groups"
         columns={columns}
-        rows={isExpanded ? groups : groups.slice(0, collapsedRows)}
+        rows={isExpanded ? groups : collapsed}
         keyOf={({ name }) => name}
       />
-      {groups.length > collapsedRows && (
+      {pausedCount > paused.length && (
+        <p class="note">
+          {counted(pausedCount, 'group')} are paused. <code>conclave queue limits</code> lists all of them.
+        </p>
+      )}
+      {groups.length > collapsed.length && (
         <button
           type="button"
           class="expander"
           aria-expanded={isExpanded}
           onClick={() => setIsExpanded(!isExpanded)}
         >
-          {isExpanded ? 'Show fewer groups' : `Show ${counted(groups.length - collapsedRows, 'more group')}`}
+          {isExpanded
+            ? 'Show fewer groups'
+            : `Show ${counted(groups.length - collapsed.length, 'more group')}`}
         </button>
       )}
     </section>

@@ -20,7 +20,7 @@ interface QueuePageProps {
 }
 
 export function QueuePage({ view, route }: QueuePageProps): JSX.Element {
-  const { queue, problems, history, jobGroup, jobGroups = [] } = view;
+  const { queue, problems, history, jobGroup, jobGroups = [], pausedGroups = [] } = view;
   const { group } = route;
   return (
     <div class="queue-page" key={resourceKey(queue)}>
@@ -36,7 +36,7 @@ export function QueuePage({ view, route }: QueuePageProps): JSX.Element {
           <QueueStats queue={queue} />
           {history && <HistoryCharts history={history} />}
           <Workers queue={queue} workers={view.workers} />
-          <JobGroupTable queue={queue} groups={jobGroups} />
+          <JobGroupTable queue={queue} waiting={jobGroups} paused={pausedGroups} />
         </>
       ) : (
         <SelectedGroup queue={queue} name={group} group={jobGroup} />

@@ -58,7 +58,7 @@ export function QueueStats({ queue }: { readonly queue: QueueView }): JSX.Elemen
       )}
       <Stat title="Jobs per minute">
         {perMinute
-          ? `${figureText(perMinute.enqueued)} enqueued, ${figureText(perMinute.ended)} finished`
+          ? `${figureText(perMinute.enqueued)} enqueued, ${figureText(perMinute.completed)} completed`
           : 'measuring…'}
       </Stat>
     </dl>
