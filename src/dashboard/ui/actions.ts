@@ -1,5 +1,6 @@
 import { counted, plural } from '../../base/format.js';
 import { checkNamespace, encodeName } from '../../base/keys.js';
+import { pastedName } from '../../base/pasted-text.js';
 import { checkOptions } from '../../base/wait.js';
 import { describeOwner } from '../../core/wait-queue/ticket-value.js';
 import type { Conclave, WaitQueueKind } from '../../index.js';
@@ -166,7 +167,8 @@ export function groupOf({ group }: QueueAction): { readonly group?: string } {
 }
 
 export function subjectOf({ thing, group }: QueueAction): string {
-  return `${group === undefined ? '' : `group ${group} of `}queue ${thing.name}`;
+  if (group === undefined) return `queue ${thing.name}`;
+  return `group ${pastedName(group) === group ? group : `"${group}"`} of queue ${thing.name}`;
 }
 
 /** Returns the options that restrict a change to what the page showed. */

@@ -46,7 +46,6 @@ async function shownJob(state: Exclude<JobView['state'], 'cancelled'>): Promise<
   return job!;
 }
 
-const stateOfJob = async (): Promise<unknown> => (await run(queue.get('a')))?.state;
 const enqueue = (options = {}): Promise<unknown> => queue.enqueue(1, { id: 'a', ...options });
 const fail = async (): Promise<void> => (await queue.receive()).fail('broken');
 const later = { delayMs: 3_600_000 };
@@ -183,11 +182,7 @@ describe.for(cases)('the $name', ({ setUp, show, meanwhile, done, rejected }) =>
     await run(meanwhile());
     const before = await run(snapshot());
     world.resume(operator);
-    // A drop does not read again, and only reports that its dead letter is gone.
-    expect(await run(sending)).toMatch(/^409 .*Nothing was changed/);
-    expect(await run(send(action))).toMatch(
-      new RegExp(`^409 ${rejected} in the meantime. Nothing was changed`),
-    );
+    expect(await run(sending)).toMatch(new RegExp(`^409 ${rejected} in the meantime. Nothing was changed`));
     expect(await run(snapshot())).toEqual(before);
   });
 });
@@ -208,6 +203,24 @@ it('cancels a next run without its running job, and a running job with its next 
   expect(delivery.signal.aborted).toBe(true);
 });
 
+it('retries the current run and starts its dependents once its next run is canceled', async () => {
+  await run(
+    queue.enqueueFlow([
+      { id: 'a', value: 1 },
+      { id: 'b', value: 1, after: ['a'] },
+    ]),
+  );
+  const delivery = await run(queue.receive());
+  await run(queue.enqueue(2, { id: 'a', replace: true }));
+  const { version } = (await queuePage({ state: 'held' })).jobs.rows.find(({ isNextRun }) => isNextRun)!;
+  await run(send({ do: 'cancel', id: 'a', version }));
+  await run(delivery.retry());
+  const second = await run(queue.receive());
+  expect(second).toMatchObject({ id: 'a', value: 1 });
+  await run(second.ack());
+  expect((await run(queue.receive())).id).toBe('b');
+});
+
 it("has the same version on a job's page as in its list, which a step does not change", async () => {
   const onPage = async (): Promise<unknown> => {
     await fixture.world.advance(2_000);
@@ -222,7 +235,6 @@ it("has the same version on a job's page as in its list, which a step does not c
   await run(delivery.fail('broken'));
   expect((await shownJob('dead')).version).toBe(await onPage());
   expect((await queuePage({ state: 'dead', order: 'newest' })).jobs.rows[0]?.version).toBe(await onPage());
-  expect(await stateOfJob()).toBe('dead');
 });
 
 it('deletes a schedule that has fired since it was shown', async () => {

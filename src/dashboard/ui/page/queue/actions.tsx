@@ -65,8 +65,9 @@ export function PauseButtons({ queue, group }: PauseProps): JSX.Element {
   );
   return (
     <>
-      {isPaused && button('Resume', <ResumeConsequence queue={queue} {...(group && { group })} />)}
-      {!isPaused && button('Pause', pauseConsequence(queue, group))}
+      {isPaused
+        ? button('Resume', <ResumeConsequence queue={queue} {...(group && { group })} />)
+        : button('Pause', pauseConsequence(queue, group))}
       {pausedUntil !== undefined &&
         button(
           'Pause',

@@ -20,7 +20,8 @@ export function actionsOn(job: JobView, queue: QueueView): readonly JobAction[] 
   return job.state === 'delayed' ? [run(job, queue), cancel(job)] : [cancel(job)];
 }
 
-const dependents = "jobs that depend on it are dead-lettered, or start if it has dependentsIfFailed: 'run'.";
+const dependents =
+  "jobs that depend on it will be dead-lettered, or will start if it was enqueued with dependentsIfFailed: 'run'.";
 
 const drop: JobAction = {
   do: 'drop',
