@@ -109,6 +109,8 @@ it('cuts off a page while the token file is missing', async () => {
 
 it('shows a notice and no healthy member while etcd or the server is frozen', async () => {
   const { url, program } = await startUi();
+  const { clock } = await browser.open('about:blank');
+  await clock.install(); // for the rest of this file
   const page = await browser.open(`${url}#/etcd#token=${token}`, { width: 360, height: 400 });
   await screen(page, '[data-title=Status]').toBe('healthy');
 
@@ -123,6 +125,7 @@ it('shows a notice and no healthy member while etcd or the server is frozen', as
   await page.setViewportSize({ width: 1280, height: 300 });
   program.child.kill('SIGSTOP');
   onTestFinished(() => void program.child.kill('SIGCONT'));
+  await clock.fastForward(10_000);
   await screen(page, '.stale').toMatch(/server has been unreachable for 1\d s/);
   expect(await page.locator('main').innerText()).not.toContain('healthy');
   expect(await isNoticeInView(page)).toBe(true);
