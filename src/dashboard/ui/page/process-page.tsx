@@ -1,4 +1,4 @@
-import type { JSX } from 'preact';
+import type { ComponentChildren, JSX } from 'preact';
 import { counted, numberText, plural } from '../../../base/format.js';
 import type { ProcessDetails, ResourceId, ResourceKind, WaitView } from '../../overview/views.js';
 import { Age } from './age.js';
@@ -80,22 +80,21 @@ function WaitTable({ waits }: { readonly waits: readonly WaitView[] }): JSX.Elem
   const columns: readonly Column<(typeof rows)[number]>[] = [
     resourceColumn,
     ...whyColumn(waits),
-    {
-      title: 'Held by',
-      cell: ({ resource, holders, owner, waitsFor }) =>
-        waitsFor ? (
-          <span class="muted">
-            none: this process <WaitsFor namespace={resource.namespace} {...waitsFor} />
-          </span>
-        ) : owner !== undefined ? (
-          <HolderName owner={owner} />
-        ) : (
-          holders.map((holder, index) => [index > 0 && ', ', <ProcessLink process={holder} />])
-        ),
-    },
+    { title: 'Held by', cell: heldBy },
     { title: 'Wait time', cell: ({ since }) => since && <Age since={since} /> },
   ];
   return <Table label="Waits" columns={columns} rows={rows} keyOf={({ key }) => key} />;
+}
+
+function heldBy({ resource, holders, owner, waitsFor }: WaitView): ComponentChildren {
+  if (waitsFor)
+    return (
+      <span class="muted">
+        none: this process <WaitsFor namespace={resource.namespace} {...waitsFor} />
+      </span>
+    );
+  if (owner !== undefined) return <HolderName owner={owner} />;
+  return holders.map((holder, index) => [index > 0 && ', ', <ProcessLink process={holder} />]);
 }
 
 const holdColumns: readonly Column<ProcessDetails['holds'][number]>[] = [
