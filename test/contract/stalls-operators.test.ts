@@ -163,9 +163,10 @@ async function measure(backlog: Backlog): Promise<ReadonlyMap<string, readonly V
   };
 
   await recordCommands(readingCommands);
-  await record('doctor', () =>
-    world.run(estimateQueues(client.store, [{ namespace: 'conclave', name: 'q' }], 2 ** 31)),
-  );
+  await record('doctor', async () => {
+    const queues = await world.run(Array.fromAsync(client.queues(), (name) => ({ ...thing, name })));
+    await world.run(estimateQueues(client.store, queues, 2 ** 31));
+  });
   {
     await using ui = new Routes(client, { allowChanges: true });
     const send = (path: string, init?: RequestInit): Promise<Response> =>
