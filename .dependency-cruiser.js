@@ -36,7 +36,7 @@ const layers = {
   'integrations/node-cron': ['client/conclave.ts', ...foundation],
   'integrations/outbox': ['queue', 'election', ...foundation],
   'dashboard/overview': [...library.filter((layer) => layer !== 'queue'), queueData],
-  'dashboard/ui': ['dashboard/overview', 'index.ts', ...foundation],
+  'dashboard/ui': ['dashboard/overview', queueData, 'index.ts', ...foundation],
   testing: ['index.ts', ...library, 'transport', 'dev-server'],
   cli: [
     'index.ts',
@@ -57,7 +57,6 @@ const layers = {
     'base/thrown.ts',
     'base/wait.ts',
     'core/wait-queue/rules.ts',
-    'queue/manage/bulk-writer.ts',
     'queue/queue.ts',
     queueData,
     'transport/etcd/address.ts',
