@@ -10,7 +10,7 @@ import { Pagination } from './pagination.js';
 import { ProcessTable } from './processes.js';
 import { QueueTable } from './queues.js';
 import { RateLimiterTable } from './rate-limiters.js';
-import { hrefOf, isSortable, type ListRoute, listTitles } from './route.js';
+import { filterOf, hrefOf, isSortable, type ListRoute, listTitles } from './route.js';
 
 interface ListPageProps {
   readonly view: Extract<View, { readonly page: unknown }>;
@@ -40,11 +40,13 @@ export function ListPage({ view: { view: name, page }, route }: ListPageProps): 
   );
 }
 
-function Sorting({ route: { sort, after: _, ...route } }: { readonly route: ListRoute }): JSX.Element {
+function Sorting({ route }: { readonly route: ListRoute }): JSX.Element {
+  const { view, sort } = route;
+  const byName = { view, ...filterOf(route) };
   return (
     <p>
       {sort ? 'Sorted by time held, longest first.' : 'Sorted by name.'}{' '}
-      <a href={hrefOf(sort ? route : { ...route, sort: 'held' })}>Sort by {sort ? 'name' : 'time held'}</a>
+      <a href={hrefOf(sort ? byName : { ...byName, sort: 'held' })}>Sort by {sort ? 'name' : 'time held'}</a>
     </p>
   );
 }

@@ -1,6 +1,6 @@
 import type { JSX } from 'preact';
 import { counted, numberText } from '../../../base/format.js';
-import type { WaitReason } from '../../../client/ticket-status.js';
+import type { WaitReason } from '../../../index.js';
 import type { LockView, TicketView } from '../../overview/views.js';
 import { Age, TimeLeft } from './age.js';
 import { HolderName, kindLabels, ResourceLink } from './names.js';
