@@ -98,3 +98,12 @@ it('lists a paused group without jobs in the row and on the page of its queue, a
   await page.getByRole('table', { name: 'Job groups' }).waitFor({ state: 'detached' });
   expect((await queue.limits({ group: '<b>acme</b>' })).paused).toBeUndefined();
 });
+
+it('can resume a timed pause of a group in a narrow window', async () => {
+  await cli.other.queue(cli.name).pause({ group: 'acme', forMs: 600_000 });
+  const page = await openQueue();
+  await page.setViewportSize({ width: 360, height: 700 });
+  await page.getByRole('button', { name: 'Resume: group acme' }).click();
+  await page.locator(confirmButton).click();
+  await page.getByRole('table', { name: 'Job groups' }).waitFor({ state: 'detached' });
+});
