@@ -51,6 +51,7 @@ const layers = {
     'base/lookalikes.ts',
     'base/namespace-warning.ts',
     'base/numbers.ts',
+    'base/pasted-text.ts',
     'base/process-signals.ts',
     'base/quota.ts',
     'base/read-up-to.ts',
