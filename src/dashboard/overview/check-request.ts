@@ -32,7 +32,7 @@ const shapes: Readonly<Record<ViewRequest['view'], Shape>> = {
 };
 
 const choices = {
-  state: ['ready', 'grouped', 'delayed', 'held', 'running', 'dead', 'completed', 'auto', 'all'],
+  state: ['ready', 'grouped', 'delayed', 'held', 'running', 'dead', 'completed', 'auto', 'all', 'recent'],
   order: ['newest'],
   history: [true, false],
   isStopped: [true, false],
@@ -57,10 +57,11 @@ export function checkViewRequest(request: ViewRequest): void {
   const isSearch = (fields['type'] ?? fields['search']) !== undefined;
   if (fields['recent'] !== undefined && (isSearch || fields['group'] !== undefined))
     throw new RangeError('recent cannot be combined with group, type or search');
-  if (fields['state'] === 'all' && !isSearch) throw new RangeError('state "all" requires search or type');
+  if ((fields['state'] === 'all' || fields['state'] === 'recent') && !isSearch)
+    throw new RangeError(`state "${fields['state']}" requires search or type`);
   if (fields['state'] === 'completed' && isSearch)
     throw new RangeError(
-      'cannot search completed jobs, because their values are not retained. Use another state',
+      'cannot search completed jobs, because their values are not retained. Use state "recent"',
     );
   if (fields['sort'] !== undefined) checkChoice(fields['sort'], ['held'], 'sort');
   if (shape.kinds) checkResource(fields['thing'], shape.kinds);

@@ -24,6 +24,7 @@ export { findJob, JobFinder } from './job-finder.js';
 export type { JobInfo } from './job-info.js';
 export { countListed, JobPageReader, jobsPerPage, listsDeadLettersByTime } from './job-pages.js';
 export {
+  allJobs,
   type FoundJob,
   JobSearch,
   type JobSearchOptions,

@@ -11,7 +11,7 @@ import { outcomeAt } from '../model/location.js';
 import type { JobState } from '../model/state.js';
 import { letterIn } from './dead-letter.js';
 import { type DatedKey, maxScannedKeys, newestFirst, newestKeys } from './job-keys.js';
-import { checkJob, type JobFilter, readsOfMatch } from './job-search.js';
+import { checkJob, type FoundJob, type JobFilter, readsOfMatch } from './job-search.js';
 import { type JobValues, listJobs, rangesOf, readValues, versionIn } from './jobs.js';
 import { rangesBefore } from './list-keys.js';
 import { layoutOf } from './queue-id.js';
@@ -29,8 +29,8 @@ const timeCursor = /^(\d{1,19}) (.+)$/s;
 
 export interface JobPageRequest extends JobFilter {
   readonly queue: QueueSample;
-  /** `all` lists only the jobs in `found`. */
-  readonly state: JobState | 'dead' | 'completed' | 'all';
+  /** `all` and `recent` list only the jobs in `found`. */
+  readonly state: JobState | 'dead' | 'completed' | 'all' | 'recent';
   readonly after?: string | undefined;
   /** Lists dead letters by time, where that is possible. */
   readonly order?: 'newest' | undefined;
@@ -46,7 +46,7 @@ interface Found {
 }
 
 export interface JobRows {
-  readonly rows: readonly StoredJob[];
+  readonly rows: readonly (StoredJob | FoundJob)[];
   /** The number of jobs before a later page of a list that is ordered by time. See `countListed` for the others. */
   readonly offset?: number;
   readonly next?: string;
@@ -67,7 +67,7 @@ export class JobPageReader {
     const { queue, state, after, errorGroup, group, found } = request;
     const layout = layoutOf(queue);
     if (found) return this.#matches(layout, request, found);
-    if (state === 'all') return { rows: [] }; // only a search has this state
+    if (state === 'all' || state === 'recent') return { rows: [] }; // only a search has these states
     if (state === 'completed' && group === undefined)
       return this.#page(await this.#newestOutcomes(layout, queue), after, (kv) => outcomeOf(outcomeAt(kv)));
     if (listsDeadLettersByTime(request)) {
@@ -105,7 +105,8 @@ export class JobPageReader {
     const values = await this.#readValues(reads);
     const rows = values.flatMap((each) => {
       const { job } = checkJob(layout, each, request);
-      return !job || 'isRecent' in job ? [] : { ...job, version: versionIn(layout, each) };
+      if (!job) return [];
+      return 'isRecent' in job ? job : { ...job, version: versionIn(layout, each) };
     });
     const next = values.length < reads.length ? found.keys[values.length - 1] : found.next;
     return { rows, ...(next !== undefined && { next }) };
@@ -212,7 +213,12 @@ export async function countListed(
 ): Promise<{ readonly completedCount: number; readonly offset?: number }> {
   const { queue, state, after, group, found } = request;
   const layout = layoutOf(queue);
-  const isByKey = state !== 'all' && state !== 'completed' && !found && !listsDeadLettersByTime(request);
+  const isByKey =
+    state !== 'all' &&
+    state !== 'recent' &&
+    state !== 'completed' &&
+    !found &&
+    !listsDeadLettersByTime(request);
   const before =
     after !== undefined && isByKey && (group === undefined || state === 'grouped')
       ? rangesBefore(after, rangesOf(layout, state, group), `${layout.title}: jobs`)

@@ -9,7 +9,7 @@ import { ReadPacer } from '../../store/read/read-pacer.js';
 import type { Store } from '../../store/store.js';
 import { ifReadable } from '../model/if-readable.js';
 import type { QueueLayout } from '../model/keys.js';
-import type { FinishedState } from '../model/state.js';
+import { type FinishedState, finishedStates } from '../model/state.js';
 import { type Excerpt, findText } from './find-text.js';
 import {
   jobIn,
@@ -58,6 +58,12 @@ export interface JobSearchOptions extends JobFilter {
   readonly limit: number;
 }
 
+/** What a search covers unless the user picks a state. */
+export const allJobs: Pick<JobSearchOptions, 'states' | 'recent'> = {
+  states: ['waiting', 'running', 'dead'],
+  recent: finishedStates,
+};
+
 /** A job is `omitted` if its record lacks a part that may match, and `undecided` if that part was not searched. */
 type Verdict = 'match' | 'mismatch' | 'omitted' | 'undecided' | 'other-group';
 
@@ -85,6 +91,8 @@ export class JobSearch {
   searched = 0;
   /** The same for the records of recent jobs. */
   searchedRecent = 0;
+  /** The number of records that were read, including those of other groups. */
+  recordsRead = 0;
   /** The number of records that may match after all, because they lack their job's value or result. */
   omitted = 0;
   /** The number of jobs and records that may match after all, because they exceed `maxLength` or are unreadable. */
@@ -156,6 +164,7 @@ export class JobSearch {
 
   #checkRecord([record, letter]: JobValues): FoundJob | undefined {
     this.#unchecked.shift();
+    this.recordsRead++;
     if (!record) return undefined; // it was trimmed or cleared after it was listed
     const { job, verdict } = checkJob(this.#layout, [record], this.#options);
     if (verdict !== 'other-group') this.searchedRecent++;

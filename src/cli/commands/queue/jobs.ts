@@ -3,6 +3,7 @@ import { stringifyDeep } from '../../../base/json.js';
 import type { Conclave, JobInfo, JobsByState } from '../../../index.js';
 import {
   findJob,
+  allJobs,
   type FoundJob,
   JobSearch,
   type JobSearchOptions,
@@ -170,8 +171,7 @@ value and times. isRecordOnly means that only the record remains, so a dead job 
 /** Only the record of a completed or canceled job has its value. */
 function scopeOf(state: keyof JobsByState | undefined): Pick<JobSearchOptions, 'states' | 'recent'> {
   if (state === 'completed' || state === 'cancelled') return { states: [], recent: [state] };
-  if (state) return { states: [state] };
-  return { states: ['waiting', 'running', 'dead'], recent: ['completed', 'cancelled', 'dead'] };
+  return state ? { states: [state] } : allJobs;
 }
 
 /** Prints the matching jobs and how far the search got, even if it is interrupted or fails. */

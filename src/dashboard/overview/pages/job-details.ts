@@ -5,14 +5,12 @@ import {
   type RecentJob,
   type RecordSearch,
   type StoredDetails,
-  typeIn,
 } from '../../../queue/read/index.js';
 import type { Store } from '../../../store/store.js';
 import type { JobDetails, ResourceId } from '../views.js';
 import { continueSearches, type InTurn } from './id-search.js';
-import { maxValueLength, storedJobView, timeField, truncatedJson } from './job-views.js';
+import { maxValueLength, recordView, storedJobView, timeField, truncatedJson } from './job-views.js';
 import type { PageReader } from './page-cache.js';
-import { recordFields } from './recent-jobs.js';
 import { maxOnPage } from './rows.js';
 
 export interface JobRequest {
@@ -61,7 +59,7 @@ function withRecord(
   const finished = job && { state: job.state, at: fromIsoTime(job.diedAt ?? job.finishedAt ?? '') };
   const current = currentRecord(found, finished);
   if (!current) return job;
-  const recorded = recordView(current.record);
+  const recorded = recordDetails(current.record);
   if (!job || current.isAlone) return recorded;
   const { value, type, isValueOmitted } = job.state === 'dead' ? job : recorded;
   return {
@@ -73,21 +71,11 @@ function withRecord(
   };
 }
 
-function recordView(record: RecentJob): JobDetails {
-  const { value, reason, error, group, enqueuedAt, startedAt } = record;
-  const type = typeIn(value);
+function recordDetails(record: RecentJob): JobDetails {
+  const { reason, startedAt } = record;
   return {
-    ...recordFields(record),
-    isRecordOnly: true,
-    priority: 0,
-    failures: 0,
-    crashes: 0,
-    errors: [],
-    ...(error !== undefined && { error }),
-    ...(type !== undefined && { type }),
+    ...recordView(record, maxValueLength),
     ...(reason && { reason }),
-    ...(group !== undefined && { group }),
-    ...timeField('enqueuedAt', enqueuedAt),
     ...timeField('startedAt', startedAt),
     steps: [],
     stepCount: 0,

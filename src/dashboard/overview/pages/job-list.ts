@@ -10,7 +10,7 @@ import {
 } from '../../../queue/read/index.js';
 import type { JobScope, JobView, Page, QueueRequest, ScheduleView } from '../views.js';
 import type { SearchResult } from './job-search.js';
-import { storedJobView, timeField, unlessNewerVersion, visibleLength } from './job-views.js';
+import { listedJobView, timeField, unlessNewerVersion, visibleLength } from './job-views.js';
 import type { PageReader } from './page-cache.js';
 
 export interface JobListRequest extends QueueRequest {
@@ -51,7 +51,7 @@ export class JobListReader implements PageReader<JobListRequest, JobListData> {
     ]);
     return {
       schedules: schedules?.map(scheduleView),
-      jobs: jobs && { ...position, ...jobs, rows: jobs.rows.map((job) => storedJobView(job)) },
+      jobs: jobs && { ...position, ...jobs, rows: jobs.rows.map(listedJobView) },
       completedCount,
       ...(!request.found && listsDeadLettersByTime(request) && { order: 'newest' }),
     };

@@ -1,12 +1,15 @@
 import { isoTime } from '../../../base/runtime.js';
-import { JobSearch, type JobSearchOptions } from '../../../queue/read/index.js';
+import { allJobs, JobSearch, type JobSearchOptions } from '../../../queue/read/index.js';
 import type { Store } from '../../../store/store.js';
 import { maxDutyCycle } from '../cache/cache.js';
-import type { ResourceId, SearchProgress } from '../views.js';
+import type { JobScope, ResourceId, SearchProgress } from '../views.js';
 import type { PageReader } from './page-cache.js';
 
 /** How long one read continues the scan. An open page reads about once per second. */
 const sliceMs = 800;
+/** A finished search is repeated after at least this long, which limits an open page to a few requests per second. */
+const minRestMs = 1_800;
+const restMsPerRecord = 10;
 /** A search that was not read for this long starts over, because the jobs behind it may have changed. */
 const maxIdleMs = 300_000;
 
@@ -18,6 +21,18 @@ export interface SearchResult {
   readonly keys: readonly string[];
   readonly next?: string | undefined;
   readonly progress: SearchProgress;
+}
+
+export const notStarted: SearchResult = {
+  keys: [],
+  progress: { searched: 0, searchedRecent: 0, undecided: 0, omitted: 0, found: 0 },
+};
+
+export function searchScope(
+  scope: Exclude<JobScope, 'completed'>,
+): Pick<JobSearchOptions, 'states' | 'recent'> {
+  if (scope === 'all') return allJobs;
+  return scope === 'recent' ? { ...allJobs, states: [] } : { states: [scope] };
 }
 
 /** Continues a search with each read, so the scan stops when its last viewer leaves. */
@@ -42,9 +57,11 @@ export function searchReader(store: Store, nextPage: NextPage): PageReader<Searc
     while (!search.isDone && runtime.now() - startedAt < sliceMs)
       keys.push(...(await nextPage(search)).keys());
     scan.tookMs += Math.min(runtime.now() - startedAt, 2 * sliceMs); // an outage must not delay the next scan
-    const progress = { searched: search.searched, undecided: search.undecided };
+    const { searched, searchedRecent, undecided, omitted, found } = search;
+    const progress = { searched, searchedRecent, undecided, omitted, found };
     if (!search.isDone) return finished ?? { keys: [...keys], progress };
-    repeatAt = runtime.now() + Math.max(sliceMs, scan.tookMs / maxDutyCycle);
+    const restMs = minRestMs + restMsPerRecord * search.recordsRead;
+    repeatAt = runtime.now() + Math.max(restMs, scan.tookMs / maxDutyCycle);
     scan = undefined;
     const next = search.isAtEnd ? undefined : search.cursor;
     finished = { keys, next, progress: { ...progress, finishedAt: isoTime(runtime.wallNow()) } };

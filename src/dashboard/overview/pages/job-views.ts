@@ -5,13 +5,15 @@ import { toDate } from '../../../base/runtime.js';
 import {
   type DeadLetter,
   type FailedAttempt,
+  type FoundJob,
   type JobInfo,
   type Outcome,
+  type RecentJob,
   type SearchedJob,
   type StoredJob,
   typeIn,
 } from '../../../queue/read/index.js';
-import type { JobView } from '../views.js';
+import type { JobView, RecentJobView } from '../views.js';
 
 /** The length to which values are truncated in a list, and on the page of a job. */
 const maxListedLength = 2_000;
@@ -23,6 +25,48 @@ export const maxValueLength = 100_000;
  */
 export function visibleLength(job: SearchedJob): number {
   return job.state === 'dead' && job.diedAt.getTime() === 0 ? maxListedLength : maxValueLength;
+}
+
+export function listedJobView(job: StoredJob | FoundJob): JobView {
+  const view = 'isRecent' in job ? { ...recordView(job), ...listedError(job) } : storedJobView(job);
+  return 'match' in job ? { ...view, match: job.match } : view;
+}
+
+export function listedError({ reason, error = reason }: RecentJob): Pick<JobView, 'error'> {
+  return error === undefined ? {} : { error };
+}
+
+export function recordView(record: RecentJob, maxLength: number = maxListedLength): JobView {
+  const { value, group, error, enqueuedAt } = record;
+  const type = typeIn(value);
+  return {
+    ...recordFields(record, maxLength),
+    isRecordOnly: true,
+    priority: 0,
+    failures: 0,
+    crashes: 0,
+    errors: [],
+    ...(error !== undefined && { error }),
+    ...(type !== undefined && { type }),
+    ...(group !== undefined && { group }),
+    ...timeField('enqueuedAt', enqueuedAt),
+  };
+}
+
+/** Returns what every view shows of a record. */
+export function recordFields(job: RecentJob, maxLength: number): Omit<RecentJobView, 'error' | 'durationMs'> {
+  const { id, state, value, result, attempts, finishedAt } = job;
+  return {
+    id,
+    state,
+    attempts,
+    value: truncatedJson(value, maxLength),
+    ...(job.isValueOmitted && { isValueOmitted: true }),
+    ...(result !== undefined && { result: truncatedJson(result, maxLength) }),
+    ...(job.isResultOmitted && { isResultOmitted: true }),
+    ...(job.isResultIncomplete && { isResultIncomplete: true }),
+    ...timeField('finishedAt', finishedAt),
+  };
 }
 
 export function storedJobView(job: StoredJob, maxLength: number = maxListedLength): JobView {

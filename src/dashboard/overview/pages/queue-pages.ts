@@ -30,7 +30,14 @@ import type {
 import { idSearchReader, type IdSearchRequest, type IdSearchResult, type InTurn } from './id-search.js';
 import { type JobPageData, jobReader, type JobRequest } from './job-details.js';
 import { type JobListData, JobListReader, type JobListRequest } from './job-list.js';
-import { type NextPage, searchReader, type SearchRequest, type SearchResult } from './job-search.js';
+import {
+  type NextPage,
+  notStarted,
+  searchReader,
+  searchScope,
+  type SearchRequest,
+  type SearchResult,
+} from './job-search.js';
 import { unlessNewerVersion, visibleLength } from './job-views.js';
 import { PageCache } from './page-cache.js';
 import { waitView } from './processes.js';
@@ -148,7 +155,7 @@ export class QueuePages {
       ...(queue && { jobGroups: queue.groups.longest.map((each) => jobGroupView(queue, each)) }),
       ...(queue && { pausedGroups: pausedGroupViews(queue) }),
       ...(jobGroup && { jobGroup }),
-      jobs: { ...jobs, count: state === 'all' ? total : (counts[state] ?? jobs.rows.length) },
+      jobs: { ...jobs, count: { ...counts, all: total, recent: 0 }[state] ?? jobs.rows.length },
       ...(found && { search: found.progress }),
       ...((queue ? !list?.jobs : mayBeMissing(snapshot, thing)) && { isUnread: true }),
       ...(list?.order && { order: list.order }),
@@ -171,13 +178,12 @@ export class QueuePages {
 
   async #scan(snapshot: Snapshot, request: QueueRequest): Promise<SearchResult> {
     const { thing, state = 'auto', after, group, type, search, isStopped } = request;
-    const scope = state === 'auto' || state === 'completed' ? 'ready' : state;
-    const states = scope === 'all' ? (['waiting', 'running', 'dead'] as const) : [scope];
+    const scope = searchScope(state === 'auto' || state === 'completed' ? 'ready' : state);
     const filter = { group, type, search, maxLength: visibleLength };
-    const input = { ...resourceOf(thing), ...filter, states, after, limit: jobsPerPage };
+    const input = { ...resourceOf(thing), ...filter, ...scope, after, limit: jobsPerPage };
     const id = JSON.stringify(input);
     const result = isStopped ? this.#scans.keep(id) : await read(this.#scans, snapshot, { id, input });
-    return result ?? { keys: [], progress: { searched: 0, undecided: 0 } };
+    return result ?? notStarted;
   }
 
   async #jobGroup(

@@ -1,7 +1,7 @@
 import type { Conclave } from '../../../client/conclave.js';
 import { jobsPerPage, readRecentPage, type RecentJob } from '../../../queue/read/index.js';
 import type { Page, QueueRequest, RecentJobView } from '../views.js';
-import { maxValueLength, timeField, truncatedJson } from './job-views.js';
+import { listedError, maxValueLength, recordFields } from './job-views.js';
 
 /** @throws the same errors as `Queue.recent` */
 export async function readRecentJobs(
@@ -19,27 +19,11 @@ export async function readRecentJobs(
 }
 
 function recentJobView(job: RecentJob): RecentJobView {
-  const { reason, error = reason, startedAt, finishedAt } = job;
+  const { startedAt, finishedAt } = job;
   return {
-    ...recordFields(job),
-    ...(error !== undefined && { error }),
+    ...recordFields(job, maxValueLength),
+    ...listedError(job),
     // The two times may come from different clocks.
     ...(startedAt && { durationMs: Math.max(0, finishedAt.getTime() - startedAt.getTime()) }),
-  };
-}
-
-/** Returns what both the list and the page of a job show of a record. */
-export function recordFields(job: RecentJob): Omit<RecentJobView, 'error' | 'durationMs'> {
-  const { id, state, value, result, attempts, finishedAt } = job;
-  return {
-    id,
-    state,
-    attempts,
-    value: truncatedJson(value, maxValueLength),
-    ...(job.isValueOmitted && { isValueOmitted: true }),
-    ...(result !== undefined && { result: truncatedJson(result, maxValueLength) }),
-    ...(job.isResultOmitted && { isResultOmitted: true }),
-    ...(job.isResultIncomplete && { isResultIncomplete: true }),
-    ...timeField('finishedAt', finishedAt),
   };
 }

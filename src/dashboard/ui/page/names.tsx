@@ -2,7 +2,7 @@ import type { Context, JSX } from 'preact';
 import { createContext } from 'preact';
 import { useContext } from 'preact/hooks';
 import { trimPasted } from '../../../base/pasted-text.js';
-import type { ProcessId, ResourceId, ResourceKind } from '../../overview/views.js';
+import type { JobView, ProcessId, ResourceId, ResourceKind } from '../../overview/views.js';
 import { hrefOf, routeOf } from './route.js';
 
 export const kindLabels: Readonly<Record<ResourceKind, string>> = {
@@ -28,24 +28,27 @@ export const ShowsNamespaces: Context<boolean> = createContext(false);
 export const TruncatesNames: Context<boolean> = createContext(false);
 export const maxNameLength = 120;
 
+type Excerpt = Omit<NonNullable<JobView['match']>, 'field'>;
+
 interface NameProps {
   readonly children: string;
   readonly isFull?: boolean;
+  /** The part of the text that a search on the server found, which is shown instead. */
+  readonly excerpt?: Excerpt | undefined;
 }
 
 /** Shows untrusted text. Invisible characters and bidirectional controls appear as their code points. */
-export function Name({ children, isFull = false }: NameProps): JSX.Element {
+export function Name({ children, isFull = false, excerpt }: NameProps): JSX.Element {
   const isTruncated = useContext(TruncatesNames) && !isFull;
   const text = isTruncated ? truncated(children) : children;
   const searched = useContext(SearchText);
-  const at = searched === '' ? -1 : text.toLowerCase().indexOf(searched.toLowerCase());
-  if (at < 0) return <bdi class="name">{withVisibleControls(text)}</bdi>;
-  const end = at + searched.length;
+  const marked = excerpt ?? splitAt(text, searched);
+  if (!marked) return <bdi class="name">{withVisibleControls(text)}</bdi>;
   return (
     <bdi class="name">
-      {withVisibleControls(text.slice(0, at))}
-      <mark>{withVisibleControls(text.slice(at, end))}</mark>
-      {withVisibleControls(text.slice(end))}
+      {withVisibleControls(marked.before)}
+      <mark>{withVisibleControls(marked.text)}</mark>
+      {withVisibleControls(marked.after)}
     </bdi>
   );
 }
@@ -62,6 +65,13 @@ export function ExactName({ children }: Pick<NameProps, 'children'>): JSX.Elemen
       {marks(children.slice(start + inner.length))}
     </>
   );
+}
+
+function splitAt(text: string, searched: string): Excerpt | undefined {
+  const at = searched === '' ? -1 : text.toLowerCase().indexOf(searched.toLowerCase());
+  if (at < 0) return undefined;
+  const end = at + searched.length;
+  return { before: text.slice(0, at), text: text.slice(at, end), after: text.slice(end) };
 }
 
 function truncated(text: string): string {
@@ -132,11 +142,16 @@ export function ResourceLink({ resource }: { readonly resource: ResourceId }): J
   );
 }
 
+interface JobIdLinkProps extends Pick<NameProps, 'excerpt'> {
+  readonly queue: ResourceId;
+  readonly id: string;
+}
+
 /** Links to the page of a job, showing its id. */
-export function JobIdLink({ queue, id }: { readonly queue: ResourceId; readonly id: string }): JSX.Element {
+export function JobIdLink({ queue, id, excerpt }: JobIdLinkProps): JSX.Element {
   return (
     <a class="job" href={hrefOf({ view: 'job', thing: queue, id })}>
-      <ExactName>{id}</ExactName>
+      {excerpt ? <Name excerpt={excerpt}>{id}</Name> : <ExactName>{id}</ExactName>}
     </a>
   );
 }

@@ -127,13 +127,17 @@ function parseResource(path: readonly string[], query: URLSearchParams): PageRou
   if (child === 'job' && id !== undefined) return { view: 'job', thing: route.thing, id };
   const recent = recentFilters.find((each) => each === query.get('recent'));
   if (recent) return { ...route, recent, ...pick(query, ['after']) };
-  const state = states.find((each) => each === query.get('state'));
+  const filter = pick(query, ['type', 'search']);
+  const isSearch = (filter.type ?? filter.search) !== undefined;
+  const state = [...states, ...(isSearch ? (['recent'] as const) : [])].find(
+    (each) => each === query.get('state'),
+  );
   return {
     ...route,
     ...(state && { state }),
     ...(query.get('order') === 'newest' && { order: 'newest' }),
     ...pick(query, ['group', 'errorGroup', 'after']),
-    ...(state !== 'completed' && pick(query, ['type', 'search'])),
+    ...(state !== 'completed' && filter),
     ...(query.has('stopped') && { isStopped: true }),
   };
 }

@@ -39,13 +39,17 @@ export function jobColumns(queue: QueueView, state: JobScope, jobs: readonly Job
     ...(jobs.some(({ type }) => type !== undefined) ? [typeColumn] : []),
     { title: 'Value', cell: (job) => <JobSummary job={job} /> },
     ...stateColumns(queue, state),
-    { title: state === 'dead' ? 'Attempts' : 'Failed attempts', isNumber: true, cell: failuresText },
+    {
+      title: state === 'dead' ? 'Attempts' : 'Failed attempts',
+      isNumber: true,
+      cell: (job) => !job.isRecordOnly && failuresText(job),
+    },
     { title: '', cell: (job) => hasActions(job) && <JobButtons queue={queue} job={job} /> },
   ];
 }
 
 function stateColumns(queue: QueueView, state: JobScope): Column<JobView>[] {
-  if (state === 'all') return [{ title: 'State', cell: (job) => stateLabels[job.state] }];
+  if (state === 'all' || state === 'recent') return [{ title: 'State', cell: (job) => <State job={job} /> }];
   if (state === 'delayed') return [{ title: 'Due', cell: ({ runAt }) => runAt && <Until time={runAt} /> }];
   if (state === 'dead')
     return [{ title: 'Dead-lettered', cell: ({ diedAt }) => diedAt && <Ago time={diedAt} /> }];
@@ -63,8 +67,8 @@ function stateColumns(queue: QueueView, state: JobScope): Column<JobView>[] {
 }
 
 /** Canceling a job again has no effect, except that it drops a next run that was requested since. */
-export function hasActions({ isCancelled, nextValue }: JobView): boolean {
-  return !isCancelled || nextValue !== undefined;
+export function hasActions({ isRecordOnly, isCancelled, nextValue }: JobView): boolean {
+  return !isRecordOnly && (!isCancelled || nextValue !== undefined);
 }
 
 /** Formats the number of failed attempts, with its limit if the job can still run. */
@@ -85,13 +89,31 @@ interface JobProps {
   readonly job: JobView;
 }
 
-function JobName({
-  queue,
-  job: { id, group, priority, isCancelled, isNextRun, isOrphan },
-}: JobProps): JSX.Element {
+function State({ job: { state, isRecordOnly, finishedAt } }: Pick<JobProps, 'job'>): JSX.Element {
+  // A dead job may have been retried or dropped since it was recorded.
+  const label = isRecordOnly && state === 'dead' ? 'Dead-lettered' : stateLabels[state];
   return (
     <>
-      <JobIdLink queue={queue} id={id} />
+      {label}
+      {finishedAt && (
+        <small>
+          {' '}
+          <Ago time={finishedAt} />
+        </small>
+      )}
+    </>
+  );
+}
+
+function matchIn({ match }: JobView, field: NonNullable<JobView['match']>['field']): JobView['match'] {
+  return match?.field === field ? match : undefined;
+}
+
+function JobName({ queue, job }: JobProps): JSX.Element {
+  const { id, group, priority, isCancelled, isNextRun, isOrphan } = job;
+  return (
+    <>
+      <JobIdLink queue={queue} id={id} excerpt={matchIn(job, 'id')} />
       {isNextRun && <small> next run</small>}
       {isOrphan && <small> worker lost</small>}
       {isCancelled && <small> cancellation requested</small>}
@@ -121,14 +143,28 @@ function Dependencies({ queue, job: { after = [], isNextRun } }: JobProps): JSX.
   );
 }
 
-function JobSummary({ job: { value, nextValue, errors, progress } }: Pick<JobProps, 'job'>): JSX.Element {
-  const lastError = errors.at(-1);
+function JobSummary({ job }: Pick<JobProps, 'job'>): JSX.Element {
+  const { value, result, nextValue, errors, progress } = job;
+  const lastError = job.error ?? errors.at(-1)?.error;
+  const errorMatch = matchIn(job, 'error');
+  const isInLastError = errorMatch && lastError?.includes(errorMatch.text);
   return (
     <>
-      <InlineJson json={value} />
-      {lastError && (
+      {job.isValueOmitted ? <Omitted /> : <InlineJson json={value} excerpt={matchIn(job, 'value')} />}
+      {lastError !== undefined && (
         <p class="job-error">
-          <Name>{lastError.error}</Name>
+          <Name excerpt={isInLastError ? errorMatch : undefined}>{lastError}</Name>
+        </p>
+      )}
+      {errorMatch && !isInLastError && (
+        <p class="note">
+          In its error history: <Name excerpt={errorMatch}>{errorMatch.text}</Name>
+        </p>
+      )}
+      {(result ?? job.isResultOmitted ?? job.isResultIncomplete) && (
+        <p class="note">
+          Result: {job.isResultOmitted ? <Omitted /> : <ResultNote job={job} />}
+          {result && <InlineJson json={result} excerpt={matchIn(job, 'result')} />}
         </p>
       )}
       {nextValue !== undefined && (
@@ -145,10 +181,20 @@ function JobSummary({ job: { value, nextValue, errors, progress } }: Pick<JobPro
   );
 }
 
-function InlineJson({ json }: { readonly json: string }): JSX.Element {
+export function Omitted(): JSX.Element {
+  return <i class="muted">Omitted: too large to record</i>;
+}
+
+function InlineJson({
+  json,
+  excerpt,
+}: {
+  readonly json: string;
+  readonly excerpt?: JobView['match'];
+}): JSX.Element {
   return (
     <code>
-      <Name>{json}</Name>
+      <Name excerpt={excerpt}>{json}</Name>
     </code>
   );
 }

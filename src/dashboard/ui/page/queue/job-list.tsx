@@ -1,14 +1,14 @@
 import type { JSX } from 'preact';
-import type { View } from '../../../overview/views.js';
-import { SearchText } from '../names.js';
+import type { JobView, View } from '../../../overview/views.js';
 import { Pagination } from '../pagination.js';
 import { hrefOf, type QueueRoute } from '../route.js';
 import { Table } from '../table.js';
 import { ClearFinishedButton } from './actions.js';
 import { DeadLetterPanel, GroupDeadLetters } from './dead-letters.js';
 import { jobColumns } from './job-columns.js';
-import { JobFilterForm, SearchStatus } from './job-search.js';
-import { retentionNote, tabDescriptions, tabLabels } from './states.js';
+import { JobFilterForm, noMatchText, SearchStatus } from './job-search.js';
+import { withKeys } from './row-keys.js';
+import { retentionNote, scopeLabels, tabDescriptions } from './states.js';
 
 export interface JobListProps {
   readonly view: Extract<View, { readonly view: 'queue' }>;
@@ -39,17 +39,14 @@ export function JobList({ view, route }: JobListProps): JSX.Element {
       {jobs.rows.length === 0 ? (
         <p class="empty">{emptyText({ view, route })}</p>
       ) : (
-        <SearchText.Provider value={route.search ?? ''}>
-          <Table
-            // A table keeps its rows under the pointer, but must not keep the rows of another list.
-            key={hrefOf(route)}
-            label={`Jobs: ${state === 'all' ? 'All states' : tabLabels[state]}`}
-            columns={jobColumns(queue, state, jobs.rows)}
-            rows={jobs.rows}
-            // A running job and its pending next run share an id.
-            keyOf={(job) => `${job.state} ${job.id}`}
-          />
-        </SearchText.Provider>
+        <Table<JobView & { readonly key: string }>
+          // A table keeps its rows under the pointer, but must not keep the rows of another list.
+          key={hrefOf(route)}
+          label={`Jobs: ${scopeLabels[state]}`}
+          columns={jobColumns(queue, state, jobs.rows)}
+          rows={withKeys(jobs.rows)}
+          keyOf={({ key }) => key}
+        />
       )}
       <Pagination
         route={{ ...route, isStopped: false }}
@@ -63,9 +60,8 @@ function emptyText({ view: { jobs, state, summary, isUnread, search }, route }: 
   if (jobs.count > 0 && !summary.store.isAnswering)
     return 'These jobs cannot be read while etcd is unreachable.';
   if (isUnread) return 'These jobs cannot be read at the moment.';
-  if (search && (search.finishedAt === undefined || jobs.next !== undefined)) return 'No matches so far.';
-  if (search && route.after === undefined)
-    return `No ${state === 'all' ? 'waiting, running or dead' : state} jobs match.`;
+  if (search) return noMatchText(route, search);
+  if (state === 'all' || state === 'recent') return 'This queue has no jobs.';
   if (route.group !== undefined && jobs.next !== undefined)
     return 'No jobs of this group were found so far. The search continues on the next page.';
   if (route.after !== undefined) return 'No more jobs.';

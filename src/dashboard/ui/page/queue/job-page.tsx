@@ -9,10 +9,9 @@ import { type Column, Table } from '../table.js';
 import { JobButtons } from './actions.js';
 import { Attempts } from './attempts.js';
 import { LookAlikeNote } from './entered-name.js';
-import { hasActions, ResultNote } from './job-columns.js';
+import { hasActions, ResultNote, Omitted } from './job-columns.js';
 import { JobSearch } from './job-search.js';
 import { JobStatus } from './job-status.js';
-import { Omitted } from './recent-jobs.js';
 import { retentionNote } from './states.js';
 import { JsonBlock } from './text-blocks.js';
 

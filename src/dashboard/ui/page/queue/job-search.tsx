@@ -7,7 +7,9 @@ import { useDraft } from '../draft.js';
 import { hrefOf, type PageRoute, type QueueRoute } from '../route.js';
 import { openEntered } from './entered-name.js';
 import { Ago } from './job-columns.js';
-import { listedStates, stateLabels } from './states.js';
+import { listedStates, scopeLabels } from './states.js';
+
+const scopes = ['all', ...listedStates.filter((each) => each !== 'completed'), 'recent'] as const;
 
 /** Opens the page of the job whose id the user enters. */
 export function JobSearch({ queue }: { readonly queue: ResourceId }): JSX.Element {
@@ -31,22 +33,26 @@ export function JobFilterForm({ route }: { readonly route: QueueRoute }): JSX.El
   const [type, setType] = useDraft(route.type ?? '');
   const [search, setSearch] = useDraft(route.search ?? '');
   const [state, setState] = useDraft(scope ?? 'all');
-  const all = { ...route, type: '', search: '', after: '', errorGroup: '', isStopped: false };
+  const cleared = { ...route, type: '', search: '', after: '', errorGroup: '', isStopped: false };
+  const all: QueueRoute =
+    route.state === 'recent'
+      ? { ...cleared, state: 'auto', ...(route.group === undefined && { recent: 'all' }) }
+      : cleared;
   const submit = (event: Event): void => {
     event.preventDefault();
     const filter = { type: pastedName(type), search: trimPasted(search) };
-    const wanted = listedStates.find((each) => each === state) ?? 'all';
-    location.hash = hrefOf(filter.type || filter.search ? { ...all, ...filter, state: wanted } : all);
+    const wanted = scopes.find((each) => each === state) ?? 'all';
+    if (filter.type || filter.search) location.hash = hrefOf({ ...cleared, ...filter, state: wanted });
+    else if (scope) location.hash = hrefOf(all);
   };
   return (
-    <form class="job-filter" role="search" aria-label="Job values" onSubmit={submit}>
-      <SearchField label="Text in the value" text={search} onInput={setSearch} />
+    <form class="job-filter" role="search" aria-label="Job contents" onSubmit={submit}>
+      <SearchField label="Text in id, value, result or error" text={search} onInput={setSearch} />
       <SearchField label="Job type" text={type} onInput={setType} />
       <select aria-label="State" value={state} onChange={(event) => setState(event.currentTarget.value)}>
-        <option value="all">All states</option>
-        {listedStates.map(
-          (each) => each !== 'completed' && <option value={each}>{stateLabels[each]}</option>,
-        )}
+        {scopes.map((each) => (
+          <option value={each}>{scopeLabels[each]}</option>
+        ))}
       </select>
       <button type="submit">Search</button>
       {scope && <a href={hrefOf(all)}>Clear search</a>}
@@ -62,7 +68,14 @@ interface SearchStatusProps {
 
 /** Shows how far a search got, and lets the user stop and continue it. */
 export function SearchStatus({ route, progress, total }: SearchStatusProps): JSX.Element {
-  const { searched, undecided, finishedAt } = progress;
+  const { searched, searchedRecent, undecided, omitted, finishedAt } = progress;
+  const { state } = route;
+  const more = route.after === undefined ? '' : 'more ';
+  const parts = [
+    state !== 'recent' &&
+      `${numberText(searched)} ${more}of ${counted(Math.max(searched, total), state === 'all' ? 'job' : `${state} job`)}`,
+    (state === 'recent' || searchedRecent > 0) && counted(searchedRecent, `${more}recent job`),
+  ];
   const toggle = (): void => location.replace(hrefOf({ ...route, isStopped: !route.isStopped }));
   return (
     <p class="search-status">
@@ -72,13 +85,30 @@ export function SearchStatus({ route, progress, total }: SearchStatusProps): JSX
         </button>
       )}
       <span>
-        Searched {numberText(searched)} {route.after !== undefined && 'more '}of{' '}
-        {counted(Math.max(searched, total), route.state === 'all' ? 'job' : `${route.state} job`)}{' '}
+        Searched {parts.filter(Boolean).join(' and ')}{' '}
         {finishedAt === undefined ? 'so far' : <Ago time={finishedAt} />}.
         {undecided > 0 && ` Too long to search in full here, or unreadable: ${counted(undecided, 'job')}.`}
+        {omitted > 0 && ` Recorded without the whole value or result: ${counted(omitted, 'job')}.`}
       </span>
     </p>
   );
+}
+
+/** Says why a search lists no jobs, and claims nothing about jobs that it has not read. */
+export function noMatchText({ state, after }: QueueRoute, progress: SearchProgress): string {
+  const { searchedRecent, undecided, omitted, found, finishedAt } = progress;
+  if (finishedAt === undefined) return 'No matches so far.';
+  if (found > 0) return 'The jobs that matched have moved or changed. The search will be repeated.';
+  if (undecided + omitted > 0)
+    return `No matches were found, but ${counted(undecided + omitted, 'job')} could not be searched in full.`;
+  if (after !== undefined) return 'No more matches.';
+  const unrecorded =
+    'There are no recent jobs to search. Only processes with the queue option keepRecent record finished jobs.';
+  if (state === 'recent' && searchedRecent === 0) return unrecorded;
+  if (state !== 'all') return `No ${state} jobs match.`;
+  return searchedRecent === 0
+    ? `No waiting, running or dead jobs match. ${unrecorded}`
+    : 'No waiting, running, dead or recent jobs match. Older finished jobs cannot be searched.';
 }
 
 interface SearchProps {

@@ -6,8 +6,10 @@ import { Pagination } from '../pagination.js';
 import { hrefOf, recentFilters } from '../route.js';
 import { type Column, Table } from '../table.js';
 import { ClearFinishedButton } from './actions.js';
-import { Ago, ResultNote } from './job-columns.js';
+import { Ago, Omitted, ResultNote } from './job-columns.js';
 import type { JobListProps } from './job-list.js';
+import { JobFilterForm } from './job-search.js';
+import { withKeys } from './row-keys.js';
 import { stateLabels } from './states.js';
 import { TextBlock } from './text-blocks.js';
 
@@ -32,16 +34,12 @@ const columns: readonly Column<RecentJobView>[] = [
 ];
 
 /** Shows the records that workers with `keepRecent` write. */
-export function RecentJobs({ view: { queue, recent, search }, route }: JobListProps): JSX.Element {
+export function RecentJobs({ view: { queue, recent }, route }: JobListProps): JSX.Element {
   if (!recent) return <p class="empty">Recent jobs cannot be read at the moment.</p>;
-  // One id can finish several times, even with the same timestamp.
-  const keys = recent.rows.map(({ id, state, finishedAt }) => `${finishedAt} ${state} ${id}`);
-  const rows = recent.rows.map((job, i) => ({
-    ...job,
-    key: `${i - keys.indexOf(keys[i] ?? '')} ${keys[i]}`,
-  }));
+  const rows = withKeys(recent.rows);
   return (
     <div class="job-list recent-jobs">
+      <JobFilterForm route={{ view: 'queue', thing: route.thing }} />
       <div class="list-toolbar">
         <nav aria-label="Recent jobs by outcome">
           {recentFilters.map((each) => (
@@ -55,7 +53,7 @@ export function RecentJobs({ view: { queue, recent, search }, route }: JobListPr
           ))}
         </nav>
         <p>{counted(recent.count, 'record')}, newest first</p>
-        {route.recent === 'all' && !search && recent.count > 0 && <ClearFinishedButton queue={queue} />}
+        {route.recent === 'all' && recent.count > 0 && <ClearFinishedButton queue={queue} />}
       </div>
       {rows.length > 0 && (
         <Table<(typeof rows)[number]>
@@ -80,10 +78,6 @@ export function RecentJobs({ view: { queue, recent, search }, route }: JobListPr
 function durationOf({ durationMs: ms }: RecentJobView): string | undefined {
   if (ms === undefined) return undefined;
   return ms < 1_000 ? `${ms} ms` : durationText(ms);
-}
-
-export function Omitted(): JSX.Element {
-  return <i class="muted">Omitted: too large to record</i>;
 }
 
 /** The page of an id shows only its latest job, so a string that the table truncates expands in place. */

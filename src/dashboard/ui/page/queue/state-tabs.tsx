@@ -13,6 +13,7 @@ interface StateTabsProps {
 
 export function StateTabs({ route, selected, counts }: StateTabsProps): JSX.Element {
   usePinnedState(route, selected);
+  const filter = { type: route.type ?? '', search: route.search ?? '' };
   return (
     <nav class="states" aria-label="Jobs by state">
       {listedStates.map((state) => (
@@ -23,7 +24,7 @@ export function StateTabs({ route, selected, counts }: StateTabsProps): JSX.Elem
             thing: route.thing,
             state,
             ...(route.group !== undefined && { group: route.group }),
-            ...(state !== 'completed' && { type: route.type ?? '', search: route.search ?? '' }),
+            ...(state !== 'completed' && filter),
           })}
           title={tabDescriptions[state]}
           aria-current={state === selected ? 'true' : undefined}
@@ -40,9 +41,13 @@ export function StateTabs({ route, selected, counts }: StateTabsProps): JSX.Elem
       ))}
       {route.group === undefined && (
         <a
-          href={hrefOf({ view: 'queue', thing: route.thing, recent: 'all' })}
+          href={hrefOf({
+            view: 'queue',
+            thing: route.thing,
+            ...(filter.type || filter.search ? { ...filter, state: 'recent' } : { recent: 'all' }),
+          })}
           title="The jobs that finished last, with any outcome"
-          aria-current={route.recent ? 'true' : undefined}
+          aria-current={route.recent || selected === 'recent' ? 'true' : undefined}
         >
           Recent
         </a>

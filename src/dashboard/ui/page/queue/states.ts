@@ -1,4 +1,4 @@
-import type { JobView, JobTab } from '../../../overview/views.js';
+import type { JobScope, JobView, JobTab } from '../../../overview/views.js';
 
 /** The states that have a tab, in the order in which a job passes through them. */
 export const listedStates: readonly JobTab[] = [
@@ -35,6 +35,11 @@ export const stateDescriptions: Readonly<Record<JobView['state'], string>> = {
 
 /** The tab `completed` has every outcome of a job that ran, because etcd cannot count them by their state. */
 export const tabLabels: Readonly<Record<JobTab, string>> = { ...stateLabels, completed: 'Finished' };
+export const scopeLabels: Readonly<Record<JobScope, string>> = {
+  ...tabLabels,
+  all: 'All states',
+  recent: 'Recent',
+};
 export const tabDescriptions: Readonly<Record<JobTab, string>> = {
   ...stateDescriptions,
   completed: 'Completed, or canceled while running',

@@ -201,7 +201,7 @@ it.each([1280, 360])('finds jobs by type and text in a window of %i pixels', asy
   for (const type of ['bill', 'mail']) await queue.enqueue({ type, to }, { id: type });
   const page = await browser.open(`${url}#/queue/conclave/${cli.name}?state=ready`, { width });
   await page.getByRole('combobox', { name: 'State' }).selectOption('ready');
-  await page.getByLabel('Text in the value').fill(to.toLowerCase());
+  await page.getByLabel('Text in id').fill(to.toLowerCase());
   await page.keyboard.press('Enter');
   await listedIds(page).toEqual(['bill', 'mail']);
   await page.getByText('Searched 152 of 152 ready jobs').waitFor();
@@ -230,7 +230,7 @@ it('searches all states from any tab, until the user picks one', async () => {
   await queue.enqueue('ada', { id: 'later', delayMs: 3_600_000 });
   const all = ['later', 'twice', 'twice', 'ada'];
   const page = await openQueue('?state=dead');
-  await page.getByLabel('Text in the value').fill('ada');
+  await page.getByLabel('Text in id').fill('ada');
   await page.keyboard.press('Enter');
   await listedIds(page).toEqual(all);
   await page.getByRole('link', { name: 'later' }).hover();

@@ -42,7 +42,8 @@ function showStates(preferred: JobTab): ViewRequest[] {
   const requests: ViewRequest[] = [];
   ui.server.show((request) => {
     requests.push(request);
-    if (request.view !== 'queue' || request.state === 'all') return sample.home();
+    if (request.view !== 'queue' || request.state === 'all' || request.state === 'recent')
+      return sample.home();
     const state = request.state === 'auto' ? preferred : (request.state ?? 'ready');
     const jobs = sample.pageOf(sample.job(`${state}-job`, { state }));
     return queuePage({ state, jobs, completedCount: requests.length });
