@@ -40,8 +40,8 @@ export function describeParty({ kv, id }: IdentifiedParty): string {
 }
 
 /** Lists the first of `count` parties, such as `a, b and 3 more`. It reads no more names than it lists. */
-export function listParties(names: Iterable<string>, count: number, limit: number = maxNamedParties): string {
-  const shown = Iterator.from(names).take(limit).toArray();
+export function listParties(names: Iterable<string>, count: number): string {
+  const shown = Iterator.from(names).take(maxNamedParties).toArray();
   if (shown.length < count) shown.push(`${numberText(count - shown.length)} more`);
   return shown.length < 2 ? shown.join('') : `${shown.slice(0, -1).join(', ')} and ${shown.at(-1) ?? ''}`;
 }

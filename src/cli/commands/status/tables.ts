@@ -4,6 +4,7 @@ import type {
   TopRows,
   LockView,
   Page,
+  PartyView,
   QueueView,
   Summary,
   ResourceId,
@@ -26,6 +27,7 @@ export interface TextTable {
 
 /** The columns that a narrow terminal omits, least important first. */
 export const droppableColumns: readonly string[] = [
+  'ARRIVED',
   'IN/DONE PER MIN',
   'HELD',
   'DELAYED',
@@ -97,10 +99,13 @@ export function tablesOf(
     }),
     table('barrier', first.barriers, {
       KIND: ({ kind }) => barrierKinds[kind],
-      PHASE: ({ phase }) => phase,
+      PHASE: ({ phase, brokenBy }) => (brokenBy ? `${phase} (broken)` : phase),
       PARTIES: ({ arrived, required }) =>
         numberText(arrived) + (required === undefined ? '' : ` of ${numberText(required)}`),
       FOR: ({ since }) => ageOf(since, now),
+      ARRIVED: ({ phase, parties, arrived }) => (phase === 'arriving' ? partiesOf(parties, arrived) : ''),
+      INSIDE: ({ phase, parties, arrived, awaited = [], awaitedCount = 0 }) =>
+        phase === 'inside' ? partiesOf(parties, arrived) : partiesOf(awaited, awaitedCount),
     }),
     table('rate limiter', first.rateLimiters, {
       RATE: ({ rate }) => (rate ? `${numberText(rate.max)} per ${exactDurationText(rate.perMs)}` : ''),
@@ -115,6 +120,13 @@ const barrierKinds: Readonly<Record<BarrierView['kind'], string>> = {
   doubleBarrier: 'double',
   latch: 'latch',
 };
+
+function partiesOf(parties: readonly PartyView[], count: number): string {
+  const names = parties
+    .slice(0, 2)
+    .map(({ holder, id }) => `${holder?.name ?? 'another program'}${id === undefined ? '' : ` (${id})`}`);
+  return names.join(', ') + (count > names.length ? ` +${numberText(count - names.length)}` : '');
+}
 
 function waitersOf(
   {

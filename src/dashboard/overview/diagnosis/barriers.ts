@@ -1,4 +1,5 @@
-import { counted, numberText } from '../../../base/format.js';
+import { describeParty, listParties, partyName, readableArrivalId } from '../../../barrier/party-text.js';
+import { counted, numberText, plural } from '../../../base/format.js';
 import { fromIsoTime } from '../../../base/runtime.js';
 import { idOf } from '../resource-id.js';
 import type { Barrier } from '../resources/barriers.js';
@@ -8,37 +9,71 @@ import { ageText, type Finding, listText, longWaitMs, ownerName } from './findin
 import type { FirstSeen } from '../../../base/first-seen.js';
 import { resourceText } from './waits.js';
 
-/** Reports a barrier or latch at which no party has arrived for a long time. */
+/** The number of parties that a finding names. The barrier's page has more. */
+const maxNamed = 5;
+
+/** Reports a barrier or latch that has made no progress for a long time, unless all its parties are working. */
 export function checkBarrier(barrier: Barrier, firstSeen: FirstSeen, now: number): Finding | undefined {
-  const { kind, phase, parties, required } = barrier;
-  if (phase === 'inside' || phase === 'open' || required === undefined || parties.length >= required)
+  const { phase, parties, required, brokenBy } = barrier;
+  if (required === undefined || parties.length >= required || (phase === 'inside' && !brokenBy))
     return undefined;
   const last = parties.at(-1);
   // A latch without arrivals has no time in etcd.
-  const ageMs = now - ((last && sinceOf(last)) ?? firstSeen.since(`${parties.length} ${idOf(barrier)}`));
+  const ageMs = now - ((last && sinceOf(last.kv)) ?? firstSeen.since(`${parties.length} ${idOf(barrier)}`));
   if (ageMs < longWaitMs) return undefined;
-  const missing = required - parties.length;
-  const noun = kind === 'latch' ? 'arrival' : 'party';
-  const count = (number: number): string => counted(number, noun, kind === 'latch' ? 'arrivals' : 'parties');
-  const names = parties.length === 0 ? '' : ` (${listText(parties.slice(0, 100).map(ownerName))})`;
-  const progress = `${numberText(parties.length)} of ${count(required)}`;
-  const advice = {
-    leaving: 'Check the parties that are still inside. The others wait until they leave.',
-    arriving:
-      kind === 'latch'
-        ? 'Start the missing processes, or reset the latch if it is no longer used.'
-        : 'Start the missing processes, or check that the number of parties is right.',
-  };
+  const details = (phase === 'arriving' ? notArrived : stillInside)(barrier, required, ageMs);
+  return (
+    details && {
+      cause: 'missing-parties',
+      severity: 'warning',
+      about: barrier,
+      ageMs,
+      explains: [idOf(barrier)],
+      ...details,
+    }
+  );
+}
+
+type Details = Pick<Finding, 'title' | 'text' | 'advice' | 'processes'>;
+
+/** etcd has no trace of a party that has not arrived, so this names the others. */
+function notArrived(barrier: Barrier, required: number, ageMs: number): Details {
+  const { kind, parties } = barrier;
+  const isLatch = kind === 'latch';
+  const count = (number: number): string =>
+    isLatch ? counted(number, 'arrival') : counted(number, 'party', 'parties');
+  const named = parties.values().map(({ kv, id }) => ({ kv, id: isLatch ? readableArrivalId(kv) : id }));
+  const shown = named.take(maxNamed).toArray();
+  const names = listParties(shown.map(partyName), parties.length);
+  const arrived =
+    parties.length === 0 ? '' : `; so far, ${names} ${plural(parties.length, 'has', 'have')} arrived`;
   return {
-    cause: 'missing-parties',
-    severity: 'warning',
-    about: barrier,
-    ageMs,
-    explains: [idOf(barrier)],
-    title: `${count(missing)} missing`,
-    text: `${resourceText(barrier)} has had ${progress}${phase === 'leaving' ? ' ready to leave' : ''} for ${ageText(ageMs)}${names}`,
-    advice: advice[phase],
-    processes: holdersOf(parties.slice(0, 5)),
+    title: `${count(required - parties.length)} missing`,
+    text: `${resourceText(barrier)} has had ${numberText(parties.length)} of ${count(required)} for ${ageText(ageMs)}${arrived}`,
+    advice: isLatch
+      ? 'Start the missing processes, or reset the latch if it is no longer used.'
+      : 'Start the missing processes, or check that the number of parties is right.',
+    processes: holdersOf(shown.map(({ kv }) => kv)),
+  };
+}
+
+function stillInside(barrier: Barrier, required: number, ageMs: number): Details | undefined {
+  const { phase, parties, awaited, brokenBy } = barrier;
+  const isLeaving = phase === 'leaving';
+  const inside = isLeaving ? awaited : parties;
+  if (inside.length === 0) return undefined;
+  const shown = inside.slice(0, maxNamed);
+  const names = listParties(shown.map(describeParty), inside.length);
+  const ready = `${numberText(parties.length)} of ${counted(required, 'party', 'parties')} ready to leave`;
+  const effect = isLeaving ? `which has had ${ready} for ${ageText(ageMs)}` : 'so no new round can start';
+  const broken = brokenBy
+    ? `. The round is broken, because ${brokenBy.name} ${brokenBy.hasThrown ? 'threw an error' : 'died or stopped waiting'}`
+    : '';
+  return {
+    title: isLeaving ? `${counted(inside.length, 'party', 'parties')} still inside` : 'Broken round',
+    text: `${names} ${plural(inside.length, 'is', 'are')} still inside ${resourceText(barrier)}, ${effect}${broken}`,
+    advice: `Check on ${listText(shown.map(({ kv }) => ownerName(kv)))}. If a party hangs, terminate its process${brokenBy ? '' : ', which fails the round for the other parties'}.`,
+    processes: holdersOf(shown.map(({ kv }) => kv)),
   };
 }
 

@@ -73,7 +73,8 @@ function blocked(jobs: Jobs, wait: ObservedWait, { isStuck, now }: Situation): F
   const { cause, title } = blockageBy(resource);
   const ageMs = now - since;
   if (cause === 'rate-limited' && ageMs < longBacklogMs) return undefined;
-  const heldBy = holders.length === 0 ? '' : `, held by ${listText(holders.map(ownerName))}`;
+  const relation = cause === 'blocked-by-barrier' ? 'which waits for' : 'held by';
+  const heldBy = holders.length === 0 ? '' : `, ${relation} ${listText(holders.map(ownerName))}`;
   return {
     cause,
     title,

@@ -3,12 +3,13 @@ import { processKey } from '../../../core/session/holder.js';
 import { reservationOf } from '../../../core/wait-queue/ticket-value.js';
 import type { KeyValue } from '../../../store/model/results.js';
 import { compareIds, idOf } from '../resource-id.js';
-import { barrierView } from '../resources/barriers.js';
+import { type Barrier, barrierView, partyView } from '../resources/barriers.js';
 import { rateLimiterView } from '../resources/rate-limiters.js';
-import { heldSinceOf, holderOf } from '../resources/tickets.js';
+import { heldSinceOf, ticketView } from '../resources/tickets.js';
 import { type DecodedWaitQueue, lockView } from '../resources/wait-queues.js';
 import type { Snapshot } from '../snapshot.js';
 import type { ListName, ListRequest, ListRows, Page, ResourceId, TopRows } from '../views.js';
+import { ListSearch } from './list-search.js';
 import { processesIn } from './processes.js';
 import { maxInRow, queueView, withProblem } from './rows.js';
 
@@ -74,8 +75,8 @@ export function topRows(snapshot: Snapshot, request: ListRequest): TopRows {
 
 /** How to search and show one kind of resource. */
 interface Traits<Item, Row> {
-  /** Returns the names of the processes and owners that the search also matches. */
-  readonly namesOf: (item: Item) => readonly (string | undefined)[];
+  /** Checks whether the search matches something in the resource, such as a process or an id. */
+  readonly hasMatch: (item: Item) => boolean;
   readonly sizeOf: (item: Item) => number;
   readonly rowOf: (item: Item) => Row;
   /** Returns a time that orders the list ahead of the name. @default the list is ordered by name */
@@ -83,17 +84,22 @@ interface Traits<Item, Row> {
 }
 
 function listsOf(snapshot: Snapshot, { namespace, search = '', sort }: ListRequest, select: Select): Lists {
-  const wanted = search.trim().toLowerCase();
-  const matches = (name: string | undefined): boolean => name?.toLowerCase().includes(wanted) ?? false;
+  const wanted = new ListSearch(search);
+  const hasOwner = (tickets: readonly KeyValue[]): boolean =>
+    tickets.some((ticket) => wanted.matchesOwner(ticket));
+  const matchingParties = ({ parties, awaited }: Barrier): Barrier['parties'] =>
+    wanted.isEmpty
+      ? []
+      : [...awaited, ...parties].filter(({ kv, id }) => wanted.matches(id) || wanted.matchesOwner(kv));
   const resources = <Item extends ResourceId, Row extends ResourceId>(
     all: readonly Item[],
-    { namesOf, sizeOf, rowOf, timeOf }: Traits<Item, Row>,
+    { hasMatch, sizeOf, rowOf, timeOf }: Traits<Item, Row>,
   ): Page<Row> =>
     select({
       items: (timeOf ? all.toSorted((a, b) => timeOf(a) - timeOf(b)) : all).filter(
         (item) =>
           (namespace === undefined || item.namespace === namespace) &&
-          (wanted === '' || matches(item.name) || namesOf(item).some(matches)),
+          (wanted.isEmpty || wanted.matchesResource(item) || hasMatch(item)),
       ),
       rowOf: (item) => withProblem(snapshot, rowOf(item)),
       rankOf: (item) => ranks[snapshot.severityOf(item) ?? 'none'],
@@ -106,7 +112,11 @@ function listsOf(snapshot: Snapshot, { namespace, search = '', sort }: ListReque
     resources(
       snapshot.waitQueues.filter(({ kind }) => (kind === 'election') === isElection),
       {
-        namesOf: ({ holders, waiters }) => namesIn([...holders, ...waiters]),
+        hasMatch: ({ holders, waiters }) =>
+          hasOwner(holders) ||
+          hasOwner(waiters) ||
+          (isElection &&
+            [...holders, ...waiters].some((ticket) => wanted.matches(ticketView('election', ticket).value))),
         sizeOf: ({ waiters }) => waiters.length,
         rowOf: (waitQueue) => lockView(waitQueue, maxInRow),
         timeOf: sort === 'held' ? longestHoldOf : undefined,
@@ -117,10 +127,10 @@ function listsOf(snapshot: Snapshot, { namespace, search = '', sort }: ListReque
     elections: () => waitQueues(true),
     queues: () =>
       resources(snapshot.queues, {
-        namesOf: ({ paused, activity }) => [
-          paused?.by?.name,
-          ...activity.workers.map(({ holder }) => holder?.name),
-        ],
+        hasMatch: ({ paused, activity, groups }) =>
+          wanted.matchesProcess(paused?.by) ||
+          activity.workers.some(({ holder }) => wanted.matchesProcess(holder)) ||
+          groups.longest.some(({ name }) => wanted.matches(name)),
         sizeOf: ({ jobs }) => Object.values(jobs).reduce((sum, count) => sum + count, 0),
         rowOf: (queue) => ({
           ...queueView(queue),
@@ -129,33 +139,43 @@ function listsOf(snapshot: Snapshot, { namespace, search = '', sort }: ListReque
       }),
     groups: () =>
       resources(snapshot.groups, {
-        namesOf: ({ members }) => members.flatMap(({ id, holder }) => [id, holder?.name]),
+        hasMatch: ({ members }) =>
+          members.some(
+            ({ id, value, holder, standbys = [] }) =>
+              wanted.matches(id) ||
+              wanted.matches(value) ||
+              [holder, ...standbys].some((each) => wanted.matchesProcess(each)),
+          ),
         sizeOf: ({ memberCount }) => memberCount,
         rowOf: (group) => ({ ...group, members: group.members.slice(0, maxInRow) }),
       }),
     gates: () =>
       resources(snapshot.gates, {
-        namesOf: ({ closedBy }) => [closedBy?.name],
+        hasMatch: ({ closedBy }) => wanted.matchesProcess(closedBy),
         sizeOf: () => 0,
         rowOf: (gate) => gate,
       }),
     barriers: () =>
       resources(snapshot.barriers, {
-        namesOf: ({ parties }) => namesIn(parties),
+        hasMatch: (barrier) => matchingParties(barrier).length > 0,
         sizeOf: ({ phase, parties }) => (phase === 'open' ? -1 : parties.length),
-        rowOf: (barrier) => barrierView(barrier, maxInRow),
+        rowOf: (barrier) => {
+          const matches = matchingParties(barrier).slice(0, maxInRow).map(partyView);
+          return { ...barrierView(barrier, maxInRow), ...(matches.length > 0 && { matches }) };
+        },
       }),
     rateLimiters: () =>
       resources(snapshot.rateLimiters, {
-        namesOf: ({ waiters }) => namesIn(waiters),
+        hasMatch: ({ granted, waiters }) => hasOwner(granted) || hasOwner(waiters),
         sizeOf: ({ waiters }) => waiters.length,
         rowOf: (limiter) => rateLimiterView(limiter, maxInRow),
       }),
     processes: () =>
       select({
         items: processesIn(snapshot).filter(
-          ({ name, host, namespaces }) =>
-            (namespace === undefined || namespaces.includes(namespace)) && (matches(name) || matches(host)),
+          (process) =>
+            (namespace === undefined || process.namespaces.includes(namespace)) &&
+            (wanted.matchesProcess(process) || process.namespaces.includes(search.trim())),
         ),
         rowOf: (process) => process,
         rankOf: ({ waitCount }) => -waitCount,
@@ -164,10 +184,6 @@ function listsOf(snapshot: Snapshot, { namespace, search = '', sort }: ListReque
         follows: (cursor) => (process) => compareStrings(processKey(process), cursor) > 0,
       }),
   };
-}
-
-function namesIn(tickets: readonly KeyValue[]): readonly (string | undefined)[] {
-  return tickets.map((ticket) => holderOf(ticket)?.name ?? reservationOf(ticket)?.owner);
 }
 
 /** Returns the start of the first holder's hold, which the row shows. A lock without one is listed last. */

@@ -58,10 +58,13 @@ export async function predecodeMembers({ folders }: NamespaceCache, runtime: Run
 
 /** The oldest ticket of each id is the member. */
 const membersIn = weakMemo(({ kvs }: CacheEntry): readonly DecodedMember[] => {
-  const members = new Map<string, DecodedMember>();
-  for (const member of [...kvs.values()].sort(compareTickets).map(memberOf))
-    if (member.view.id && !members.has(member.view.id)) members.set(member.view.id, member);
-  return [...members.values()];
+  const registrations = [...kvs.values()].sort(compareTickets).map(memberOf);
+  const byId = Map.groupBy(registrations, ({ view }) => view.id);
+  return [...byId.values()].flatMap(([member, ...others]) => {
+    if (!member?.view.id) return [];
+    const standbys = others.flatMap(({ view }) => view.holder ?? []);
+    return standbys.length === 0 ? member : { ...member, view: { ...member.view, standbys } };
+  });
 });
 
 const memberOf = weakMemo((ticket: KeyValue): DecodedMember => {

@@ -10,6 +10,8 @@ import { permitsOf, ticketView } from './tickets.js';
 /** See `RateLimiterView`. */
 export interface DecodedRateLimiter extends ResourceId, Pick<RateLimiterView, 'kind' | 'rate' | 'used'> {
   readonly kind: 'rateLimiter';
+  /** The tickets that have received their tokens. */
+  readonly granted: readonly KeyValue[];
   readonly waiters: readonly KeyValue[];
 }
 
@@ -17,18 +19,23 @@ export function rateLimitersIn(cache: NamespaceCache): readonly DecodedRateLimit
   return decodeEntries(cache, 'rate', (name, kvs) => {
     const tickets = kvs.toSorted(compareTickets);
     const rate = tickets.map((ticket) => contentOf(ticket)?.rate).findLast((each) => each !== undefined);
+    const granted = tickets.filter((ticket) => !isWaitingForTokens(ticket));
     return {
       namespace: cache.name,
       kind: 'rateLimiter',
       name,
       ...(rate && { rate }),
-      used: permitsOf(tickets.filter((ticket) => !isWaitingForTokens(ticket))),
+      used: permitsOf(granted),
+      granted,
       waiters: tickets.filter(isWaitingForTokens),
     };
   });
 }
 
-export function rateLimiterView({ waiters, ...limiter }: DecodedRateLimiter, limit: number): RateLimiterView {
+export function rateLimiterView(
+  { granted: _granted, waiters, ...limiter }: DecodedRateLimiter,
+  limit: number,
+): RateLimiterView {
   const shown = waiters.slice(0, limit).map((ticket) => ticketView(limiter.kind, ticket));
   return { ...limiter, waiters: shown, waiterCount: waiters.length };
 }

@@ -1,16 +1,14 @@
 import type { JSX } from 'preact';
-import { plural } from '../../../base/format.js';
-import type { BarrierView, ResourceId } from '../../overview/views.js';
+import { numberText, plural } from '../../../base/format.js';
+import type { BarrierView, PartyView, ResourceId } from '../../overview/views.js';
 import { Age } from './age.js';
 import { Heading } from './heading.js';
 import { Meter } from './meter.js';
-import { HolderName, kindLabels, Name, ResourceLink } from './names.js';
+import { HolderName, kindLabels, Name, ProcessLink, ResourceLink } from './names.js';
 import { ProblemList, whyColumn } from './problems.js';
 import { resourceKey } from './route.js';
 import { Section } from './section.js';
 import { type Column, Table } from './table.js';
-
-type Party = BarrierView['parties'][number];
 
 const phaseLabels: Readonly<Record<BarrierView['phase'], string>> = {
   arriving: 'arrived',
@@ -32,15 +30,56 @@ export function BarrierTable({ barriers }: { readonly barriers: readonly Barrier
     ...whyColumn(barriers),
     {
       title: 'Parties',
-      cell: ({ arrived, required, phase }) => (
+      cell: ({ arrived, required, phase, brokenBy }) => (
         <>
-          <Meter count={arrived} total={required} /> <small>{phaseLabels[phase]}</small>
+          <Meter count={arrived} total={required} />{' '}
+          <small>
+            {phaseLabels[phase]}
+            {brokenBy && ' (broken)'}
+          </small>
         </>
       ),
     },
+    ...(barriers.some(({ awaited }) => awaited) ? [awaitedColumn] : []),
+    ...(barriers.some(({ matches }) => matches) ? [matchesColumn] : []),
     { title: 'Age', cell: ({ since }) => since && <Age since={since} /> },
   ];
   return <Table label="Barriers and latches" columns={columns} rows={barriers} keyOf={resourceKey} />;
+}
+
+const awaitedColumn: Column<BarrierView> = {
+  title: 'Waits for',
+  cell: ({ awaited, awaitedCount = 0 }) =>
+    awaited && (
+      <>
+        <PartyNames parties={awaited} />
+        {awaitedCount > awaited.length && (
+          <small> and {numberText(awaitedCount - awaited.length)} more</small>
+        )}
+      </>
+    ),
+};
+
+const matchesColumn: Column<BarrierView> = {
+  title: 'Matching parties',
+  cell: ({ matches }) => matches && <PartyNames parties={matches} />,
+};
+
+function PartyNames({ parties }: { readonly parties: readonly PartyView[] }): JSX.Element {
+  return (
+    <>
+      {parties.map(({ holder, id }, index) => [
+        index > 0 && ', ',
+        holder ? <ProcessLink process={holder} /> : <HolderName />,
+        id !== undefined && (
+          <small>
+            {' '}
+            id <Name>{id}</Name>
+          </small>
+        ),
+      ])}
+    </>
+  );
 }
 
 interface BarrierPageProps {
@@ -58,7 +97,17 @@ export function BarrierPage({ resource, barrier }: BarrierPageProps): JSX.Elemen
 }
 
 function BarrierDetails({ barrier }: { readonly barrier: BarrierView }): JSX.Element {
-  const { kind, phase, arrived, required, since, parties, problem } = barrier;
+  const {
+    phase,
+    arrived,
+    required,
+    since,
+    parties,
+    awaited = [],
+    awaitedCount = 0,
+    brokenBy,
+    problem,
+  } = barrier;
   return (
     <>
       <p class="lead">
@@ -70,27 +119,59 @@ function BarrierDetails({ barrier }: { readonly barrier: BarrierView }): JSX.Ele
           </>
         )}
         .
+        {brokenBy && (
+          <>
+            {' '}
+            The round is broken, because <Name>{brokenBy.name}</Name>{' '}
+            {brokenBy.hasThrown ? 'threw an error' : 'died or stopped waiting'}.
+          </>
+        )}
       </p>
       {problem && <ProblemList problems={[problem]} subject={barrier} />}
-      <Section title="Parties" shown={parties.length} count={Math.max(arrived, parties.length)}>
-        <Table
-          label="Parties"
-          columns={kind === 'latch' ? [arrivalColumn, ...partyColumns] : partyColumns}
-          // One process can be several parties, and only the arrivals at a latch have ids.
-          rows={parties.map((party, index) => ({ ...party, key: party.id ?? String(index) }))}
-          keyOf={({ key }: Party & { readonly key: string }) => key}
-        />
-      </Section>
+      <Parties title="Still inside" parties={awaited} count={awaitedCount} timeTitle="Time since arrival" />
+      <Parties
+        title={phaseTitles[phase]}
+        parties={parties}
+        count={arrived}
+        timeTitle={phase === 'leaving' ? 'Wait time' : 'Time since arrival'}
+      />
     </>
   );
 }
 
-const arrivalColumn: Column<Party> = {
-  title: 'Arrival id',
-  cell: ({ id }) => id !== undefined && <Name>{id}</Name>,
+const phaseTitles: Readonly<Record<BarrierView['phase'], string>> = {
+  arriving: 'Arrived',
+  inside: 'Inside',
+  leaving: 'Ready to leave',
+  open: 'Arrived',
 };
 
-const partyColumns: readonly Column<Party>[] = [
-  { title: 'Process', cell: ({ holder }) => <HolderName holder={holder} /> },
-  { title: 'Time since arrival', cell: ({ since }) => since && <Age since={since} /> },
-];
+interface PartiesProps {
+  readonly title: string;
+  readonly parties: readonly PartyView[];
+  readonly count: number;
+  readonly timeTitle: string;
+}
+
+function Parties({ title, parties, count, timeTitle }: PartiesProps): JSX.Element {
+  const columns: readonly Column<PartyView>[] = [
+    ...(parties.some(({ id }) => id !== undefined) ? [idColumn] : []),
+    { title: 'Process', cell: ({ holder }) => <HolderName holder={holder} /> },
+    { title: timeTitle, cell: ({ since }) => since && <Age since={since} /> },
+  ];
+  // One process can be several parties, and a party needs no id.
+  const rows = parties.map((party, index) => ({
+    ...party,
+    key: party.id === undefined ? `${index}` : `id ${party.id}`,
+  }));
+  return (
+    <Section title={title} shown={parties.length} count={count}>
+      <Table<(typeof rows)[number]> label={title} columns={columns} rows={rows} keyOf={({ key }) => key} />
+    </Section>
+  );
+}
+
+const idColumn: Column<PartyView> = {
+  title: 'Id',
+  cell: ({ id }) => (id === undefined ? <span class="muted">none</span> : <Name>{id}</Name>),
+};

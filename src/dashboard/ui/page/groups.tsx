@@ -54,26 +54,29 @@ export function GroupPage({
       </p>
       {group.problem && <ProblemList problems={[group.problem]} subject={group} />}
       {members.length > 0 && (
-        <Table
-          label="Members"
-          columns={memberColumns(shardCount !== undefined)}
-          rows={members}
-          keyOf={({ id }) => id}
-        />
+        <Table label="Members" columns={memberColumns(group)} rows={members} keyOf={({ id }) => id} />
       )}
     </>
   );
 }
 
-function memberColumns(hasShards: boolean): Column<Member>[] {
+function memberColumns({ members, shardCount }: GroupView): Column<Member>[] {
+  const hasShards = shardCount !== undefined;
   return [
     { title: 'Member', cell: ({ id }) => <Name>{id}</Name> },
     { title: 'Process', cell: ({ holder }) => <HolderName holder={holder} /> },
     { title: 'Member for', cell: ({ since }) => since && <Age since={since} /> },
     ...(hasShards ? [{ title: 'Shards', cell: ({ shards }: Member) => rangesText(shards) || 'none' }] : []),
+    ...(members.some(({ standbys }) => standbys) ? [standbyColumn] : []),
     { title: 'Value', cell: ({ value }) => <Name>{value}</Name> },
   ];
 }
+
+const standbyColumn: Column<Member> = {
+  title: 'Standbys',
+  cell: ({ standbys = [] }) =>
+    standbys.map((holder, index) => [index > 0 && ', ', <HolderName holder={holder} />]),
+};
 
 /** Formats numbers as ranges, such as `0–3, 7`. */
 export function rangesText(numbers: readonly number[]): string {

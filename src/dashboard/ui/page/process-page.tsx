@@ -1,6 +1,6 @@
 import type { ComponentChildren, JSX } from 'preact';
 import { counted, numberText, plural } from '../../../base/format.js';
-import type { ProcessDetails, ResourceId, ResourceKind, WaitView } from '../../overview/views.js';
+import type { ProcessDetails, ResourceId, RoleView, WaitView } from '../../overview/views.js';
 import { Age } from './age.js';
 import { HeldFor, ticketKey, WaitsFor } from './locks.js';
 import { HolderName, JobIdLink, kindLabels, Name, ProcessLink, ResourceLink } from './names.js';
@@ -9,7 +9,7 @@ import { resourceKey } from './route.js';
 import { Section } from './section.js';
 import { type Column, Table } from './table.js';
 
-/** Shows what a process waits for, holds and runs. */
+/** Shows what a process waits for, holds, runs and takes part in. */
 export function ProcessPage({ process }: { readonly process: ProcessDetails }): JSX.Element {
   const { name, host, pid, holds, waits, jobs, roles, problems } = process;
   return (
@@ -38,15 +38,20 @@ export function ProcessPage({ process }: { readonly process: ProcessDetails }): 
           keyOf={({ queue, id }) => resourceKey(queue) + id}
         />
       </Section>
-      <Section title="Roles" shown={roles.length}>
-        <Table label="Roles" columns={roleColumns} rows={roles} keyOf={resourceKey} />
+      <Section title="Roles" shown={roles.length} count={process.roleCount}>
+        <Table
+          label="Roles"
+          columns={roleColumns}
+          rows={withKeys(roles, (role) => `${resourceKey(role)} ${role.role} ${role.id}`)}
+          keyOf={({ key }: RoleView & { readonly key: string }) => key}
+        />
       </Section>
     </>
   );
 }
 
 function Lead({ process }: { readonly process: ProcessDetails }): JSX.Element {
-  const { namespaces, holdCount, waitCount, jobCount } = process;
+  const { namespaces, holdCount, waitCount, jobCount, roleCount } = process;
   if (namespaces.length === 0)
     return (
       <p class="lead">
@@ -55,8 +60,9 @@ function Lead({ process }: { readonly process: ProcessDetails }): JSX.Element {
     );
   return (
     <p class="lead">
-      {counted(holdCount, 'hold')}, {counted(waitCount, 'wait')} and {counted(jobCount, 'running job')} in{' '}
-      {plural(namespaces.length, 'namespace')} <Name>{namespaces.join(', ')}</Name>.
+      {counted(holdCount, 'hold')}, {counted(waitCount, 'wait')}, {counted(jobCount, 'running job')} and{' '}
+      {counted(roleCount, 'role')} in {plural(namespaces.length, 'namespace')}{' '}
+      <Name>{namespaces.join(', ')}</Name>.
     </p>
   );
 }
@@ -70,17 +76,27 @@ const resourceColumn: Column<{ readonly resource: ResourceId }> = {
   ),
 };
 
-function WaitTable({ waits }: { readonly waits: readonly WaitView[] }): JSX.Element {
-  // Several tasks of one process can wait for the same resource.
-  const rows = waits.map((wait, index) => {
-    const key = resourceKey(wait.resource);
-    const earlier = waits.slice(0, index).filter(({ resource }) => resourceKey(resource) === key);
-    return { ...wait, key: `${key} ${earlier.length}` };
+/** Gives each row a unique key, because several tasks of one process can use the same resource. */
+function withKeys<Row>(
+  rows: readonly Row[],
+  keyOf: (row: Row) => string,
+): (Row & { readonly key: string })[] {
+  const keys = rows.map(keyOf);
+  return rows.map((row, index) => {
+    const earlier = keys.slice(0, index).filter((key) => key === keys[index]);
+    return { ...row, key: `${keys[index]} ${earlier.length}` };
   });
+}
+
+function WaitTable({ waits }: { readonly waits: readonly WaitView[] }): JSX.Element {
+  const rows = withKeys(waits, ({ resource }) => resourceKey(resource));
   const columns: readonly Column<(typeof rows)[number]>[] = [
     resourceColumn,
     ...whyColumn(waits),
-    { title: 'Held by', cell: heldBy },
+    {
+      title: waits.some(({ resource }) => resource.kind === 'doubleBarrier') ? 'Blocked by' : 'Held by',
+      cell: heldBy,
+    },
     { title: 'Wait time', cell: ({ since }) => since && <Age since={since} /> },
   ];
   return <Table label="Waits" columns={columns} rows={rows} keyOf={({ key }) => key} />;
@@ -109,13 +125,32 @@ const jobColumns: readonly Column<ProcessDetails['jobs'][number]>[] = [
   { title: 'Running for', cell: ({ since }) => since && <Age since={since} /> },
 ];
 
-const roleLabels: Partial<Record<ResourceKind, string>> = {
-  queue: 'Worker',
-  group: 'Member',
-  election: 'Candidate',
+const roleLabels: Readonly<Record<RoleView['role'], string>> = {
+  inside: 'Party that is inside',
+  closedWhileAlive: 'Keeps it closed until its session ends',
+  closed: 'Closed it',
+  worker: 'Worker',
+  member: 'Member',
+  standby: 'Standby member',
+  candidate: 'Candidate',
+  tokens: 'Has tokens in the current window',
+  arrived: 'Has arrived',
 };
 
-const roleColumns: readonly Column<ResourceId>[] = [
+const roleColumns: readonly Column<RoleView>[] = [
   { ...resourceColumn, cell: (resource) => resourceColumn.cell({ resource }) },
-  { title: 'Role', cell: ({ kind }) => roleLabels[kind] },
+  {
+    title: 'Role',
+    cell: ({ role, id }) => (
+      <>
+        {roleLabels[role]}
+        {id !== undefined && (
+          <small>
+            {' '}
+            id <Name>{id}</Name>
+          </small>
+        )}
+      </>
+    ),
+  },
 ];

@@ -57,7 +57,11 @@ const api7: ProcessDetails = {
     problem: deadlock,
   })),
   jobs: [{ queue: resource('queue', 'refunds'), id: 'refund/42', since: ago(60) }],
-  roles: [resource('queue', 'refunds'), resource('group', 'indexers')],
+  roles: [
+    { ...resource('queue', 'refunds'), role: 'worker' },
+    { ...resource('group', 'indexers'), role: 'member', id: 'eu' },
+  ],
+  roleCount: 2,
   problems: [deadlock],
 };
 
