@@ -1,7 +1,7 @@
 // Text that is copied from a chat, a log or a spreadsheet often brings along characters that the user cannot see.
 
 /** Excludes whitespace, the joiners that Persian, Hindi and emoji need, and the tags of flags. */
-const invisible = /(?![\t-\r\u200c\u200d\u{e0020}-\u{e007f}])[\p{Cc}\p{Cf}]/gu;
+const invisible = /(?![\t-\r\p{Join_Control}\u{e0020}-\u{e007f}])[\p{Cc}\p{Cf}]/gu;
 const visible = /[^\s\p{Cc}\p{Cf}](?:.*[^\s\p{Cc}\p{Cf}])?[\u{e0020}-\u{e007f}]*/su;
 
 /** Removes the whitespace and the invisible characters around a text. */

@@ -88,17 +88,20 @@ function pauseConsequence(queue: QueueView, group: GroupPauseView | undefined): 
     : 'No job of this group will start until the group is resumed. Running jobs and other groups will continue.';
 }
 
+function resumeEffect(queue: QueueView, group: PauseProps['group']): string {
+  if (!group)
+    return `Workers will start claiming jobs again, except in paused groups. The queue has ${counted(waitingJobs(queue), 'waiting job')}.`;
+  if (queue.isPaused) return 'Its jobs will not start yet, because the whole queue is paused too.';
+  return `Its jobs will start again, within the limits of the group and the queue.${'grouped' in group ? ` It has ${counted(group.grouped, 'grouped job')}.` : ''}`;
+}
+
 function ResumeConsequence({ queue, group }: PauseProps): JSX.Element {
   const { pausedBy, pausedUntil } = group ?? queue;
-  const effect = !group
-    ? `Workers will start claiming jobs again, except in paused groups. The queue has ${counted(waitingJobs(queue), 'waiting job')}.`
-    : queue.isPaused
-      ? 'Its jobs will not start yet, because the whole queue is paused too.'
-      : `Its jobs will start again, within the limits of the group and the queue.${'grouped' in group ? ` It has ${counted(group.grouped, 'grouped job')}.` : ''}`;
   return (
     <>
       This ends the pause{pausedBy && [' that ', <Name>{pausedBy.name}</Name>, ' set']}
-      {pausedUntil !== undefined && [', which would end ', <Until time={pausedUntil} />]}. {effect}
+      {pausedUntil !== undefined && [', which would end ', <Until time={pausedUntil} />]}.{' '}
+      {resumeEffect(queue, group)}
     </>
   );
 }

@@ -129,4 +129,6 @@ it('pauses the group that a pasted name shows, and links to the group with exact
 
   await enter(page, 'Find job by id', '\u200border ');
   await page.getByRole('button', { name: 'Cancel: order' }).waitFor();
+  await page.getByPlaceholder('Name or job id').pressSequentially('or\u200bder ', { delay: 80 });
+  await page.getByRole('link', { name: 'order', exact: true }).waitFor();
 });
