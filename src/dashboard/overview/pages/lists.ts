@@ -127,10 +127,10 @@ function listsOf(snapshot: Snapshot, { namespace, search = '', sort }: ListReque
     elections: () => waitQueues(true),
     queues: () =>
       resources(snapshot.queues, {
-        hasMatch: ({ paused, activity, groups }) =>
+        hasMatch: ({ paused, activity, groups, pausedGroups }) =>
           wanted.matchesProcess(paused?.by) ||
           activity.workers.some(({ holder }) => wanted.matchesProcess(holder)) ||
-          groups.longest.some(({ name }) => wanted.matches(name)),
+          [...groups.longest, ...pausedGroups].some(({ name }) => wanted.matches(name)),
         sizeOf: ({ jobs }) => Object.values(jobs).reduce((sum, count) => sum + count, 0),
         rowOf: (queue) => ({
           ...queueView(queue),

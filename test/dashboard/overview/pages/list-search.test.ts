@@ -25,6 +25,7 @@ async function useEverything(): Promise<void> {
   await api.group('group').join('', { id: 'member-1' });
   await fixture.wait(worker.group('group').join('', { id: 'member-1' }));
   await fixture.work(worker.queue('queue'), hang);
+  await api.queue('queue').pause({ group: 'acme' });
   await fixture.world.advance(5_000);
 }
 
@@ -37,6 +38,7 @@ it('finds a process, and all that it takes part in, as the tables print it', asy
   for (const search of [`${pid}`, host, `${host}:${pid}`])
     expect(await find(search)).toEqual(expect.arrayContaining(all));
   expect(await find(`${host}:${pid}0`)).toEqual([]);
+  expect(await find('acme')).toEqual(['queue']);
   expect(await find('party-1')).toEqual(['double']);
   expect(await find('eu-west')).toEqual(['election']);
 });
