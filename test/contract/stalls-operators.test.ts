@@ -111,6 +111,7 @@ function viewsOf(id: string): readonly ViewRequest[] {
     ...states.map((state) => ({ view: 'queue', thing, state }) as const),
     { view: 'queue', thing, state: 'dead', order: 'newest' },
     { view: 'queue', thing, state: 'all', search: '7' },
+    { view: 'queue', thing, state: 'recent', search: 'absent' },
     { view: 'queue', thing, state: 'auto', group: 'g' },
     { view: 'job', thing, id },
     { view: 'line', thing: { ...thing, kind: 'mutex' } },

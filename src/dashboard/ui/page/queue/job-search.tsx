@@ -108,7 +108,7 @@ export function noMatchText({ state, after }: QueueRoute, progress: SearchProgre
   if (state !== 'all') return `No ${state} jobs match.`;
   return searchedRecent === 0
     ? `No waiting, running or dead jobs match. ${unrecorded}`
-    : 'No waiting, running, dead or recent jobs match. Older finished jobs cannot be searched.';
+    : 'No waiting, running, dead or recent jobs match. Other finished jobs cannot be searched.';
 }
 
 interface SearchProps {
