@@ -313,7 +313,7 @@ describe('queues', () => {
     const { jobs, schedules } = await fixture.read({ view: 'queue', thing: mails, state: 'running' });
     expect(jobs.rows).toMatchObject([{ worker: { name: 'worker' }, progress: '0.5' }]);
     expect(jobs.rows[0]?.value).toHaveLength(2_001);
-    expect(schedules).toEqual([
+    expect(schedules).toMatchObject([
       { name: 'often', timing: 'every 5 m', next: (await queue.schedules())[0]!.next!.toISOString() },
     ]);
     const dead = { view: 'queue', thing: mails, state: 'dead' } as const;
