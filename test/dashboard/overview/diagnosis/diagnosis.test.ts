@@ -1,5 +1,7 @@
 import { describe, expect, it } from 'vitest';
-import { type Delivery, FailJob } from '../../../../src/index.js';
+import { toText } from '../../../../src/base/bytes.js';
+import { type Delivery, FailJob, prefix } from '../../../../src/index.js';
+import { QueueLayout } from '../../../../src/queue/model/keys.js';
 import { overQuota } from '../../../../src/dashboard/overview/diagnosis/etcd.js';
 import type { Finding } from '../../../../src/dashboard/overview/diagnosis/finding.js';
 import { groupFindings, problemOf } from '../../../../src/dashboard/overview/diagnosis/root-causes.js';
@@ -88,6 +90,21 @@ describe('a backlog of five minutes', () => {
     await fixture.api.queue('mails').pause();
     expect(await causesAfter(400)).toEqual(['paused mails']);
   });
+});
+
+it('does not take canceled jobs for the work of an idle worker that claims nothing', async () => {
+  await fixture.work(fixture.worker.queue('mails'), () => {});
+  const { waiting } = new QueueLayout('conclave', 'mails');
+  const [ticket] = (await fixture.world.store.get(prefix(waiting))).kvs;
+  await fixture.worker.close();
+  await fixture.putKeys([ticket!.key], toText(ticket!.value));
+  await fixture.enqueue('mails', 50);
+  fixture.watch({ view: 'home' }).ended.catch(() => {});
+  for (let id = 49; id > 30; id--) {
+    await fixture.api.queue('mails').cancel(`${id}`);
+    await fixture.world.advance(20_000);
+  }
+  expect(await firstProblem()).toMatchObject({ title: 'Workers not claiming jobs' });
 });
 
 describe('a queue without a worker', () => {
@@ -353,6 +370,26 @@ describe('failures', () => {
     isDown = false;
     expect(await causesAfter(25)).toEqual([]);
   });
+
+  it.each([
+    ['api', 'worker'],
+    ['worker', 'api'],
+  ] as const)(
+    'of every attempt are reported with the newest error, after %s and then %s failed',
+    async (...names) => {
+      await fixture.enqueue('mails', 8, { attempts: 20, backoff: { minMs: 600_000 } });
+      for (const name of names) {
+        let attempts = 0;
+        await fixture.work(fixture[name].queue('mails'), (job) => {
+          if (++attempts > 3) return hang(job);
+          throw new Error(`${name} is down`);
+        });
+        await fixture.world.advance(2_000);
+      }
+      await fixture.world.advance(2_000);
+      expect(await fixture.problems()).toEqual([problem('critical', `last with Error: ${names[1]} is down`)]);
+    },
+  );
 
   it('of every attempt have the dead letters as their consequence, for as long as they continue', async () => {
     await fixture.enqueue('mails', 8, { attempts: 1 });
