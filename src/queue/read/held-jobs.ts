@@ -5,6 +5,7 @@ import { waitingAt } from '../model/location.js';
 import type { KeyValue } from '../../store/model/results.js';
 import type { Store } from '../../store/store.js';
 import { type DatedKey, firstKeys } from './job-keys.js';
+import { tryDecode } from './try-decode.js';
 import { VersionCache } from '../../store/read/version-cache.js';
 
 /** The number of held jobs per queue whose dependencies are read. */
@@ -45,15 +46,13 @@ export class HeldJobs {
 
 function heldJobOf(layout: QueueLayout, kv: KeyValue): HeldJob {
   const key = toText(kv.key);
-  try {
-    const after = waitingAt(layout, key, kv)?.record.after ?? [];
-    return {
-      id: idIn(key),
-      after: after.map(({ id, ifFailed = 'hold' }) => ({ id, isRequired: ifFailed === 'hold' })),
-    };
-  } catch {
-    return { id: idIn(key), after: [] }; // a newer version or another application wrote it
-  }
+  const after = tryDecode(() =>
+    waitingAt(layout, key, kv)?.record.after?.map(({ id, ifFailed = 'hold' }) => ({
+      id,
+      isRequired: ifFailed === 'hold',
+    })),
+  );
+  return { id: idIn(key), after: after ?? [] };
 }
 
 /** Finds the jobs that depend on a dead letter, directly or through other held jobs. */

@@ -71,11 +71,10 @@ export class JobDetailsReader {
     this.#held ??= new HeldJobs(this.#store, layout);
     const held = await this.#held.read();
     const { after = [] } = stored.beforeDeath ?? { after: undefined, ...stored.job };
-    const dependencies = after.slice(0, maxDependencies).map((each) => ({ queue, id: each }));
     return {
       ...stored,
       progress: stored.job.state === 'running' ? progress : undefined,
-      dependencies: await readJobLinks(this.#store, dependencies),
+      dependencies: await readJobLinks(this.#store, layout, after.slice(0, maxDependencies)),
       dependents: held.filter((job) => job.after.some((each) => each.id === id)).map((job) => job.id),
     };
   }

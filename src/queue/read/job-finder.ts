@@ -10,7 +10,8 @@ import type { RecentJob } from './recent.js';
 import { currentRecord, RecordLookup, type RecordSearch } from './record-lookup.js';
 
 /** A job in one queue. Its records are searched only if its `state` is `unknown`. */
-export interface JobInQueue<Queue extends QueueId> extends JobLink<Queue> {
+export interface JobInQueue<Queue extends QueueId> extends JobLink {
+  readonly queue: Queue;
   readonly search: RecordSearch;
 }
 

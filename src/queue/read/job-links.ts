@@ -4,27 +4,22 @@ import { readInBatches } from '../../store/read/read-together.js';
 import type { Store } from '../../store/store.js';
 import type { QueueLayout } from '../model/keys.js';
 import { type KnownJobState, knownStateIn, knownStateReads } from '../model/locate.js';
-import { layoutOf, type QueueId } from './queue-id.js';
 
 /** A job, and what the keys alone say about its state. */
-export interface JobLink<Queue extends QueueId = QueueId> {
-  readonly queue: Queue;
+export interface JobLink {
   readonly id: string;
   readonly state: KnownJobState | 'unknown';
 }
 
 /** Looks up the states of jobs, without transferring their values. @throws TypeError, RangeError for an invalid id */
-export async function readJobLinks<Queue extends QueueId>(
+export async function readJobLinks(
   store: Store,
-  jobs: readonly Omit<JobLink<Queue>, 'state'>[],
-): Promise<JobLink<Queue>[]> {
-  const reads = jobs.map(({ queue, id }) => linkReads(layoutOf(queue), id));
+  layout: QueueLayout,
+  ids: readonly string[],
+): Promise<JobLink[]> {
+  const reads = ids.map((id) => linkReads(layout, id));
   const responses = await readInBatches(store, reads.flat());
-  return jobs.map(({ queue, id }, i) => ({
-    queue,
-    id,
-    state: linkStateIn(responses.splice(0, reads[i]?.length ?? 0)),
-  }));
+  return ids.map((id, i) => ({ id, state: linkStateIn(responses.splice(0, reads[i]?.length ?? 0)) }));
 }
 
 export function linkReads(layout: QueueLayout, id: string): readonly GetOp[] {

@@ -21,7 +21,7 @@ import {
   readsOf,
 } from './jobs.js';
 import { listKeys, parseCursor } from './list-keys.js';
-import { type RecentKey, RecentScan } from './recent-scan.js';
+import { type RecentKey, recentKeyOf, RecentScan } from './recent-scan.js';
 import { type RecentJob, recentJobIn } from './recent.js';
 import { layoutOf, type QueueId } from './queue-id.js';
 
@@ -91,8 +91,8 @@ export class JobSearch {
   searched = 0;
   /** The same for the records of recent jobs. */
   searchedRecent = 0;
-  /** The number of records that were read, including those of other groups. */
-  recordsRead = 0;
+  /** The size of the records that were read, including those of other groups. */
+  recordBytes = 0;
   /** The number of records that may match after all, because they lack their job's value or result. */
   omitted = 0;
   /** The number of jobs and records that may match after all, because they exceed `maxLength` or are unreadable. */
@@ -120,7 +120,7 @@ export class JobSearch {
     this.#pacer = new ReadPacer(store);
     const { after, recent = [] } = options;
     const isRecord = recent.some((state) => after?.startsWith(layout.recentOf(state)));
-    const name = isRecord && after ? recordNameIn(layout, after) : undefined;
+    const name = isRecord && after ? recentKeyOf(layout, after).name : undefined;
     this.#records = new RecentScan(store, layout, { states: recent, after: name });
     this.#isAtRecords = isRecord || (this.#ranges.length === 0 && after === undefined);
     this.cursor = after;
@@ -164,8 +164,8 @@ export class JobSearch {
 
   #checkRecord([record, letter]: JobValues): FoundJob | undefined {
     this.#unchecked.shift();
-    this.recordsRead++;
     if (!record) return undefined; // it was trimmed or cleared after it was listed
+    this.recordBytes += record.key.length + record.value.length;
     const { job, verdict } = checkJob(this.#layout, [record], this.#options);
     if (verdict !== 'other-group') this.searchedRecent++;
     // One transaction writes a dead letter and its record. The search has checked the letter, which has more.
@@ -268,17 +268,12 @@ export function checkJob(
 
 function searchedIn(layout: QueueLayout, stored: JobValues): FoundJob | undefined {
   const [kv] = stored;
-  const key = kv ? toText(kv.key) : '';
-  if (kv && key.startsWith(layout.recent)) {
-    const record = recentJobIn(recordNameIn(layout, key), kv);
+  if (kv && toText(kv.key).startsWith(layout.recent)) {
+    const record = recentJobIn(kv);
     return record && { ...record, isRecent: true };
   }
   const job = jobIn(layout, stored);
   return job && 'value' in job ? job : undefined;
-}
-
-function recordNameIn(layout: QueueLayout, key: string): string {
-  return key.slice(key.indexOf('/', layout.recent.length) + 1);
 }
 
 function jsonOf(value: unknown): string {

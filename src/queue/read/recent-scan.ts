@@ -30,7 +30,6 @@ export interface RecentScanOptions {
 
 /** The scan of one outcome. */
 interface Part {
-  readonly list: RecentList;
   readonly range: KeyRange;
   /** The keys that were read, but not returned yet. */
   keys: RecentKey[];
@@ -66,7 +65,7 @@ export class RecentScan {
     for (const part of parts)
       while (part.keys.length === 0 && part.next) {
         const page = await raceSignal(scanPage(this.#store, part.range, part.next, paging), signal);
-        Object.assign(part, progressOf(part.list, page));
+        Object.assign(part, progressOf(this.#layout, page));
       }
     // Beyond the last key that was read of one outcome, its next page may have newer records than the others.
     const [last] = parts.flatMap(({ keys, next }) => (next && keys.at(-1)?.name) ?? []).sort();
@@ -78,22 +77,26 @@ export class RecentScan {
   async #start(signal: AbortSignal | undefined): Promise<readonly Part[]> {
     const { states, after } = this.#options;
     const lists = await RecentList.read(this.#store, this.#layout, { states, signal });
-    const parts = lists.map((list) => ({ list, range: list.from(after && `${after}\0`) }));
-    const reads = parts.map(({ range }) => get(range, { limit: keysPerRead, keysOnly: true }));
+    const ranges = lists.map((list) => list.from(after && `${after}\0`));
+    const reads = ranges.map((range) => get(range, { limit: keysPerRead, keysOnly: true }));
     const { results } = await readTogether(this.#store, reads, { signal });
-    return parts.map(({ list, range }, i) => {
+    return ranges.map((range, i) => {
       const result = results[i];
       const page = { kvs: result?.kvs ?? [], next: result && positionIn(range, result) };
-      return { list, range, ...progressOf(list, page) };
+      return { range, ...progressOf(this.#layout, page) };
     });
   }
 }
 
+export function recentKeyOf(layout: QueueLayout, key: string): RecentKey {
+  return { key, name: key.slice(key.indexOf('/', layout.recent.length) + 1), id: idIn(key) };
+}
+
 function progressOf(
-  list: RecentList,
+  layout: QueueLayout,
   { kvs, next }: Omit<ScanPage, 'revision'>,
 ): Pick<Part, 'keys' | 'next'> {
-  const keys = kvs.map((kv) => ({ key: toText(kv.key), name: list.nameOf(kv), id: idIn(list.nameOf(kv)) }));
+  const keys = kvs.map((kv) => recentKeyOf(layout, toText(kv.key)));
   const first = kvs[0];
   const last = kvs.at(-1);
   if (!next || !first || !last || kvs.length < keysPerRead) return { keys, next };

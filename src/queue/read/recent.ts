@@ -1,4 +1,5 @@
 import type { AbortOptions } from '../../base/abort-options.js';
+import { toText } from '../../base/bytes.js';
 import { namedCall } from '../../base/name-call.js';
 import { checkIntegerRange } from '../../base/numbers.js';
 import { isTime, toDate } from '../../base/runtime.js';
@@ -109,7 +110,7 @@ async function readPage(
     total += all?.count ?? 0;
   }
   const newest = found.sort((a, b) => (a.name < b.name ? -1 : 1)).slice(0, limit);
-  const jobs = newest.flatMap(({ name, kv }) => recentJobIn(name, kv) ?? []);
+  const jobs = newest.flatMap(({ kv }) => recentJobIn(kv) ?? []);
   return {
     jobs,
     total,
@@ -118,12 +119,12 @@ async function readPage(
   };
 }
 
-/** Decodes the record with this name. @returns undefined if another application wrote the key */
-export function recentJobIn(name: string, kv: KeyValue): RecentJob | undefined {
+/** Decodes a record. @returns undefined if another application wrote the key */
+export function recentJobIn(kv: KeyValue): RecentJob | undefined {
   const { at, startedAt, enqueuedAt, ...job }: Partial<RecentRecord> = decode(kv) ?? {};
   if (!isTime(at)) return undefined;
   return {
-    id: idIn(name),
+    id: idIn(toText(kv.key)),
     ...(job as Pick<RecentJob, 'state' | 'attempts'>),
     enqueuedAt: toDate(isTime(enqueuedAt) ? enqueuedAt : 0),
     ...(isTime(startedAt) && { startedAt: toDate(startedAt) }),

@@ -8,10 +8,9 @@ import { get, type GetOp, range } from '../../store/model/operations.js';
 import type { GetResult } from '../../store/model/results.js';
 import type { Store } from '../../store/store.js';
 import type { QueueLayout } from '../model/keys.js';
-import { idIn } from '../model/lane.js';
 import { positionOf } from '../model/recent-list.js';
 import { finishedStates } from '../model/state.js';
-import { type RecentKey, RecentScan } from './recent-scan.js';
+import { type RecentKey, recentKeyOf, RecentScan } from './recent-scan.js';
 import { type RecentJob, recentJobIn } from './recent.js';
 
 /** The number of new keys per outcome that a poll returns. Any more are scanned. */
@@ -134,12 +133,7 @@ export class RecordLookup implements RecordSearch {
       this.#unchecked.unshift({ keys: [], scan: new RecentScan(this.#store, this.#layout), end });
       return;
     }
-    const added = finishedStates.flatMap((state, i) =>
-      (results[i]?.kvs ?? []).map((kv) => {
-        const key = toText(kv.key);
-        return { key, name: key.slice(this.#layout.recentOf(state).length), id: idIn(key) };
-      }),
-    );
+    const added = results.flatMap(({ kvs }) => kvs).map(({ key }) => recentKeyOf(this.#layout, toText(key)));
     const keys = this.#candidatesIn(added).toSorted((a, b) => (a.name < b.name ? -1 : 1));
     if (keys.length > 0) this.#unchecked.unshift({ keys });
   }
@@ -149,10 +143,10 @@ export class RecordLookup implements RecordSearch {
   }
 
   /** @returns undefined if the record was trimmed, or if another application wrote it */
-  async #read({ key, name }: RecentKey, signal: AbortSignal | undefined): Promise<RecordSearch['record']> {
+  async #read({ key }: RecentKey, signal: AbortSignal | undefined): Promise<RecordSearch['record']> {
     const [kv] = (await raceSignal(this.#store.get(key, { signal }), signal)).kvs;
     try {
-      return kv && recentJobIn(name, kv);
+      return kv && recentJobIn(kv);
     } catch (error) {
       if (isConclaveError(error, 'CONFLICT')) return 'unreadable';
       throw error;

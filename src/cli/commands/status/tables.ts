@@ -5,7 +5,6 @@ import type {
   LockView,
   Page,
   PartyView,
-  QueueView,
   Summary,
   ResourceId,
 } from '../../../dashboard/overview/views.js';
@@ -79,7 +78,7 @@ export function tablesOf(
       DEAD: ({ jobs }) => unlessZero(jobs.dead),
       WORKERS: ({ isPaused, processes }) => (isPaused ? 'paused' : numberText(processes)),
       'IN/DONE PER MIN': ({ perMinute }) => (perMinute ? `${perMinute.enqueued}/${perMinute.completed}` : ''),
-      'PAUSED GROUPS': pausedGroupsOf,
+      'PAUSED GROUPS': ({ pausedGroups }) => (pausedGroups ? firstOf(pausedGroups) : ''),
       WHY: ({ problem, note }) => problem?.title ?? note ?? '',
     }),
     lockTable('election', first.elections, {
@@ -125,7 +124,7 @@ function partiesOf(parties: readonly PartyView[], count: number): string {
   const names = parties
     .slice(0, 2)
     .map(({ holder, id }) => `${holder?.name ?? 'another program'}${id === undefined ? '' : ` (${id})`}`);
-  return names.join(', ') + (count > names.length ? ` +${numberText(count - names.length)}` : '');
+  return firstOf({ names, count });
 }
 
 function waitersOf(
@@ -139,8 +138,7 @@ function waitersOf(
   return [unlessZero(waiterCount), ageOf(oldestSince, now)].filter(Boolean).join(', for ');
 }
 
-function pausedGroupsOf({ pausedGroups }: QueueView): string {
-  const { names = [], count = 0 } = pausedGroups ?? {};
+function firstOf({ names, count }: { readonly names: readonly string[]; readonly count: number }): string {
   return names.join(', ') + (count > names.length ? ` +${numberText(count - names.length)}` : '');
 }
 

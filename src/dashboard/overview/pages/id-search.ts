@@ -10,7 +10,7 @@ const sliceMs = 300;
 const freshMs = 1_900;
 
 /** Runs a step of a scan when no other scan has a request in flight. */
-export type InTurn = (step: (signal: AbortSignal) => Promise<void>) => Promise<void>;
+export type InTurn = <T>(step: (signal: AbortSignal) => Promise<T>) => Promise<T>;
 
 export interface IdSearchRequest {
   readonly queues: readonly ResourceId[];

@@ -31,7 +31,6 @@ import { idSearchReader, type IdSearchRequest, type IdSearchResult, type InTurn 
 import { type JobPageData, jobReader, type JobRequest } from './job-details.js';
 import { type JobListData, JobListReader, type JobListRequest } from './job-list.js';
 import {
-  type NextPage,
   notStarted,
   searchReader,
   searchScope,
@@ -95,8 +94,7 @@ export class QueuePages {
     this.#groups = new PageCache(store.runtime, () => ({ read: (input) => countJobGroup(conclave, input) }));
     this.#searches = new PageCache(store.runtime, () => idSearchReader(store, inTurn));
     this.#recent = new PageCache(store.runtime, () => ({ read: (input) => readRecentJobs(conclave, input) }));
-    const nextPage: NextPage = (scan) => turns.run('scan', closing, () => scan.nextPage(closing));
-    this.#scans = new PageCache(store.runtime, () => searchReader(store, nextPage));
+    this.#scans = new PageCache(store.runtime, () => searchReader(store, inTurn));
   }
 
   /** @throws AuthError; RangeError for an `after` of another list */
@@ -213,6 +211,7 @@ export class QueuePages {
       queue: { ...view, ...(isUnreadable && { problem: newerVersion(resource, `job ${id}`) }) },
       ...((queue ? !page || isUnreadable : mayBeMissing(snapshot, resource)) && { isUnread: true }),
       ...(isSearching && { isSearching }),
+      ...(!queue && { isUnknownQueue: true }),
       ...(job && { job: { ...job, ...(blockedBy && { blockedBy }) } }),
     };
   }

@@ -251,12 +251,8 @@ function workersOf(tickets: readonly KeyValue[], claims: readonly Claim[]): read
 }
 
 function startIn(record: KeyValue | undefined): number | undefined {
-  try {
-    const since = record && runningAt(record, undefined).record.since;
-    return isTime(since) ? since : undefined;
-  } catch {
-    return undefined; // a newer version wrote it
-  }
+  const since = record && tryDecode(() => runningAt(record, undefined).record.since);
+  return isTime(since) ? since : undefined;
 }
 
 function retryIn({ id, record, routing: { group } }: WaitingLocation): readonly Retry[] {

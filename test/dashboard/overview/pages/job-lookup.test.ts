@@ -130,6 +130,23 @@ describe('the page of a job', () => {
     expect((await latest()).job?.state).toBe('completed');
   });
 
+  it('does not report a job as missing from a queue that it has not read', async () => {
+    const latest = openJob('a');
+    expect(await latest(1_000)).toHaveProperty('isUnknownQueue');
+    await finish('a');
+    expect(await latest(10_000)).not.toHaveProperty('isUnknownQueue');
+  });
+
+  it('skips the keys of other applications among the records', async () => {
+    await finish('a');
+    const list = new QueueLayout('conclave', 'mails').recentOf('completed');
+    const binary = Buffer.concat([Buffer.from(`${list}0`), Buffer.of(0xff), Buffer.from('/a')]);
+    await fixture.putKeys([list, `${list}0/a`, `${list}0/%/a`, `${list}0/%`, binary], 'a');
+    expect((await pageOf('a')).job).toMatchObject({ state: 'completed', result: '"sent"' });
+    const { jobs, search } = await fixture.read({ view: 'queue', thing: mails, state: 'all', search: 'a' });
+    expect([jobs.rows.length, search?.undecided]).toEqual([1, 4]);
+  });
+
   it('stops showing a record that was cleared', async () => {
     await finish('a');
     const latest = openJob('a');

@@ -69,3 +69,19 @@ it.each([0, 600])(
     expect(await requestsPerSecond('all')).toBeLessThan(ready + 3);
   },
 );
+
+it('repeats a search only after a change, and reads large records again rarely', async () => {
+  await complete(times(20, () => 'x'.repeat(30_000)));
+  await fixture.world.advance(60_000); // the writer counts its records until the queue is quiet
+  const { views } = fixture.watch({ ...request, search: 'absent' });
+  const scans = () =>
+    new Set(views.flatMap((view) => ('search' in view && view.search.finishedAt) || [])).size;
+  await fixture.world.advance(40_000);
+  expect(scans()).toBe(1);
+  for (let second = 0; second < 25; second++) {
+    await recording().enqueue('absent', { id: `late-${second % 2}`, replace: true });
+    await fixture.world.advance(1_000);
+  }
+  expect(scans()).toBe(2);
+  expect(views.at(-1)).toHaveProperty('jobs.rows.0.id', expect.stringContaining('late-'));
+});

@@ -90,7 +90,7 @@ function Job({ queue, job }: { readonly queue: QueueView; readonly job: JobDetai
 }
 
 function MissingJob({ view }: { readonly view: JobPageView }): JSX.Element {
-  const { queue, summary, isUnread, isSearching } = view;
+  const { queue, summary, isUnread, isSearching, isUnknownQueue } = view;
   const queueLink = (
     <a href={hrefOf({ view: 'queue', thing: queue })}>
       <Name>{queue.name}</Name>
@@ -104,6 +104,13 @@ function MissingJob({ view }: { readonly view: JobPageView }): JSX.Element {
         <p class="lead">This job of queue {queueLink} cannot be read at the moment.</p>
         {queue.problem?.cause === 'unreadable' && <ProblemList problems={[queue.problem]} subject={queue} />}
       </>
+    );
+  if (isUnknownQueue)
+    return (
+      <p class="lead">
+        The dashboard shows no queue {queueLink} in namespace <Name>{queue.namespace}</Name>, so it has not
+        looked up this job. A new queue appears within about 5 s.
+      </p>
     );
   if (isSearching) return <p class="lead">Searching the recent jobs of queue {queueLink} for this id…</p>;
   return (
@@ -171,7 +178,7 @@ const linkStateLabels: Readonly<Record<JobLink['state'], string>> = {
   running: 'Running',
   dead: 'Dead',
   ended: 'Finished',
-  unknown: 'No longer stored',
+  unknown: 'No longer in the queue', // its page searches the recent jobs
 };
 
 const linkColumns: readonly Column<JobLink>[] = [

@@ -95,15 +95,14 @@ export function SearchStatus({ route, progress, total }: SearchStatusProps): JSX
 }
 
 /** Says why a search lists no jobs, and claims nothing about jobs that it has not read. */
-export function noMatchText({ state, after }: QueueRoute, progress: SearchProgress): string {
+export function noMatchText({ state, after, group }: QueueRoute, progress: SearchProgress): string {
   const { searchedRecent, undecided, omitted, found, finishedAt } = progress;
   if (finishedAt === undefined) return 'No matches so far.';
   if (found > 0) return 'The jobs that matched have moved or changed. The search will be repeated.';
   if (undecided + omitted > 0)
     return `No matches were found, but ${counted(undecided + omitted, 'job')} could not be searched in full.`;
   if (after !== undefined) return 'No more matches.';
-  const unrecorded =
-    'There are no recent jobs to search. Only processes with the queue option keepRecent record finished jobs.';
+  const unrecorded = `${group === undefined ? 'There are' : 'This group has'} no recent jobs to search. Only processes with the queue option keepRecent record finished jobs.`;
   if (state === 'recent' && searchedRecent === 0) return unrecorded;
   if (state !== 'all') return `No ${state} jobs match.`;
   return searchedRecent === 0

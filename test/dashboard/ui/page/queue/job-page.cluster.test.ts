@@ -63,6 +63,20 @@ it.each([
   expect(await section(page, 'Result').innerText()).toContain(note);
 });
 
+it.each([
+  [{ state: 'dead', reason: 'expired' }, false, 'It expired while it was waiting'],
+  [{ state: 'ready' }, true, 'Waiting for its queue, which is paused'],
+] as const)('explains the state of a job: %j', async (job, isPaused, text) => {
+  const page = await open(jobPage(job, { queue: { ...sample.queue('mails', {}), isPaused } }));
+  expect(await page.locator('.lead').innerText()).toContain(text);
+});
+
+it('does not claim that nothing is stored of a dependency whose records it has not searched', async () => {
+  const dependencies = [{ queue: sample.mails, id: 'build', state: 'unknown' }] as const;
+  const page = await open(jobPage({ state: 'held', after: ['build'], dependencies }));
+  expect(await row(page, 'build').innerText()).toContain('No longer in the queue');
+});
+
 describe('the value', () => {
   it('is indented if it is complete', async () => {
     const page = await open(jobPage({ value: '{"to":["a"]}' }));
@@ -227,6 +241,13 @@ describe('an unknown id', () => {
       queue: { ...unknown.queue, problem },
     });
     expect(await page.locator('main').innerText()).toMatch(/cannot be read.*a newer version/s);
+  });
+
+  it('is not reported as missing from a queue that was not read', async () => {
+    const page = await open({ ...unknown, ...changeable, isUnknownQueue: true });
+    expect(await page.locator('main').innerText()).toMatch(
+      /no queue mails in namespace shop.*not looked up/s,
+    );
   });
 
   it('is not reported as missing while etcd is unreachable', async () => {
