@@ -92,14 +92,24 @@ describe.each(Object.entries(changes))('%s', (_, { add, run, remaining }) => {
   });
 });
 
-it('clear spares a job that was running at the earlier revision, and waits for a retry now', async () => {
-  await using world = await World.open({ trace: false });
-  const queue = (await world.client()).queue('q');
-  await world.run(enqueue(queue, ['running', 'waiting'], { group: 'g', attempts: 2 }));
-  const delivery = await world.run(queue.receive());
-  const { revision } = await world.run(queue.inspect());
-  await world.run(delivery.retry({ delayMs: 60_000 }));
+it.each([
+  [0, false],
+  [0, true],
+  [60_000, false],
+  [60_000, true],
+])(
+  'clear spares a job that was running at the earlier revision, and waits %i ms for a retry (compacted: %s)',
+  async (delayMs, isCompacted) => {
+    await using world = await World.open({ trace: false });
+    const queue = (await world.client()).queue('q');
+    await world.run(enqueue(queue, ['running'], { group: 'g', attempts: 2 }));
+    await world.run(enqueue(queue, ['waiting'], { group: 'g', delayMs: 3_600_000 }));
+    const delivery = await world.run(queue.receive());
+    const { revision } = await world.run(queue.inspect());
+    await world.run(delivery.retry({ delayMs }));
+    if (isCompacted) world.compact();
 
-  expect(await world.run(queue.clear({ group: 'g', ...controlled({ revision }) }))).toBe(1);
-  expect(await world.run(queue.inspect())).toMatchObject({ delayed: 1, ready: 0, grouped: 0 });
-});
+    expect(await world.run(queue.clear({ group: 'g', ...controlled({ revision }) }))).toBe(1);
+    expect(await world.run(queue.get('running'))).toBeDefined();
+  },
+);
