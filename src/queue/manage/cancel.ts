@@ -10,6 +10,7 @@ import { isSpaceExceeded } from '../../store/request/outcome.js';
 import type { Move } from '../model/batch.js';
 import type { QueueContext } from '../model/context.js';
 import { conflict, editJob } from '../model/edit.js';
+import type { AtRevision } from '../model/locate.js';
 import {
   isUnfinished,
   isWaiting,
@@ -39,17 +40,19 @@ export async function cancel(
     client,
     `${layout.title}: cancel`,
     (wait) =>
-      editJob<CancelledJob | undefined>(context, id, wait, async ({ location }) => {
+      editJob<CancelledJob | undefined>(context, id, wait, async ({ location, revision }) => {
         checkJobVersion(version, location);
         if (isNextRunVersion(version))
           return (await dropNextRun(context, location, wait.signal)) ? { state: 'waiting' } : conflict;
         if (!(isUnfinished(location) ? location.body : location.nextRun)) return undefined;
-        const isDone = await cancelAt(context, location, wait.signal).catch((error: unknown) => {
-          if (!isConclaveError(error, 'NOT_FOUND')) throw error;
-          // Either the retention lease or this session's lease is gone.
-          if (isWaiting(location)) retention.select(location.body).forget();
-          return false;
-        });
+        const isDone = await cancelAt(context, { location, revision }, wait.signal).catch(
+          (error: unknown) => {
+            if (!isConclaveError(error, 'NOT_FOUND')) throw error;
+            // Either the retention lease or this session's lease is gone.
+            if (isWaiting(location)) retention.select(location.body).forget();
+            return false;
+          },
+        );
         if (!isDone) return conflict;
         if (isWaiting(location)) afterCancel(context, location);
         const group = isUnfinished(location) ? location.routing.group : undefined;
@@ -59,8 +62,12 @@ export async function cancel(
   );
 }
 
-function cancelAt(context: QueueContext, from: JobLocation, signal: AbortSignal): Promise<boolean> {
-  if (from.state === 'running') return requestStop(context, from, signal);
+function cancelAt(
+  context: QueueContext,
+  { location: from, revision }: AtRevision<JobLocation>,
+  signal: AbortSignal,
+): Promise<boolean> {
+  if (from.state === 'running') return requestStop(context, { location: from, revision }, signal);
   if (isWaiting(from)) return removeWaiting(context, from, signal);
   return dropNextRun(context, from, signal);
 }
@@ -96,7 +103,7 @@ async function removeWaiting(
 /** Marks a running job as canceled, and notifies its worker. */
 async function requestStop(
   context: QueueContext,
-  from: RunningLocation,
+  { location: from, revision }: AtRevision<RunningLocation>,
   signal: AbortSignal,
 ): Promise<boolean> {
   const { client, layout } = context;
@@ -107,8 +114,8 @@ async function requestStop(
     cancelledAt: client.runtime.wallNow(),
   });
   // The transition would also drop a next run that is requested after the read.
-  const noNextRun = from.nextRun ? [] : [compare.createRevision(layout.heldOf(from.id), '=', 0n)];
-  const request = { if: [...move.if, ...noNextRun], then: [...move.then, ...notices] };
+  const noLaterRun = compare.modRevision(layout.heldOf(from.id), '<', revision + 1n);
+  const request = { if: [...move.if, noLaterRun], then: [...move.then, ...notices] };
   return (await commitExactlyOnceAcrossSessions(client, request, signal)).isDone;
 }
 
