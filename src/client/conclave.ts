@@ -17,6 +17,8 @@ import {
 import { type Health, healthOf, type HealthOptions } from './health.js';
 import type { WaitQueueKind } from '../core/wait-queue/kinds.js';
 import { type ListEntry, listWaitQueues, type ListOptions } from './list-wait-queues.js';
+import { observeAll, type ObservedEntry, readStatuses } from './observe-wait-queues.js';
+import type { TicketStatus } from './ticket-status.js';
 import { reporterFor } from './logging/event-log.js';
 import type { Logger } from './logging/logger.js';
 import { type KeepAliveOptions, maxStallOf } from '../core/session/keep-alive-options.js';
@@ -175,15 +177,23 @@ export class Conclave extends Primitives implements AsyncDisposable {
 
   /**
    * Lists the locks, semaphores and elections in this namespace that have a holder or a waiter, ordered by
-   * kind and name. Results are read from etcd in pages, but all mutexes before the first is returned.
-   *
-   * Unlike `inspect`, it lists a first ticket as a waiter if other keys show that it is still waiting.
+   * kind and name. Results are read from etcd in pages.
    *
    * @throws TypeError for an unknown kind
    * @throws UnavailableError if etcd is unreachable for `dialTimeoutMs`
    */
   async *list(options: ListOptions = {}): AsyncGenerator<ListEntry, void, undefined> {
     yield* listWaitQueues(this.client, options);
+  }
+
+  /** @internal Returns the entries of `list` with the statuses of their tickets. */
+  observeAll(options: ListOptions): Promise<readonly ObservedEntry[]> {
+    return observeAll(this.client, options);
+  }
+
+  /** @internal Returns the statuses of the tickets in one wait queue, by fencing token. */
+  readStatuses(kind: WaitQueueKind, name: string): Promise<ReadonlyMap<bigint, TicketStatus>> {
+    return readStatuses(this.client, kind, name);
   }
 
   /**

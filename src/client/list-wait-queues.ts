@@ -1,23 +1,16 @@
 import type { AbortOptions } from '../base/abort-options.js';
 import { toText } from '../base/bytes.js';
-import { CompactedError, isConclaveError } from '../base/errors.js';
+import { CompactedError } from '../base/errors.js';
 import { checkOptions, checkSignal } from '../base/wait.js';
-import { decodeName, delayKey, folderPrefix } from '../base/keys.js';
-import { serializable } from '../base/serializable.js';
+import { decodeName, folderPrefix } from '../base/keys.js';
 import { prefix } from '../store/model/operations.js';
 import { type ScanPage, scanPage, type ScanPosition } from '../store/read/scan.js';
 import type { KeyValue } from '../store/model/results.js';
 import type { Store } from '../store/store.js';
 import type { ClientContext } from '../core/context/client-context.js';
 import { checkKind, waitQueueAt, waitQueueKinds, type WaitQueueKind } from '../core/wait-queue/kinds.js';
+import type { WaitQueueContents } from '../core/wait-queue/rules.js';
 import { readTicket, type TicketInfo } from '../core/wait-queue/ticket-value.js';
-import {
-  observeMutexes,
-  type ObservedWaitQueue,
-  observeWaitQueue,
-  statusOf,
-  type TicketStatus,
-} from './ticket-status.js';
 
 const pageSize = 500;
 
@@ -26,8 +19,8 @@ export interface ListEntry {
   readonly kind: WaitQueueKind;
   readonly name: string;
   /** The current holders. Both `holders` and `waiters` are in wait queue order. */
-  readonly holders: readonly (TicketInfo & TicketStatus)[];
-  readonly waiters: readonly (TicketInfo & TicketStatus)[];
+  readonly holders: readonly TicketInfo[];
+  readonly waiters: readonly TicketInfo[];
 }
 
 export interface ListOptions extends AbortOptions {
@@ -43,57 +36,32 @@ export async function* listWaitQueues(
   checkOptions(options, ['kind', 'signal'], 'list');
   const signal = checkSignal(options, 'list');
   const { kind } = options;
-  for (const each of kind ? [checkKind(kind)] : (Object.keys(waitQueueKinds) as WaitQueueKind[])) {
-    const waitQueues =
-      each === 'mutex'
-        ? await mutexesOf(store, namespace, signal)
-        : waitQueuesOf(store, namespace, each, signal);
-    for await (const waitQueue of waitQueues) {
-      closing.throwIfAborted();
-      signal?.throwIfAborted();
-      const infoOf = (ticket: KeyValue): TicketInfo & TicketStatus =>
-        serializable({ ...readTicket(ticket), ...statusOf(waitQueue, ticket) });
-      const { name, holders, waiters } = waitQueue;
-      yield { kind: each, name, holders: holders.map(infoOf), waiters: waiters.map(infoOf) };
-    }
+  for await (const { kind: each, name, contents } of waitQueuesIn({ store, namespace }, { kind, signal })) {
+    const { holders, waiters } = waitQueueKinds[each].divide(contents);
+    closing.throwIfAborted();
+    signal?.throwIfAborted();
+    yield { kind: each, name, holders: holders.map(readTicket), waiters: waiters.map(readTicket) };
   }
 }
 
-type NamedWaitQueue = ObservedWaitQueue & { readonly name: string };
-
-/** Reads all mutexes before it returns any, because a multi-lock holds only if it is first in each of them. */
-async function mutexesOf(
-  store: Store,
-  namespace: string,
-  signal: AbortSignal | undefined,
-): Promise<readonly NamedWaitQueue[]> {
-  const mutexes = await Array.fromAsync(waitQueuesOf(store, namespace, 'mutex', signal));
-  if (mutexes.length === 0) return [];
-  const markers = await Array.fromAsync(keysBelow(store, delayKey(namespace, ''), signal)).catch(
-    (error: unknown) => {
-      if (isConclaveError(error, 'AUTH')) return []; // a role that uses no lock delay needs no access to them
-      throw error;
-    },
-  );
-  return observeMutexes(mutexes, markers);
+export interface NamedWaitQueue {
+  readonly kind: WaitQueueKind;
+  readonly name: string;
+  readonly contents: WaitQueueContents;
 }
 
-/**
- * Lists the non-empty wait queues of one kind, ordered by name. Keys are read in pages, but each entry is
- * complete.
- */
-async function* waitQueuesOf(
-  store: Store,
-  namespace: string,
-  kind: WaitQueueKind,
-  signal: AbortSignal | undefined,
+/** Reads the non-empty wait queues, ordered by kind and name. Keys are read in pages, but each entry is complete. */
+export async function* waitQueuesIn(
+  { store, namespace }: Pick<ClientContext, 'store' | 'namespace'>,
+  { kind: only, signal }: ListOptions,
 ): AsyncGenerator<NamedWaitQueue, void, undefined> {
-  const start = folderPrefix(namespace, waitQueueKinds[kind].folder);
-  for await (const [folder, kvs] of byFolder(keysBelow(store, start, signal), start)) {
-    const waitQueue = waitQueueAt(kind, { prefix: `${start}${folder}/`, title: folder });
-    const observed = observeWaitQueue(kind, waitQueue.stateOf(0n, kvs));
-    if (observed.holders.length + observed.waiters.length === 0) continue; // an unused semaphore
-    yield { name: decodeName(folder), ...observed };
+  for (const kind of only ? [checkKind(only)] : (Object.keys(waitQueueKinds) as WaitQueueKind[])) {
+    const start = folderPrefix(namespace, waitQueueKinds[kind].folder);
+    for await (const [folder, kvs] of byFolder(keysBelow(store, start, signal), start)) {
+      const contents = waitQueueAt(kind, { prefix: `${start}${folder}/`, title: folder }).stateOf(0n, kvs);
+      // An unused semaphore keeps its stored limit.
+      if (contents.tickets.length > 0) yield { kind, name: decodeName(folder), contents };
+    }
   }
 }
 
@@ -115,10 +83,10 @@ async function* byFolder(
  * Reads all keys under a prefix in pages, at the revision of the first page. If that revision is compacted in
  * the meantime, the remaining pages are read at the current revision.
  */
-async function* keysBelow(
+export async function* keysBelow(
   store: Store,
   start: string,
-  signal: AbortSignal | undefined,
+  signal?: AbortSignal,
 ): AsyncGenerator<KeyValue, void, undefined> {
   const keys = prefix(start);
   let revision = 0n;

@@ -1,12 +1,10 @@
-import {
-  type Candidate,
-  type Conclave,
-  isConclaveError,
-  type ListEntry,
-  type NameOrPath,
-  type TicketInfo,
-  type TicketStatus,
-  type WaitQueueKind,
+import type {
+  Candidate,
+  Conclave,
+  NameOrPath,
+  TicketInfo,
+  WaitQueueKind,
+  TicketStatus,
 } from '../../index.js';
 import type { ValueOption } from '../args/option.js';
 import { oneOf } from '../args/option-values.js';
@@ -74,26 +72,15 @@ export async function inspectKind(
 ): Promise<KindInUse> {
   const state = await inspections[kind](conclave, place);
   if (typeof place !== 'string' || state.holders.length === 0) return { kind, ...state };
-  const { holders = [], waiters = [] } = (await listed(conclave, kind, place)) ?? {};
-  const byToken = new Map([...holders, ...waiters].map((ticket) => [ticket.fencingToken, ticket]));
-  const withStatus = (ticket: Ticket): Ticket => ({ ...ticket, ...byToken.get(ticket.fencingToken) });
+  const statuses = await conclave.readStatuses(kind, place);
+  const withStatus = (ticket: Ticket): Ticket => ({ ...ticket, ...statuses.get(ticket.fencingToken) });
   const admitted = state.holders.map(withStatus);
   return {
     kind,
     ...state,
     holders: admitted.filter(({ waitsFor }) => !waitsFor),
-    waiters: [...admitted.filter(({ waitsFor }) => waitsFor), ...state.waiters.map(withStatus)],
+    waiters: [...admitted.filter(({ waitsFor }) => waitsFor), ...state.waiters],
   };
-}
-
-/** Only a list has the status of tickets. Another resource that cannot be read must not fail the command. */
-async function listed(conclave: Conclave, kind: WaitQueueKind, name: string): Promise<ListEntry | undefined> {
-  try {
-    for await (const entry of conclave.list({ kind })) if (entry.name === name) return entry;
-  } catch (error) {
-    if (!isConclaveError(error, 'AUTH', 'CONFLICT')) throw error;
-  }
-  return undefined;
 }
 
 /**

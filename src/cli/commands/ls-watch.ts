@@ -1,7 +1,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { plural } from '../../base/format.js';
 import { raceSignal } from '../../base/wait.js';
-import type { Conclave, ListEntry, ListOptions } from '../../index.js';
+import type { Conclave, ListOptions, ObservedEntry } from '../../index.js';
 import type { Context } from '../command.js';
 import { oneLine, withAdvice } from '../failure.js';
 import { wordFor } from './kinds.js';
@@ -18,7 +18,7 @@ const minIntervalMs = 1_000;
 const intervalPerRead = 9;
 
 /** The resources in use, or the error that prevented reading them. */
-type PollResult = readonly ListEntry[] | Error;
+type PollResult = readonly ObservedEntry[] | Error;
 
 /** Polls until the signal aborts, and keeps polling after errors that may pass. @throws AuthError */
 export async function* poll(
@@ -29,7 +29,7 @@ export async function* poll(
   while (!signal.aborted) {
     const startedAt = performance.now();
     // The race lets Ctrl-C work while etcd is unavailable.
-    const result = await raceSignal(read(conclave, options), signal).catch((error: unknown) => {
+    const result = await raceSignal(conclave.observeAll(options), signal).catch((error: unknown) => {
       if (signal.aborted) return undefined;
       if (mayPass(error)) return error;
       throw error;
@@ -41,12 +41,6 @@ export async function* poll(
   }
 }
 
-async function read(conclave: Conclave, options: ListOptions): Promise<readonly ListEntry[]> {
-  const entries: ListEntry[] = [];
-  for await (const entry of conclave.list(options)) entries.push(entry);
-  return entries;
-}
-
 /** Redraws the list in place on a terminal. Otherwise prints one line for each lock that changed. */
 export async function watch(
   conclave: Conclave,
@@ -54,12 +48,12 @@ export async function watch(
   {
     context,
     table,
-  }: { readonly context: Context; readonly table: (entries: readonly ListEntry[]) => readonly string[] },
+  }: { readonly context: Context; readonly table: (entries: readonly ObservedEntry[]) => readonly string[] },
 ): Promise<void> {
   const { isJson, signals, print } = context;
   const screen = process.stdout.isTTY && !isJson ? new Screen(process.stdout) : undefined;
   await signals.untilStopped(async (signal) => {
-    let last: readonly ListEntry[] | undefined;
+    let last: readonly ObservedEntry[] | undefined;
     let isUnavailable = false;
     for await (const result of poll(conclave, options, signal)) {
       if (result instanceof Error) {
@@ -84,8 +78,11 @@ export async function watch(
 }
 
 /** Returns the new state of each entry that changed. An entry that became free has no holders or waiters. */
-export function changes(before: readonly ListEntry[], now: readonly ListEntry[]): readonly ListEntry[] {
-  const idOf = ({ kind, name }: ListEntry): string => `${kind} ${name}`;
+export function changes(
+  before: readonly ObservedEntry[],
+  now: readonly ObservedEntry[],
+): readonly ObservedEntry[] {
+  const idOf = ({ kind, name }: ObservedEntry): string => `${kind} ${name}`;
   const old = new Map(before.map((entry) => [idOf(entry), entry]));
   const changed = now.filter((entry) => {
     const previous = old.get(idOf(entry));
@@ -96,12 +93,12 @@ export function changes(before: readonly ListEntry[], now: readonly ListEntry[])
 }
 
 /** Serializes the holders and waiters for comparison. A change of a holder's times does not count. */
-function fingerprint({ holders, waiters }: ListEntry): string {
+function fingerprint({ holders, waiters }: ObservedEntry): string {
   const times = { heldSince: undefined, maxHoldUntil: undefined, reservedUntil: undefined };
   return jsonOf([holders.map((ticket) => ({ ...ticket, ...times })), waiters]);
 }
 
-function lineOf({ kind, name, holders, waiters }: ListEntry): string {
+function lineOf({ kind, name, holders, waiters }: ObservedEntry): string {
   const who = holders.map(({ holder, owner }) => formatHolder(holder, owner)).join(', ');
   const waiting =
     waiters.length === 0 ? '' : `, ${waiters.length} ${plural(waiters.length, 'waits', 'wait')}`;

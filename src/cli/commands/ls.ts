@@ -1,4 +1,4 @@
-import type { ListEntry } from '../../index.js';
+import type { ObservedEntry } from '../../index.js';
 import { type Command, command } from '../command.js';
 import { kindOption, wordFor } from './kinds.js';
 import { notesOn } from './ticket-notes.js';
@@ -34,28 +34,25 @@ a few seconds; until then, QUEUED FOR shows the time since they joined the wait 
   async run(conclave, { options }, context) {
     const kind = defined({ kind: options.kind });
     if (options.watch) return watch(conclave, kind, { context, table });
-    const entries: ListEntry[] = [];
-    const names: string[] = [];
-    for await (const entry of conclave.list(kind)) {
-      names.push(entry.name);
-      if (context.isJson) printJson({ ...entry, kind: wordFor(entry.kind) });
-      else entries.push(entry);
+    const entries = await conclave.observeAll(kind);
+    if (context.isJson) for (const entry of entries) printJson({ ...entry, kind: wordFor(entry.kind) });
+    else {
+      for (const line of table(entries)) process.stdout.write(`${line}\n`);
+      for (const entry of entries) notesOn(entry.name, entry).forEach(warn);
     }
-    if (!context.isJson) for (const line of table(entries)) process.stdout.write(`${line}\n`);
-    for (const entry of entries) notesOn(entry.name, entry).forEach(warn);
-    warnAboutLookAlikes(names);
-    if (names.length > 0) return;
+    warnAboutLookAlikes(entries.map(({ name }) => name));
+    if (entries.length > 0) return;
     await context.reportEmpty(`no ${options.kind ? `${wordFor(options.kind)} ` : ''}holders or waiters`);
   },
 });
 
-function table(entries: readonly ListEntry[]): readonly string[] {
+function table(entries: readonly ObservedEntry[]): readonly string[] {
   const header = ['KIND', 'NAME', 'HOLDER', 'SINCE', 'TOKEN', ...optionalColumns, 'WAITERS', ...ageColumns];
   return tableOf(header, entries.flatMap(rowsOf), [...optionalColumns, ...ageColumns]);
 }
 
 /** Returns one row per holder, or a single row if the resource has waiters but no holder. */
-function rowsOf({ kind, name, holders, waiters }: ListEntry): (readonly string[])[] {
+function rowsOf({ kind, name, holders, waiters }: ObservedEntry): (readonly string[])[] {
   const start = [wordFor(kind), name];
   const waiting = String(waiters.length);
   if (holders.length === 0)

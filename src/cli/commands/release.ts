@@ -87,7 +87,8 @@ the notification arrives, so the system that it writes to should check the fenci
       return;
     }
     const [first] = before.waiters;
-    if (first?.waitsFor) {
+    // The other reasons are no proof: a holder can ignore a lock delay, and a leader can be out of order.
+    if (first?.waitsFor?.reason === 'multi-lock') {
       print({ ...named, asked: [], held: [] }, 'free');
       warn(`${JSON.stringify(nameOf(place))} is not held: ${waitText(first, first.waitsFor)}`);
       return;
@@ -146,7 +147,7 @@ function warnAboutSideEffects(
 ): void {
   const isSame = (ticket: TicketInfo): boolean => ticket.fencingToken === fencingToken;
   const { multiLock }: TicketStatus = [...holders, ...waiters].find(isSame) ?? {};
-  if (waiters.some(isSame)) warn('that ticket was still waiting when this command started');
+  if (waiters.some(isSame)) warn('that ticket appeared to be waiting when this command started');
   if (multiLock)
     warn(
       `it is part of a multi-lock, which also gives up ${namesText(multiLock.filter((other) => other !== name))}`,

@@ -22,13 +22,13 @@ function slowFlakyClient(tookMs: number): Conclave {
   let now = 0;
   let reads = 0;
   vi.spyOn(performance, 'now').mockImplementation(() => now);
-  const list = async function* (): AsyncGenerator<ListEntry> {
+  const observeAll = async (): Promise<ListEntry[]> => {
     await Promise.resolve();
     now += ++reads % 2 === 0 ? 5_000 : tookMs;
     if (reads % 2 === 0) throw new UnavailableError('away');
-    yield entry('a');
+    return [entry('a')];
   };
-  return { list } as unknown as Conclave;
+  return { observeAll } as unknown as Conclave;
 }
 
 it.each([
@@ -47,12 +47,12 @@ it.each([
 
 it('conclave ls --watch stops immediately, even while etcd is unresponsive', async () => {
   const over = new AbortController();
-  const list = async function* (): AsyncGenerator<ListEntry> {
+  const observeAll = async (): Promise<ListEntry[]> => {
     over.abort();
     await new Promise(() => {});
-    yield entry('a');
+    return [entry('a')];
   };
-  const all = poll({ list } as unknown as Conclave, {}, over.signal);
+  const all = poll({ observeAll } as unknown as Conclave, {}, over.signal);
   expect(await all.next()).toEqual({ done: true, value: undefined });
 });
 

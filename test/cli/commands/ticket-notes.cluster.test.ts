@@ -23,3 +23,18 @@ it('shows a multi-lock as waiting until it has all names, and then reports what 
   expect(hold.releaseRequested.aborted).toBe(false);
   expect((await cli.run('release', 'cart', '--force')).stderr).toContain('also gives up "stock"');
 });
+
+it('does not report a lock as free if its holder ignores a running lock delay', async () => {
+  const delayed = cli.other.mutex(cli.name, { lockDelayMs: 300_000 });
+  const previous = await delayed.acquire();
+  await cli.other.forceRelease('mutex', cli.name);
+  await expect.poll(() => previous.signal.aborted).toBe(true);
+  await delayed.tryAcquire(); // starts the delay
+  await expect.poll(async () => (await delayed.inspect()).lockDelay?.isRunning).toBe(true);
+  const hold = await cli.other.mutex(cli.name).acquire();
+
+  const result = await cli.run('release', cli.name, '--deadline', '100ms');
+
+  expect(result).toMatchObject({ status: 75, stdout: expect.not.stringContaining('free') as string });
+  await expect.poll(() => hold.releaseRequested.aborted).toBe(true);
+});

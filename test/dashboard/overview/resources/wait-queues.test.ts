@@ -1,21 +1,28 @@
 import { describe, expect, it } from 'vitest';
 import type { LockView } from '../../../../src/dashboard/overview/views.js';
 import { createUi } from '../../../../src/dashboard/ui/index.js';
-import type { ListEntry, WaitQueueKind } from '../../../../src/index.js';
+import { observeAll, type ObservedEntry, readStatuses } from '../../../../src/client/observe-wait-queues.js';
+import type { WaitQueueKind } from '../../../../src/index.js';
 import { visitsDuring } from '../../../support/visits.js';
 import { fixtureForEach, times } from '../fixture.js';
 
 const fixture = fixtureForEach();
 const delayed = { lockDelayMs: 300_000 };
 
-/** Reads a lock's page, and checks that `list`, on which the command line relies, agrees with it. */
+/** Reads a lock's page, and checks that the command line agrees with it. */
 async function shown(name: string, kind: WaitQueueKind = 'mutex'): Promise<LockView> {
   await fixture.world.advance(1_000);
   const { line } = await fixture.read({ view: 'line', thing: { namespace: 'conclave', kind, name } });
-  const listed = (await Array.fromAsync(fixture.viewer.list({ kind }))).find((each) => each.name === name);
-  const statuses = ({ holders, waiters }: LockView | ListEntry): unknown =>
+  const listed = (await observeAll(fixture.viewer, { kind })).find((each) => each.name === name);
+  const statuses = ({ holders, waiters }: LockView | ObservedEntry): unknown =>
     [holders, waiters].map((all) => all.map((t) => [t.key, t.multiLock, t.waitsFor, t.mayBeWaiting]));
   expect(statuses(listed!)).toEqual(statuses(line));
+  const inspected = await readStatuses(fixture.viewer, kind, name);
+  for (const { fencingToken, multiLock, waitsFor, mayBeWaiting } of [
+    ...listed!.holders,
+    ...listed!.waiters,
+  ].slice(0, listed!.holders.length || 1))
+    expect(inspected.get(fencingToken) ?? {}).toEqual({ multiLock, waitsFor, mayBeWaiting });
   return line;
 }
 
@@ -25,6 +32,23 @@ async function request(path: string, action?: object): Promise<[number, string]>
   const response = await fixture.world.run(ui.fetch(new Request(`http://localhost/${path}`, init)));
   return [response.status, await response.text()];
 }
+
+it('reads only one page of many locks for the first entry of a list, and no other lock for a status', async () => {
+  await fixture.putKeys(
+    times(1_200, (i) => `conclave/lock/m${i}/1`),
+    'etcdctl',
+  );
+  await fixture.api.mutex('own').acquire();
+  const { viewer, world } = fixture;
+  const startsOf = async (work: () => Promise<unknown>): Promise<readonly string[]> =>
+    (await visitsDuring(world, work)).flatMap(({ visits }) => visits.map(({ from }) => from));
+
+  expect(await startsOf(() => viewer.list().next())).toEqual(['conclave/lock/']);
+  const others = (await startsOf(() => readStatuses(viewer, 'mutex', 'own'))).filter(
+    (key) => !key.includes('own'),
+  );
+  expect(others).toEqual([]);
+});
 
 describe('a lock delay', () => {
   it('makes the first ticket a waiter until it has elapsed', async () => {
