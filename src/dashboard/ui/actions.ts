@@ -4,7 +4,7 @@ import { pastedName } from '../../base/pasted-text.js';
 import { checkOptions } from '../../base/wait.js';
 import { describeOwner } from '../../core/wait-queue/ticket-value.js';
 import type { Conclave, WaitQueueKind } from '../../index.js';
-import { hasActiveJobs, ifVersion, isNextRunVersion } from '../../queue/read/index.js';
+import { ifVersion, isNextRunVersion } from '../../queue/read/index.js';
 import { ownerName } from '../overview/diagnosis/finding.js';
 import type { UiAction, UiTargetKind } from './action.js';
 import { HttpError } from './responses.js';
@@ -180,10 +180,8 @@ type PauseAction = QueueAction & Pick<JobAction, 'version'>;
 
 async function pause(conclave: Conclave, action: PauseAction): Promise<string> {
   const { thing, group } = action;
-  const isIdle = group !== undefined && !(await hasActiveJobs(conclave.store, thing, group));
   await conclave.queue(thing.name).pause({ ...groupOf(action), ...asShown(action) });
-  const note = isIdle ? ' It has no ready, grouped or running jobs, so check its name.' : '';
-  return `Paused ${group === undefined ? thing.name : subjectOf(action)}.${note}`;
+  return `Paused ${group === undefined ? thing.name : subjectOf(action)}.`;
 }
 
 async function resume(conclave: Conclave, action: PauseAction): Promise<string> {

@@ -16,8 +16,8 @@ export function setClock({ at, store }: Summary): void {
   stoppedAt = store.isAnswering ? undefined : Date.parse(store.asOf);
 }
 
-export function stopClock(): void {
-  stoppedAt ??= serverTime();
+export function stopClock(at: number): void {
+  stoppedAt ??= at;
 }
 
 export function serverTime(): number {

@@ -4,6 +4,7 @@ import { useContext, useEffect, useLayoutEffect, useRef, useState } from 'preact
 import { numberText } from '../../../base/format.js';
 import { type BulkScope, isBulk, type UiAction } from '../action.js';
 import { countScope, RunningAction } from './action-requests.js';
+import { Name } from './names.js';
 import { IsLoading } from './view-state.js';
 
 /** An action and the dialog that confirms it. */
@@ -154,7 +155,7 @@ export function ConfirmationDialog({
         )}
         {error !== undefined && (
           <p role="alert" class="failure">
-            {error}
+            <Name>{error}</Name>
           </p>
         )}
         <p class="buttons">

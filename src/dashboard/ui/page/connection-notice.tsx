@@ -1,6 +1,7 @@
 import type { JSX } from 'preact';
 import type { Summary } from '../../overview/views.js';
 import { Downtime } from './age.js';
+import { Name } from './names.js';
 import { hrefOf } from './route.js';
 import { hasData, isIncomplete } from './summary.js';
 import type { ViewState } from './view-state.js';
@@ -11,7 +12,7 @@ export function ConnectionNotice({ state }: { readonly state: ViewState }): JSX.
   if (state.rejection !== undefined)
     return (
       <div class="stale" role="alert">
-        <b>Cannot load this page.</b> {state.rejection}
+        <b>Cannot load this page.</b> <Name>{state.rejection}</Name>
       </div>
     );
   if (state.lost !== undefined)

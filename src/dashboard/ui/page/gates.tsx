@@ -2,7 +2,7 @@ import type { JSX } from 'preact';
 import type { GateView } from '../../overview/views.js';
 import { Age } from './age.js';
 import { ActionButton } from './confirmation.js';
-import { HolderName, Name, ResourceLink } from './names.js';
+import { ExactName, HolderName, ResourceLink } from './names.js';
 import { whyColumn } from './problems.js';
 import { resourceKey } from './route.js';
 import { type Column, Table } from './table.js';
@@ -41,12 +41,12 @@ function Open({ gate }: { readonly gate: GateView }): JSX.Element {
       confirmation={{
         title: (
           <>
-            Open <Name>{name}</Name>?
+            Open gate <ExactName>{name}</ExactName>?
           </>
         ),
         consequence: (
           <>
-            The gate was closed by <Name>{closedBy?.name ?? 'another program'}</Name>
+            The gate was closed by <HolderName holder={closedBy} />
             {since !== undefined && [' ', <Age since={since} />, ' ago']}. That process is not notified, and
             all processes waiting at the gate will continue immediately. If the gate is opened and closed
             again before you confirm, it stays closed.

@@ -4,7 +4,7 @@ import type { LockView } from '../../overview/views.js';
 import type { UiTarget } from '../action.js';
 import { ActionButton } from './confirmation.js';
 import { otherNames, type TicketProps } from './locks.js';
-import { HolderName, Name } from './names.js';
+import { ExactName, HolderName } from './names.js';
 
 export function RequestRelease({ lock }: { readonly lock: LockView }): JSX.Element | null {
   const recipients = lock.holders.filter(({ holder }) => holder); // only a Conclave process can receive the request
@@ -18,7 +18,7 @@ export function RequestRelease({ lock }: { readonly lock: LockView }): JSX.Eleme
       confirmation={{
         title: (
           <>
-            Request the release of <Name>{lock.name}</Name>?
+            Request the release of <ExactName>{lock.name}</ExactName>?
           </>
         ),
         consequence: (
@@ -53,7 +53,7 @@ export function RequestRelease({ lock }: { readonly lock: LockView }): JSX.Eleme
 export function ForceRelease({ lock, ticket }: TicketProps): JSX.Element {
   const { key, fencingToken, holder, owner, waitsFor } = ticket;
   const who = <HolderName holder={holder} owner={owner} />;
-  const name = <Name>{lock.name}</Name>;
+  const name = <ExactName>{lock.name}</ExactName>;
   const verb = waitsFor ? 'Remove' : 'Force-release';
   return (
     <ActionButton
@@ -113,7 +113,11 @@ function Loss({ lock, ticket }: TicketProps): JSX.Element {
 
 /** Has no links, which would navigate away from the dialog. */
 function OtherNames(props: TicketProps): JSX.Element {
-  return <>{otherNames(props).map((name, index) => [index > 0 && ', ', <Name key={name}>{name}</Name>])}</>;
+  return (
+    <>
+      {otherNames(props).map((name, index) => [index > 0 && ', ', <ExactName key={name}>{name}</ExactName>])}
+    </>
+  );
 }
 
 function targetOf({ namespace, kind, name }: LockView): UiTarget {

@@ -118,11 +118,11 @@ export function HolderName({ holder, owner }: HolderProps): JSX.Element {
   );
 }
 
-/** Links to the page of a process, showing only its name. */
+/** Links to the page of a process, showing only its name. Only that page has the whole of a long name. */
 export function ProcessLink({ process: { name, host, pid } }: { readonly process: ProcessId }): JSX.Element {
   return (
     <a class="process" href={hrefOf({ view: 'process', process: { name, host, pid } })}>
-      <Name>{name}</Name>
+      <Name>{truncated(name)}</Name>
     </a>
   );
 }

@@ -14,7 +14,11 @@ export function Toast({ text, onClose }: ToastProps): JSX.Element {
   return (
     <div role="status" class="toast">
       {text !== undefined && (
-        <p key={text} style={{ animationDuration: `${6_000 + 50 * text.length}ms` }} onAnimationEnd={onClose}>
+        <p
+          key={text}
+          style={{ animationDuration: `${Math.min(6_000 + 50 * text.length, 20_000)}ms` }}
+          onAnimationEnd={onClose}
+        >
           <Name>{text}</Name>{' '}
           <button type="button" onClick={onClose}>
             Close

@@ -1,7 +1,7 @@
 import type { JSX } from 'preact';
 import { useContext, useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { numberText, plural } from '../../../base/format.js';
-import { pastedName } from '../../../base/pasted-text.js';
+import { trimPasted } from '../../../base/pasted-text.js';
 import type { Summary } from '../../overview/views.js';
 import { type Filter, hrefOf, type PageRoute, pathOfPage } from './route.js';
 import { problemCounts, totalOf } from './summary.js';
@@ -104,7 +104,7 @@ function Search({ page, filter, navigate }: FilterProps & { readonly page: strin
   // A passive effect would run after the next key, and undo it.
   useLayoutEffect(() => {
     clearTimeout(timer.current);
-    setText((typed) => (pastedName(typed) === applied ? typed : applied));
+    setText((typed) => (trimPasted(typed) === applied ? typed : applied));
   }, [page, applied]);
   useLayoutEffect(() => {
     if (!wantsResult || isLoading) return;
@@ -125,7 +125,7 @@ function Search({ page, filter, navigate }: FilterProps & { readonly page: strin
 
   const find = (wanted: string): void => {
     const { namespace } = filter;
-    const search = pastedName(wanted);
+    const search = trimPasted(wanted);
     navigate({
       view: 'home',
       ...(namespace !== undefined && { namespace }),
@@ -141,7 +141,7 @@ function Search({ page, filter, navigate }: FilterProps & { readonly page: strin
   const focusFirstResult = (event: Event): void => {
     event.preventDefault();
     clearTimeout(timer.current);
-    if (pastedName(text) !== applied) find(text);
+    if (trimPasted(text) !== applied) find(text);
     setWantsResult(true);
   };
   return (

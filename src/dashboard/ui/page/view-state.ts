@@ -49,10 +49,11 @@ export function useViewState(route: PageRoute): ViewState {
         setState({ shown: { route, view } });
       },
       onLost: (reason, silentMs) => {
-        stopClock();
+        const at = serverTime() - silentMs;
+        stopClock(at);
         setState((before) => ({
           ...before,
-          lost: { since: before.lost?.since ?? new Date(serverTime() - silentMs).toISOString(), reason },
+          lost: { since: before.lost?.since ?? new Date(at).toISOString(), reason },
         }));
       },
       // The user may have lost the right to see the data, so none of it is kept.

@@ -114,21 +114,21 @@ it('does not delete a schedule that was replaced while the dialog was open', asy
 });
 
 it('pauses the group that a pasted name shows, and links to the group with exactly that name', async () => {
-  await queue().enqueue(1, { id: 'order', group: 'acme eu' });
+  await queue().enqueue(1, { id: 'order', group: 'acme eu', delayMs: 600_000 });
   const page = await open();
   await enter(page, 'Filter by group', 'acme eu ');
   await ask(page, 'Pause: group acme eu');
-  await confirm(page);
+  expect(await confirm(page)).not.toContain('check its name');
   expect(await queue().groupLimits()).toMatchObject([{ group: 'acme eu' }]);
 
   await page.getByRole('link', { name: /^Show acme eu ?U\+0020 instead/ }).click();
   await page.getByText('This group has no waiting, running or dead jobs').waitFor();
   expect(await ask(page, 'Pause: group acme eu')).toMatch(/acme euU\+0020.*has no waiting/s);
-  expect(await confirm(page)).toContain('so check its name');
+  await confirm(page);
   expect((await queue().limits({ group: 'acme eu ' })).paused).toBeDefined();
 
   await enter(page, 'Find job by id', '\u200border ');
   await page.getByRole('button', { name: 'Cancel: order' }).waitFor();
-  await page.getByPlaceholder('Name or job id').pressSequentially('or\u200bder ', { delay: 80 });
+  await page.getByPlaceholder('Name or job id').pressSequentially('\u200border ', { delay: 80 });
   await page.getByRole('link', { name: 'order', exact: true }).waitFor();
 });
