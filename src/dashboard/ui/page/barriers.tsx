@@ -1,10 +1,10 @@
-import type { JSX } from 'preact';
+import type { ComponentChildren, JSX } from 'preact';
 import { numberText, plural } from '../../../base/format.js';
 import type { BarrierView, PartyView, ResourceId } from '../../overview/views.js';
 import { Age } from './age.js';
 import { Heading } from './heading.js';
 import { Meter } from './meter.js';
-import { HolderName, kindLabels, Name, ProcessLink, ResourceLink } from './names.js';
+import { HolderName, IdNote, kindLabels, Name, ProcessLink, ResourceLink, withCommas } from './names.js';
 import { ProblemList, whyColumn } from './problems.js';
 import { resourceKey } from './route.js';
 import { Section } from './section.js';
@@ -52,7 +52,7 @@ const awaitedColumn: Column<BarrierView> = {
   cell: ({ awaited, awaitedCount = 0 }) =>
     awaited && (
       <>
-        <PartyNames parties={awaited} />
+        {partyNames(awaited)}
         {awaitedCount > awaited.length && (
           <small> and {numberText(awaitedCount - awaited.length)} more</small>
         )}
@@ -62,23 +62,15 @@ const awaitedColumn: Column<BarrierView> = {
 
 const matchesColumn: Column<BarrierView> = {
   title: 'Matching parties',
-  cell: ({ matches }) => matches && <PartyNames parties={matches} />,
+  cell: ({ matches }) => matches && partyNames(matches),
 };
 
-function PartyNames({ parties }: { readonly parties: readonly PartyView[] }): JSX.Element {
-  return (
-    <>
-      {parties.map(({ holder, id }, index) => [
-        index > 0 && ', ',
-        holder ? <ProcessLink process={holder} /> : <HolderName />,
-        id !== undefined && (
-          <small>
-            {' '}
-            id <Name>{id}</Name>
-          </small>
-        ),
-      ])}
-    </>
+function partyNames(parties: readonly PartyView[]): ComponentChildren {
+  return withCommas(
+    parties.map(({ holder, id }) => [
+      holder ? <ProcessLink process={holder} /> : <HolderName />,
+      <IdNote id={id} />,
+    ]),
   );
 }
 
@@ -159,14 +151,9 @@ function Parties({ title, parties, count, timeTitle }: PartiesProps): JSX.Elemen
     { title: 'Process', cell: ({ holder }) => <HolderName holder={holder} /> },
     { title: timeTitle, cell: ({ since }) => since && <Age since={since} /> },
   ];
-  // One process can be several parties, and a party needs no id.
-  const rows = parties.map((party, index) => ({
-    ...party,
-    key: party.id === undefined ? `${index}` : `id ${party.id}`,
-  }));
   return (
     <Section title={title} shown={parties.length} count={count}>
-      <Table<(typeof rows)[number]> label={title} columns={columns} rows={rows} keyOf={({ key }) => key} />
+      <Table label={title} columns={columns} rows={parties} keyOf={({ id = '' }) => id} />
     </Section>
   );
 }

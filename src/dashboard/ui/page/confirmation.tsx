@@ -2,7 +2,7 @@ import type { ComponentChildren, Context, JSX } from 'preact';
 import { createContext } from 'preact';
 import { useContext, useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { numberText } from '../../../base/format.js';
-import { type BulkScope, isBulk, type UiAction } from '../action.js';
+import { type BulkScope, isBulk, type UiAction, type UiTarget } from '../action.js';
 import { countScope, RunningAction } from './action-requests.js';
 import { Name } from './names.js';
 import { IsLoading } from './view-state.js';
@@ -24,6 +24,11 @@ export interface Confirmation {
 export const Confirm: Context<((confirmation: Confirmation) => void) | undefined> = createContext<
   ((confirmation: Confirmation) => void) | undefined
 >(undefined);
+
+/** Returns only the fields that identify a resource, because the server rejects an action with others. */
+export function targetOf({ namespace, kind, name }: UiTarget): UiTarget {
+  return { namespace, kind, name };
+}
 
 interface ActionButtonProps {
   readonly confirmation: Confirmation;

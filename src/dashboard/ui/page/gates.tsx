@@ -1,7 +1,7 @@
 import type { JSX } from 'preact';
 import type { GateView } from '../../overview/views.js';
 import { Age } from './age.js';
-import { ActionButton } from './confirmation.js';
+import { ActionButton, targetOf } from './confirmation.js';
 import { ExactName, HolderName, ResourceLink } from './names.js';
 import { whyColumn } from './problems.js';
 import { resourceKey } from './route.js';
@@ -34,7 +34,7 @@ const columns: readonly Column<GateView>[] = [
 ];
 
 function Open({ gate }: { readonly gate: GateView }): JSX.Element {
-  const { namespace, kind, name, revision, closedBy, since } = gate;
+  const { name, revision, closedBy, since } = gate;
   return (
     <ActionButton
       about={name}
@@ -53,7 +53,7 @@ function Open({ gate }: { readonly gate: GateView }): JSX.Element {
           </>
         ),
         verb: 'Open',
-        action: { do: 'open', thing: { namespace, kind, name }, revision },
+        action: { do: 'open', thing: targetOf(gate), revision },
       }}
     >
       Open

@@ -3,7 +3,7 @@ import { counted, numberText } from '../../../base/format.js';
 import type { GroupView, View } from '../../overview/views.js';
 import { Age } from './age.js';
 import { Heading } from './heading.js';
-import { HolderName, Name, ResourceLink } from './names.js';
+import { HolderName, Name, ResourceLink, withCommas } from './names.js';
 import { ProblemList, whyColumn } from './problems.js';
 import { resourceKey } from './route.js';
 import { type Column, Table } from './table.js';
@@ -74,8 +74,7 @@ function memberColumns({ members, shardCount }: GroupView): Column<Member>[] {
 
 const standbyColumn: Column<Member> = {
   title: 'Standbys',
-  cell: ({ standbys = [] }) =>
-    standbys.map((holder, index) => [index > 0 && ', ', <HolderName holder={holder} />]),
+  cell: ({ standbys = [] }) => withCommas(standbys.map((holder) => <HolderName holder={holder} />)),
 };
 
 /** Formats numbers as ranges, such as `0–3, 7`. */

@@ -1,10 +1,9 @@
 import type { JSX } from 'preact';
 import { numberText } from '../../../base/format.js';
 import type { LockView } from '../../overview/views.js';
-import type { UiTarget } from '../action.js';
-import { ActionButton } from './confirmation.js';
+import { ActionButton, targetOf } from './confirmation.js';
 import { otherNames, type TicketProps } from './locks.js';
-import { ExactName, HolderName } from './names.js';
+import { ExactName, HolderName, withCommas } from './names.js';
 
 export function RequestRelease({ lock }: { readonly lock: LockView }): JSX.Element | null {
   const recipients = lock.holders.filter(({ holder }) => holder); // only a Conclave process can receive the request
@@ -113,13 +112,5 @@ function Loss({ lock, ticket }: TicketProps): JSX.Element {
 
 /** Has no links, which would navigate away from the dialog. */
 function OtherNames(props: TicketProps): JSX.Element {
-  return (
-    <>
-      {otherNames(props).map((name, index) => [index > 0 && ', ', <ExactName key={name}>{name}</ExactName>])}
-    </>
-  );
-}
-
-function targetOf({ namespace, kind, name }: LockView): UiTarget {
-  return { namespace, kind, name };
+  return <>{withCommas(otherNames(props).map((name) => <ExactName>{name}</ExactName>))}</>;
 }

@@ -38,7 +38,7 @@ export function LockPage({
       <WaitCycles cycles={circles} />
       {circles.length === 0 && chain.length > 1 && (
         <section aria-labelledby="chain">
-          <h2 id="chain">The holder is waiting for another lock</h2>
+          <h2 id="chain">{lock.holderCount > 1 ? 'A' : 'The'} holder is waiting for another lock</h2>
           <WaitChain label="Wait chain" links={chain} />
         </section>
       )}

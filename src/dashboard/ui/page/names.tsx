@@ -1,4 +1,4 @@
-import type { Context, JSX } from 'preact';
+import type { ComponentChildren, Context, JSX } from 'preact';
 import { createContext } from 'preact';
 import { useContext } from 'preact/hooks';
 import { trimPasted } from '../../../base/pasted-text.js';
@@ -88,6 +88,21 @@ function withVisibleControls(text: string): (string | JSX.Element)[] {
 function codePoint(character: string): JSX.Element {
   const code = (character.codePointAt(0) ?? 0).toString(16).toUpperCase().padStart(4, '0');
   return <i class="control-character">{`U+${code}`}</i>;
+}
+
+export function withCommas(names: readonly ComponentChildren[]): ComponentChildren {
+  return names.map((name, index) => [index > 0 && ', ', name]);
+}
+
+/** Shows the id of a party or a member, if it has one, after its name or role. */
+export function IdNote({ id }: { readonly id: string | undefined }): JSX.Element | null {
+  if (id === undefined) return null;
+  return (
+    <small>
+      {' '}
+      id <Name>{id}</Name>
+    </small>
+  );
 }
 
 export interface HolderProps {

@@ -3,7 +3,16 @@ import { counted, numberText, plural } from '../../../base/format.js';
 import type { ProcessDetails, ResourceId, RoleView, WaitView } from '../../overview/views.js';
 import { Age } from './age.js';
 import { HeldFor, ticketKey, WaitsFor } from './locks.js';
-import { HolderName, JobIdLink, kindLabels, Name, ProcessLink, ResourceLink } from './names.js';
+import {
+  HolderName,
+  IdNote,
+  JobIdLink,
+  kindLabels,
+  Name,
+  ProcessLink,
+  ResourceLink,
+  withCommas,
+} from './names.js';
 import { ProblemList, whyColumn } from './problems.js';
 import { resourceKey } from './route.js';
 import { Section } from './section.js';
@@ -42,8 +51,8 @@ export function ProcessPage({ process }: { readonly process: ProcessDetails }): 
         <Table
           label="Roles"
           columns={roleColumns}
-          rows={withKeys(roles, (role) => `${resourceKey(role)} ${role.role} ${role.id}`)}
-          keyOf={({ key }: RoleView & { readonly key: string }) => key}
+          rows={roles}
+          keyOf={(role) => `${resourceKey(role)} ${role.role} ${role.id}`}
         />
       </Section>
     </>
@@ -76,21 +85,8 @@ const resourceColumn: Column<{ readonly resource: ResourceId }> = {
   ),
 };
 
-/** Gives each row a unique key, because several tasks of one process can use the same resource. */
-function withKeys<Row>(
-  rows: readonly Row[],
-  keyOf: (row: Row) => string,
-): (Row & { readonly key: string })[] {
-  const keys = rows.map(keyOf);
-  return rows.map((row, index) => {
-    const earlier = keys.slice(0, index).filter((key) => key === keys[index]);
-    return { ...row, key: `${keys[index]} ${earlier.length}` };
-  });
-}
-
 function WaitTable({ waits }: { readonly waits: readonly WaitView[] }): JSX.Element {
-  const rows = withKeys(waits, ({ resource }) => resourceKey(resource));
-  const columns: readonly Column<(typeof rows)[number]>[] = [
+  const columns: readonly Column<WaitView>[] = [
     resourceColumn,
     ...whyColumn(waits),
     {
@@ -99,7 +95,9 @@ function WaitTable({ waits }: { readonly waits: readonly WaitView[] }): JSX.Elem
     },
     { title: 'Wait time', cell: ({ since }) => since && <Age since={since} /> },
   ];
-  return <Table label="Waits" columns={columns} rows={rows} keyOf={({ key }) => key} />;
+  return (
+    <Table label="Waits" columns={columns} rows={waits} keyOf={({ resource }) => resourceKey(resource)} />
+  );
 }
 
 function heldBy({ resource, holders, owner, waitsFor }: WaitView): ComponentChildren {
@@ -110,7 +108,7 @@ function heldBy({ resource, holders, owner, waitsFor }: WaitView): ComponentChil
       </span>
     );
   if (owner !== undefined) return <HolderName owner={owner} />;
-  return holders.map((holder, index) => [index > 0 && ', ', <ProcessLink process={holder} />]);
+  return withCommas(holders.map((holder) => <ProcessLink process={holder} />));
 }
 
 const holdColumns: readonly Column<ProcessDetails['holds'][number]>[] = [
@@ -139,18 +137,5 @@ const roleLabels: Readonly<Record<RoleView['role'], string>> = {
 
 const roleColumns: readonly Column<RoleView>[] = [
   { ...resourceColumn, cell: (resource) => resourceColumn.cell({ resource }) },
-  {
-    title: 'Role',
-    cell: ({ role, id }) => (
-      <>
-        {roleLabels[role]}
-        {id !== undefined && (
-          <small>
-            {' '}
-            id <Name>{id}</Name>
-          </small>
-        )}
-      </>
-    ),
-  },
+  { title: 'Role', cell: ({ role, id }) => [roleLabels[role], <IdNote id={id} />] },
 ];

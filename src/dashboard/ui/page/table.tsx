@@ -15,6 +15,7 @@ interface TableProps<Row> {
   /** The first column is the row header. */
   readonly columns: readonly Column<Row>[];
   readonly rows: readonly Row[];
+  /** Identifies a row across updates. Rows with the same key are distinguished by their order. */
   readonly keyOf: (row: Row) => string;
 }
 
@@ -24,7 +25,7 @@ interface TableProps<Row> {
  */
 export function Table<Row>({ label, columns, rows, keyOf }: TableProps<Row>): JSX.Element {
   const body = useRef<HTMLTableSectionElement>(null);
-  const stable = useStableRows(rows, keyOf, body);
+  const stable = useStableRows(withUniqueKeys(rows, keyOf), ({ key }) => key, body);
   return (
     <table role="table" aria-label={label}>
       <thead role="rowgroup">
@@ -38,15 +39,15 @@ export function Table<Row>({ label, columns, rows, keyOf }: TableProps<Row>): JS
       </thead>
       <TruncatesNames.Provider value>
         <tbody role="rowgroup" ref={body}>
-          {stable.rows.map((row) => (
+          {stable.rows.map((each) => (
             <tr
               role="row"
-              key={keyOf(row)}
-              data-key={keyOf(row)}
-              class={stable.isRemoved(row) ? 'removed' : undefined}
+              key={each.key}
+              data-key={each.key}
+              class={stable.isRemoved(each) ? 'removed' : undefined}
             >
               {columns.map((column, index) => (
-                <Cell key={column.title} column={column} row={row} isFirst={index === 0} />
+                <Cell key={column.title} column={column} row={each.row} isFirst={index === 0} />
               ))}
             </tr>
           ))}
@@ -54,6 +55,16 @@ export function Table<Row>({ label, columns, rows, keyOf }: TableProps<Row>): JS
       </TruncatesNames.Provider>
     </table>
   );
+}
+
+function withUniqueKeys<Row>(rows: readonly Row[], keyOf: (row: Row) => string): { row: Row; key: string }[] {
+  const counts = new Map<string, number>();
+  return rows.map((row) => {
+    const key = keyOf(row);
+    const earlier = counts.get(key) ?? 0;
+    counts.set(key, earlier + 1);
+    return { row, key: `${earlier} ${key}` };
+  });
 }
 
 interface CellProps<Row> {

@@ -8,9 +8,8 @@ import type {
   QueueView,
   ScheduleView,
 } from '../../../overview/views.js';
-import type { UiTarget } from '../../action.js';
 import { Until } from '../age.js';
-import { ActionButton } from '../confirmation.js';
+import { ActionButton, targetOf } from '../confirmation.js';
 import { ExactName, Name } from '../names.js';
 import { waitingJobs } from '../queues.js';
 import { actionsOn } from './job-actions.js';
@@ -92,7 +91,7 @@ function resumeEffect(queue: QueueView, group: PauseProps['group']): string {
   if (!group)
     return `Workers will start claiming jobs again, except in paused groups. The queue has ${counted(waitingJobs(queue), 'waiting job')}.`;
   if (queue.isPaused) return 'Its jobs will not start yet, because the whole queue is paused too.';
-  return `Its jobs will start again, within the limits of the group and the queue.${'grouped' in group ? ` It has ${counted(group.grouped, 'grouped job')}.` : ''}`;
+  return 'Its jobs will start again, within the limits of the group and the queue.';
 }
 
 function ResumeConsequence({ queue, group }: PauseProps): JSX.Element {
@@ -121,9 +120,8 @@ export function ClearGroupButton({
         ),
         describeScope: ({ jobs }) => `This applies to ${counted(jobs, 'waiting job')}.`,
         consequence:
-          'They will be permanently deleted, whether they are delayed, held, grouped or ready, and regardless of the ' +
-          'selected tab or search. Jobs that depend on them may be dead-lettered. Running jobs, dead letters and ' +
-          'jobs that arrive after this count stay.',
+          'All its delayed, held, grouped and ready jobs will be permanently deleted, regardless of any search. Jobs ' +
+          'that depend on them may be dead-lettered. Running jobs, dead letters and jobs that arrive after this count stay.',
         verb: 'Clear group',
         action: { do: 'cancel', thing: targetOf(queue), id: '*', scope: 'all', group: group.name },
       }}
@@ -150,13 +148,12 @@ const bulkActions = [
   {
     do: 'retry',
     verb: 'Retry all',
-    effect:
-      'They will run again, with their attempt counts reset, unless a dependency was canceled or dropped.',
+    effect: 'Each job will run again with its attempts reset, unless a dependency was canceled or dropped.',
   },
   {
     do: 'drop',
     verb: 'Drop all',
-    effect: 'They will be permanently deleted, and jobs that depend on them may be dead-lettered.',
+    effect: 'Each job will be permanently deleted, and jobs that depend on it may be dead-lettered.',
   },
 ] as const;
 
@@ -279,8 +276,4 @@ export function JobButtons({ queue, job }: QueueProps & { readonly job: JobView 
 
 function versionOf(version: string | undefined): { readonly version?: string } {
   return version === undefined ? {} : { version };
-}
-
-function targetOf({ namespace, kind, name }: QueueView): UiTarget {
-  return { namespace, kind, name };
 }

@@ -21,7 +21,7 @@ export function actionsOn(job: JobView, queue: QueueView): readonly JobAction[] 
 }
 
 const dependents =
-  "jobs that depend on it will be dead-lettered, or will start if it was enqueued with dependentsIfFailed: 'run'.";
+  "jobs that depend on it will be dead-lettered, or will start if this job has dependentsIfFailed: 'run'.";
 
 const drop: JobAction = {
   do: 'drop',
@@ -41,7 +41,7 @@ const cancelNextRun: JobAction = {
 
 function retry(job: JobView, queue: QueueView): JobAction {
   const consequence = sentences(
-    `The job will run again, ${position(job)}. Its attempts, errors and expiry are reset, and its completed steps are kept.`,
+    `The job will be enqueued again, behind the waiting jobs of its ${job.group === undefined ? 'priority' : 'group'}. Its attempts, errors and expiry are reset, and its completed steps are kept.`,
     // Only a job that never started can still have dependencies, and lists do not read them.
     job.failures === 0 &&
       'If it has dependencies, it waits for those that are unfinished or dead, but may run without those that are gone.',
@@ -50,9 +50,10 @@ function retry(job: JobView, queue: QueueView): JobAction {
   return { do: 'retry', label: 'Retry', verb: 'Retry job', consequence };
 }
 
-function run(job: JobView, queue: QueueView): JobAction {
+function run({ group }: JobView, queue: QueueView): JobAction {
   const consequence = sentences(
-    `The job will skip the rest of its delay, and wait for a worker ${job.group === undefined ? position(job) : 'within the order, limits and pause of its group'}.`,
+    'The job will skip the rest of its delay, and wait for a worker like any other job.',
+    group !== undefined && 'The order, limits and pause of its group still apply.',
     queue.isPaused && pausedNote,
   );
   return { do: 'run', label: 'Run now', verb: 'Run job', consequence };
@@ -72,10 +73,6 @@ function cancel({ state, group, nextValue }: JobView): JobAction {
 }
 
 const pausedNote = 'The queue is paused, so the job will not start until it is resumed.';
-
-function position({ group }: JobView): string {
-  return `behind the waiting jobs of its ${group === undefined ? 'priority' : 'group'}`;
-}
 
 function sentences(...parts: readonly (string | false)[]): string {
   return parts.filter(Boolean).join(' ');

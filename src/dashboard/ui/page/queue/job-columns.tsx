@@ -2,7 +2,7 @@ import type { JSX } from 'preact';
 import { numberText } from '../../../../base/format.js';
 import type { JobScope, JobView, QueueView } from '../../../overview/views.js';
 import { Age, Until } from '../age.js';
-import { HolderName, JobIdLink, Name } from '../names.js';
+import { HolderName, JobIdLink, Name, withCommas } from '../names.js';
 import type { Column } from '../table.js';
 import { JobButtons } from './actions.js';
 import { JobGroupLink } from './job-groups.js';
@@ -46,6 +46,11 @@ export function jobColumns(queue: QueueView, state: JobScope, jobs: readonly Job
     },
     { title: '', cell: (job) => hasActions(job) && <JobButtons queue={queue} job={job} /> },
   ];
+}
+
+/** Returns the key of a job's row. A running job shares its id with its pending next run and its earlier records. */
+export function jobKey({ id, state, finishedAt = '' }: Pick<JobView, 'id' | 'state' | 'finishedAt'>): string {
+  return `${finishedAt} ${state} ${id}`;
 }
 
 function stateColumns(queue: QueueView, state: JobScope): Column<JobView>[] {
@@ -132,12 +137,7 @@ function Dependencies({ queue, job: { after = [], isNextRun } }: JobProps): JSX.
   if (isNextRun) return <>Its current run</>;
   return (
     <>
-      {after.slice(0, maxDependencies).map((id, index) => (
-        <span key={id}>
-          {index > 0 && ', '}
-          <JobIdLink queue={queue} id={id} />
-        </span>
-      ))}
+      {withCommas(after.slice(0, maxDependencies).map((id) => <JobIdLink queue={queue} id={id} />))}
       {after.length > maxDependencies && ` and ${numberText(after.length - maxDependencies)} more`}
     </>
   );

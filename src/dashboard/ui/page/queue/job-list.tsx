@@ -1,13 +1,12 @@
 import type { JSX } from 'preact';
-import type { JobView, View } from '../../../overview/views.js';
+import type { View } from '../../../overview/views.js';
 import { Pagination } from '../pagination.js';
 import { hrefOf, type QueueRoute } from '../route.js';
 import { Table } from '../table.js';
 import { ClearFinishedButton } from './actions.js';
 import { DeadLetterPanel, GroupDeadLetters } from './dead-letters.js';
-import { jobColumns } from './job-columns.js';
+import { jobColumns, jobKey } from './job-columns.js';
 import { JobFilterForm, noMatchText, SearchStatus } from './job-search.js';
-import { withKeys } from './row-keys.js';
 import { retentionNote, scopeLabels, tabDescriptions } from './states.js';
 
 export interface JobListProps {
@@ -39,13 +38,13 @@ export function JobList({ view, route }: JobListProps): JSX.Element {
       {jobs.rows.length === 0 ? (
         <p class="empty">{emptyText({ view, route })}</p>
       ) : (
-        <Table<JobView & { readonly key: string }>
+        <Table
           // A table keeps its rows under the pointer, but must not keep the rows of another list.
           key={hrefOf(route)}
           label={`Jobs: ${scopeLabels[state]}`}
           columns={jobColumns(queue, state, jobs.rows)}
-          rows={withKeys(jobs.rows)}
-          keyOf={({ key }) => key}
+          rows={jobs.rows}
+          keyOf={jobKey}
         />
       )}
       <Pagination

@@ -6,10 +6,9 @@ import { Pagination } from '../pagination.js';
 import { hrefOf, recentFilters } from '../route.js';
 import { type Column, Table } from '../table.js';
 import { ClearFinishedButton } from './actions.js';
-import { Ago, Omitted, ResultNote } from './job-columns.js';
+import { Ago, jobKey, Omitted, ResultNote } from './job-columns.js';
 import type { JobListProps } from './job-list.js';
 import { JobFilterForm } from './job-search.js';
-import { withKeys } from './row-keys.js';
 import { stateLabels } from './states.js';
 import { TextBlock } from './text-blocks.js';
 
@@ -36,7 +35,6 @@ const columns: readonly Column<RecentJobView>[] = [
 /** Shows the records that workers with `keepRecent` write. */
 export function RecentJobs({ view: { queue, recent }, route }: JobListProps): JSX.Element {
   if (!recent) return <p class="empty">Recent jobs cannot be read at the moment.</p>;
-  const rows = withKeys(recent.rows);
   return (
     <div class="job-list recent-jobs">
       <JobFilterForm route={{ view: 'queue', thing: route.thing }} />
@@ -55,13 +53,13 @@ export function RecentJobs({ view: { queue, recent }, route }: JobListProps): JS
         <p>{counted(recent.count, 'record')}, newest first</p>
         {route.recent === 'all' && recent.count > 0 && <ClearFinishedButton queue={queue} />}
       </div>
-      {rows.length > 0 && (
-        <Table<(typeof rows)[number]>
+      {recent.rows.length > 0 && (
+        <Table<RecentJobView>
           key={hrefOf(route)}
           label="Recent jobs"
           columns={[{ title: 'Job', cell: ({ id }) => <JobIdLink queue={queue} id={id} /> }, ...columns]}
-          rows={rows}
-          keyOf={({ key }) => key}
+          rows={recent.rows}
+          keyOf={jobKey}
         />
       )}
       {recent.count === 0 && route.recent === 'all' && (
