@@ -103,11 +103,10 @@ async function untilChanged(
 function checkToken({ headers }: Request, token: string | undefined): void {
   const challenge = { 'www-authenticate': 'Bearer' };
   if (token === undefined)
-    throw new HttpError(
-      401,
-      "The server's token file is missing or invalid. Restore it, then reload.",
-      challenge,
-    );
+    throw new HttpError(401, "The server's token file is missing or invalid. Restore it.", {
+      ...challenge,
+      'retry-after': '2', // the file may only be in the middle of a rewrite
+    });
   const [, sent = ''] = /^Bearer +(.+)$/i.exec(headers.get('authorization') ?? '') ?? [];
   // Hashes are compared, so that the timing reveals nothing about the token.
   if (sha256(sent) === sha256(token)) return;

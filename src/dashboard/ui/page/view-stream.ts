@@ -9,12 +9,15 @@ export interface Listener {
   readonly onView: (view: View) => void;
   /** Called when the server is unreachable. Reconnection continues until the signal aborts. */
   readonly onLost: (reason: string, silentMs: number) => void;
-  /** Called when the server rejects the request, which is then not retried. */
+  /** Called when the server rejects the request, which is then retried only if the server invites that. */
   readonly onRejected: (reason: string) => void;
 }
 
-/** A rejection that a retry would not change. */
-class RejectedError extends Error {}
+/** A rejection, after which the page must not show its data. */
+class RejectedError extends Error {
+  /** Whether a retry may succeed, as after a `Retry-After` header. */
+  mayPass = false;
+}
 
 /** The server keeps the connection open, but sends nothing. */
 class SilenceError extends Error {}
@@ -34,7 +37,9 @@ export async function watchView(
     if (isAborted(signal)) return;
     if (reason instanceof RejectedError) {
       listener.onRejected(reason.message);
-      return;
+      if (!reason.mayPass) return;
+      await sleep(retryMs, signal);
+      continue;
     }
     // Any other first failure is not reported, because restarts and proxy timeouts close streams routinely.
     if (reason instanceof SilenceError) listener.onLost(reason.message, silenceLimitMs);
@@ -95,7 +100,9 @@ function handleEvent(event: string, onView: (view: View) => void): void {
 /** Returns the error for an unsuccessful response. */
 export async function responseError(response: Response): Promise<Error> {
   const content = (await response.json().catch(() => undefined)) as unknown;
-  return errorOf(response.status, content);
+  const error = errorOf(response.status, content);
+  if (error instanceof RejectedError) error.mayPass = response.headers.has('retry-after');
+  return error;
 }
 
 function errorOf(status: number, content: unknown): Error {

@@ -92,7 +92,7 @@ it('streams and acts through a TLS proxy, and clears the page when the token is 
   expect(await page.locator('body').textContent()).not.toMatch(/payroll|salary|\d/);
 });
 
-it('cuts off a page while the token file is missing', async () => {
+it('cuts off a page only while the token file is missing', async () => {
   const { url, file, program } = await startUi();
   const page = await browser.open(`${url}#/etcd#token=${token}`);
   await screen(page, 'main').toContain('healthy');
@@ -103,7 +103,6 @@ it('cuts off a page while the token file is missing', async () => {
   expect(program.stderr.match(/rejects all requests/g)).toHaveLength(1);
 
   writeFileSync(file, token);
-  await page.reload();
   await screen(page, 'main').toContain('healthy');
 });
 
