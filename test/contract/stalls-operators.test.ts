@@ -5,10 +5,13 @@ import { estimateQueues } from '../../src/queue/read/usage.js';
 import { Failure } from '../../src/cli/failure.js';
 import type { Signals } from '../../src/cli/signals.js';
 import type { ViewRequest } from '../../src/dashboard/overview/views.js';
+import type { BulkScope } from '../../src/dashboard/ui/action.js';
 import { Routes } from '../../src/dashboard/ui/ui.js';
 import type { Conclave } from '../../src/index.js';
 import { QueueLayout } from '../../src/queue/model/keys.js';
+import { locate } from '../../src/queue/model/locate.js';
 import { positionOf, putRecord } from '../../src/queue/model/recent-list.js';
+import { jobVersion } from '../../src/queue/model/version.js';
 import type { World } from '../../src/testing/index.js';
 import { type Visit, type VisitingRequest, visitsDuring } from '../support/visits.js';
 import { type Backlog, backlogStates, fill, maxKeysAtHead, openWorld, queueName, sizes } from './backlogs.js';
@@ -190,15 +193,28 @@ async function measure(backlog: Backlog): Promise<ReadonlyMap<string, readonly V
         await events.cancel();
       });
     }
+    const layout = new QueueLayout(thing.namespace, queueName);
+    const jobVersionOf = async (jobId: string): Promise<string> =>
+      jobVersion(
+        (
+          await world.run(
+            locate({ client: { store: client.store, closing: client.stopping }, layout }, jobId),
+          )
+        ).location,
+      );
+    const pauseVersion = async (): Promise<string> =>
+      String((await world.run(client.store.get(layout.pauseOf(undefined)))).kvs[0]?.modRevision ?? 0);
     for (const action of actionsOf(otherId)) {
-      const init = {
-        method: 'POST',
-        headers: { 'x-conclave': '1' },
-        body: JSON.stringify({ ...action, thing }),
-      };
+      const post = (route: string, shown = {}): Promise<Response> =>
+        send(route, {
+          method: 'POST',
+          headers: { 'x-conclave': '1' },
+          body: JSON.stringify({ ...action, thing, ...shown }),
+        });
+      const version = 'id' in action ? await jobVersionOf(otherId) : await pauseVersion();
       await record(`dashboard do ${Object.values(action).join(' ').replace(otherId, 'ID')}`, async () => {
-        if ('scope' in action) expect((await send('count', init)).status).toBe(200);
-        const response = await send('do', init);
+        const scope = 'scope' in action && ((await (await post('count')).json()) as BulkScope);
+        const response = await post('do', scope ? { revision: scope.revision } : { version });
         expect([200, 409]).toContain(response.status);
         await world.run(response.text());
       });

@@ -10,7 +10,10 @@ export interface UiTarget {
   readonly name: string;
 }
 
-/** A change that a user requests from the dashboard. Actions are accepted only if `allowChanges` is set. */
+/**
+ * A change that a user requests from the dashboard. Actions are accepted only if `allowChanges` is set. An action on a
+ * queue has a `revision` if its scope is `'all'`, and otherwise a `version`.
+ */
 export type UiAction =
   /** Sends a release request to the holders with exactly these fencing tokens. */
   | {

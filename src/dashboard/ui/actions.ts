@@ -6,7 +6,7 @@ import { describeOwner } from '../../core/wait-queue/ticket-value.js';
 import type { Conclave, WaitQueueKind } from '../../index.js';
 import { ifVersion, isNextRunVersion } from '../../queue/read/index.js';
 import { ownerName } from '../overview/diagnosis/finding.js';
-import type { UiAction, UiTargetKind } from './action.js';
+import { isBulk, type UiAction, type UiTargetKind } from './action.js';
 import { HttpError } from './responses.js';
 
 type JobAction = Extract<UiAction, { readonly id: string }>;
@@ -72,21 +72,26 @@ export function checkAction(body: object): UiAction {
       'cancel with the scope "all" requires a group. To clear a whole queue, use conclave queue clear',
     );
   if (action.do === 'cancel' && action.scope === 'schedule') encodeName(action.id);
-  if (action.do === 'ask' && !areTokens(action.fencingTokens))
-    throw new RangeError('fencingTokens must be a non-empty array of strings of decimal digits');
-  if (action.do === 'force' && !areTokens([action.fencingToken]))
-    throw new RangeError('fencingToken must be a string of decimal digits');
-  if (
-    'revision' in action &&
-    !(typeof action.revision === 'string' && /^[1-9]\d{0,17}$/.test(action.revision))
-  )
-    throw new RangeError('revision must be a positive integer, as a string of decimal digits');
+  for (const name of ['fencingToken', 'revision']) if (name in action) checkRevision(action[name], name);
+  if (action.do !== 'ask') return action;
+  if (!Array.isArray(action.fencingTokens) || action.fencingTokens.length === 0)
+    throw new TypeError('fencingTokens must be a non-empty array');
+  for (const token of action.fencingTokens) checkRevision(token, 'each of fencingTokens');
   return action;
 }
 
-function areTokens(tokens: unknown): boolean {
-  const isToken = (token: unknown): boolean => typeof token === 'string' && /^\d{1,19}$/.test(token);
-  return Array.isArray(tokens) && tokens.length > 0 && tokens.every(isToken);
+function checkRevision(value: unknown, what: string): void {
+  if (typeof value !== 'string' || !/^[1-9]\d{0,17}$/.test(value))
+    throw new RangeError(`${what} must be a positive integer, as a string of decimal digits`);
+}
+
+/** Requires what `checkAction` leaves optional for a count. @throws TypeError */
+export function checkIsConditional(action: UiAction): void {
+  const field = isBulk(action) ? 'revision' : 'version';
+  if (action.thing.kind === 'queue' && !(field in action))
+    throw new TypeError(
+      `${field} is required, so that the action applies only to what was shown. Reload the page.`,
+    );
 }
 
 /**

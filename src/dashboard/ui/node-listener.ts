@@ -61,6 +61,8 @@ function consumedBody(): ReadableStream<Uint8Array> {
 
 async function send(response: Response, outgoing: ServerResponse): Promise<void> {
   const { status, headers, body } = response;
+  // `pipeline` misses a client that has already disconnected, and a bulk action stops only if its body is canceled.
+  if (outgoing.destroyed) return body?.cancel();
   outgoing.writeHead(status, Object.fromEntries(headers));
   if (body === null) {
     outgoing.end();

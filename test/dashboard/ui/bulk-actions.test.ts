@@ -51,6 +51,11 @@ async function finish(count: number, outcome: 'completed' | 'dead', group?: stri
   }
 }
 
+async function counted(action: object): Promise<object> {
+  const { revision } = (await (await post('count', action)).json()) as { revision: string };
+  return { ...action, revision };
+}
+
 async function deadCount(): Promise<number> {
   return (await world.run(queue.inspect())).dead;
 }
@@ -90,26 +95,28 @@ it.each([
 
 it('reports progress while etcd does not respond, and the exact count after a stop', async () => {
   await finish(200, 'dead');
+  const action = await counted(dropAll);
   world.dropReply(admin, { ...writes, nth: 2, isSilent: true });
-  const response = await post('do', dropAll);
+  const response = await post('do', action);
   const reading = response.text();
   await world.advance(1_000);
 
-  expect((await post('stop', { ...dropAll, group: 'acme' })).status).toBe(409);
-  expect((await post('stop', dropAll)).status).toBe(204);
+  expect((await post('stop', { ...action, group: 'acme' })).status).toBe(409);
+  expect((await post('stop', action)).status).toBe(204);
 
   const reports = await reportsOf(new Response(await world.run(reading, { limitMs: 120_000 })));
   const dropped = 200 - (await deadCount());
   expect(dropped).toBeLessThan(200);
   expect(reports.slice(1, 4)).toEqual([16, 16, 16].map((progress) => ({ progress })));
   expect(reports.at(-1)).toEqual({ text: `Stopped. Dropped ${dropped} dead-letter jobs from queue mails.` });
-  expect((await post('stop', dropAll)).status).toBe(409);
+  expect((await post('stop', action)).status).toBe(409);
 });
 
 it('stops when the browser disconnects', async () => {
   await finish(100, 'dead');
+  const action = await counted(dropAll);
   world.dropReply(admin, { ...writes, isSilent: true });
-  const { body } = await post('do', dropAll);
+  const { body } = await post('do', action);
   await world.advance(1_000);
 
   await body!.cancel();
@@ -120,8 +127,9 @@ it('stops when the browser disconnects', async () => {
 
 it('reports a lower bound if etcd stays unavailable after a write', async () => {
   await finish(100, 'dead');
+  const action = await counted(dropAll);
   world.dropReply(admin, { ...writes, nth: 2, isSilent: true });
-  const response = await post('do', dropAll);
+  const response = await post('do', action);
   await world.advance(1_000);
   world.partition(admin);
 

@@ -54,8 +54,23 @@ async function mount(name: keyof typeof frameworks, changes: Record<string, stri
 
 /** Sends the request of the page's Pause button. */
 function pause(url: string, queue: string, headers: Record<string, string> = pageHeaders): Promise<Response> {
-  const body = JSON.stringify({ do: 'pause', thing: { namespace: 'conclave', kind: 'queue', name: queue } });
+  const body = JSON.stringify({ do: 'pause', thing: queueTarget(queue), version: '0' });
   return fetch(`${url}/do`, { method: 'POST', headers, body });
+}
+
+function queueTarget(name: string): object {
+  return { namespace: 'conclave', kind: 'queue', name };
+}
+
+/** Enqueues jobs in a group, and returns the request that clears it. */
+async function clearRequest(name: string, count: number): Promise<RequestInit> {
+  const queue = conclave.queue(name);
+  await queue.enqueueAll(
+    Array.from({ length: count }, (_, value) => ({ value, group: 'g', delayMs: 600_000 })),
+  );
+  const revision = String((await queue.inspect()).revision);
+  const action = { do: 'cancel', thing: queueTarget(name), id: '*', scope: 'all', group: 'g', revision };
+  return { method: 'POST', headers: pageHeaders, body: JSON.stringify(action) };
 }
 
 describe.each(['Express', 'Fastify', 'Hono'] as const)('the dashboard in %s', (name) => {
@@ -83,6 +98,31 @@ describe.each(['Express', 'Fastify', 'Hono'] as const)('the dashboard in %s', (n
     for await (const text of live.body!.pipeThrough(new TextDecoderStream()))
       if ((events += text).includes('"isPaused":true')) break;
     expect(events).toContain('"isPaused":true');
+  });
+
+  it('streams the progress and the result of a bulk action', async () => {
+    const response = await fetch(`${url}/do`, await clearRequest(`bulk ${name}`, 300));
+    expect(response.headers.has('content-length')).toBe(false);
+    expect(await response.text()).toMatch(/^\{"progress":0\}\n.*"text":"Deleted 300 waiting jobs[^\n]*\n$/s);
+  });
+
+  it('does not run a bulk action whose browser disconnected during beforeChange', async () => {
+    const gate = conclave.gate(name);
+    await gate.close();
+    const hook = `async () => { await conclave.gate('${name} entered').open(); await conclave.gate('${name}').wait(); }`;
+    const slow = await mount(name, { 'allowChanges: true': `allowChanges: true, beforeChange: ${hook}` });
+    const entered = conclave.gate(`${name} entered`);
+    await entered.close();
+    const leaving = new AbortController();
+    const request = { ...(await clearRequest(`left ${name}`, 1)), signal: leaving.signal };
+    fetch(`${slow}/do`, request).catch(() => {});
+    await entered.wait();
+    leaving.abort();
+    await fetch(`${slow}/app.js`, { headers: admin }); // the server has then seen the disconnection
+    await gate.open();
+
+    await (await fetch(`${slow}/do`, await clearRequest(`later ${name}`, 300))).text();
+    expect((await conclave.queue(`left ${name}`).inspect()).delayed).toBe(1);
   });
 
   it("is behind the application's authentication", async () => {

@@ -250,13 +250,10 @@ it('replaces a timed pause that was shown', async () => {
   expect((await run(queue.limits())).paused).toMatchObject({ until: undefined });
 });
 
-it('says if a paused group has no jobs, or if the queue of a resumed group is still paused', async () => {
-  await run(enqueue({ group: 'acme' }).then(() => queue.cancel('a')));
-  expect(await run(send({ do: 'pause', group: 'acme' }))).toContain(
-    'It has no ready, grouped or running jobs',
-  );
+it('says if the queue of a resumed group is still paused', async () => {
+  await run(queue.pause({ group: 'acme' }));
   await run(queue.pause());
-  expect(await run(send({ do: 'resume', group: 'acme' }))).toContain('The whole queue is still paused');
+  expect(await run(send(await onPause('resume', 'acme')()))).toContain('The whole queue is still paused');
 });
 
 it.for([

@@ -2,6 +2,9 @@ import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { Conclave } from '../../../src/index.js';
+import { versionedPauseIn } from '../../../src/queue/limits/pause.js';
+import { QueueLayout } from '../../../src/queue/model/keys.js';
+import { readSchedules } from '../../../src/queue/read/index.js';
 import { World } from '../../../src/testing/index.js';
 import { createUi, type Ui, type UiOptions } from '../../../src/dashboard/ui/index.js';
 import { mentioning } from '../../support/mentioning.js';
@@ -9,7 +12,7 @@ import { mentioning } from '../../support/mentioning.js';
 const mount = 'http://shop.example/admin/conclave';
 const orders = { namespace: 'shop', kind: 'mutex', name: 'orders/42' };
 const mails = { namespace: 'shop', kind: 'queue', name: 'mails' };
-const pause = { do: 'pause', thing: mails };
+const pause = { do: 'pause', thing: mails, version: '0' };
 
 let world: World;
 let shop: Conclave;
@@ -37,6 +40,19 @@ async function change(action: unknown, headers: Record<string, string> = {}): Pr
   const response = await send('/do', { method: 'POST', headers: { 'x-conclave': '1', ...headers }, body });
   const lastLine = (await world.run(response.text())).trim().split('\n').at(-1)!;
   return { status: response.status, ...(JSON.parse(lastLine) as object) };
+}
+
+/** Adds the version or revision that the page would send now. */
+async function shown(action: object): Promise<object> {
+  const thing = { namespace: 'shop', name: 'mails' };
+  const { scope, do: verb, group } = action as Record<string, string | undefined>;
+  if (scope === 'all')
+    return { ...action, revision: String((await world.run(shop.queue('mails').inspect())).revision) };
+  if (scope === 'schedule')
+    return { ...action, version: (await world.run(readSchedules(shop.store, thing)))[0]!.version };
+  if (verb !== 'resume') return action;
+  const { kvs } = await world.run(shop.store.get(new QueueLayout('shop', 'mails').pauseOf(group)));
+  return { ...action, version: versionedPauseIn(kvs[0]!).version };
 }
 
 function live(request: unknown = { view: 'locks' }, init?: RequestInit): Promise<Response> {
@@ -186,16 +202,26 @@ describe('a change', () => {
       text: expect.stringContaining('mails') as string,
     });
     expect(await isPaused()).toBe(true);
-    await change({ do: 'resume', thing: mails });
   });
 
   const scopedActions = [
-    { do: 'retry', thing: mails, id: '*', scope: 'all' },
-    { do: 'drop', thing: mails, id: '*', scope: 'all' },
-    { do: 'drop', thing: mails, id: '*', scope: 'all', state: 'finished' },
-    { do: 'cancel', thing: mails, id: 'daily', scope: 'schedule' },
-    { do: 'cancel', thing: mails, id: '*', scope: 'all', group: 'acme' },
+    { do: 'retry', thing: mails, id: '*', scope: 'all', revision: '1' },
+    { do: 'drop', thing: mails, id: '*', scope: 'all', revision: '1' },
+    { do: 'drop', thing: mails, id: '*', scope: 'all', state: 'finished', revision: '1' },
+    { do: 'cancel', thing: mails, id: 'daily', scope: 'schedule', version: '1' },
+    { do: 'cancel', thing: mails, id: '*', scope: 'all', group: 'acme', revision: '1' },
   ];
+
+  it.each([
+    ...scopedActions,
+    ...['pause', 'resume'].map((verb) => ({ do: verb, thing: mails })),
+    ...['retry', 'drop', 'run', 'cancel'].map((verb) => ({ do: verb, thing: mails, id: 'a' })),
+  ])('is rejected unless it identifies what the page showed: %j', async (action) => {
+    expect(await change({ ...action, version: undefined, revision: undefined })).toEqual({
+      status: 400,
+      error: expect.stringMatching(/^(version|revision) is required/) as string,
+    });
+  });
 
   it("is limited to the client's namespace by default, as are reads", async () => {
     const billing = await world.client({ namespace: 'billing' });
@@ -207,7 +233,7 @@ describe('a change', () => {
     expect((await live({ view: 'queue', thing: mails })).status).toBe(403);
     const metrics = await world.run((await send('/metrics')).text());
     expect([metrics.includes('invoices'), metrics.includes('mails')]).toEqual([true, false]);
-    const own = { do: 'pause', thing: { namespace: 'billing', kind: 'queue', name: 'invoices' } };
+    const own = { ...pause, thing: { namespace: 'billing', kind: 'queue', name: 'invoices' } };
     expect(await change(own)).toMatchObject({ status: 200 });
   });
 
@@ -300,21 +326,21 @@ describe('a change', () => {
     await world.run(queue.enqueueAll(['done', 'dead'].map((id) => ({ id, value: 1 }))));
     await world.run((await world.run(queue.receive())).ack('sent'));
     const failing = await world.run(queue.receive());
-    expect(await change(clear)).toEqual({
+    expect(await change(await shown(clear))).toEqual({
       status: 200,
       text: 'Deleted 1 retained outcome and 1 record of recent jobs from queue mails.',
     });
     await world.run(failing.fail('no such user'));
-    expect(await change(clear)).toHaveProperty('text', expect.stringContaining('1 record'));
+    expect(await change(await shown(clear))).toHaveProperty('text', expect.stringContaining('1 record'));
     expect((await world.run(queue.recent())).total).toBe(0);
     expect((await world.run(queue.inspect())).dead).toBe(1);
   });
 
   it('does not force-release a later holder than the one that was shown', async () => {
-    const shown = await world.run(shop.mutex('orders/42').acquire());
-    await world.run(shown.release());
+    const first = await world.run(shop.mutex('orders/42').acquire());
+    await world.run(first.release());
     const later = await world.run(shop.mutex('orders/42').acquire());
-    const ticket = { key: later.key, fencingToken: String(shown.fencingToken) };
+    const ticket = { key: later.key, fencingToken: String(first.fencingToken) };
     expect(await change({ do: 'force', thing: orders, reason: 'stuck', ...ticket })).toMatchObject({
       status: 409,
     });
@@ -324,7 +350,9 @@ describe('a change', () => {
   it.each(['retry', 'drop', 'run', 'cancel'])(
     'responds with 409 if there is no job to %s',
     async (action) => {
-      expect(await change({ do: action, thing: mails, id: 'gone' })).toMatchObject({ status: 409 });
+      expect(await change({ do: action, thing: mails, id: 'gone', version: 'dead.1' })).toMatchObject({
+        status: 409,
+      });
     },
   );
 
@@ -337,9 +365,11 @@ describe('a change', () => {
       await world.run(queue.enqueue(i));
       await world.run((await world.run(queue.receive())).fail(new Error('bounced')));
     }
-    const action = { do: kind, thing: mails, id: '*', scope: 'all' };
+    const action = await shown({ do: kind, thing: mails, id: '*', scope: 'all' });
     // Without a scope, the asterisk is the id of one job.
-    expect(await change({ do: kind, thing: mails, id: '*' })).toMatchObject({ status: 409 });
+    expect(await change({ do: kind, thing: mails, id: '*', version: 'dead.1' })).toMatchObject({
+      status: 409,
+    });
 
     expect(await change(action)).toEqual({ status: 200, text });
 
@@ -351,7 +381,7 @@ describe('a change', () => {
     const queue = shop.queue('mails');
     for (const name of ['daily', 'digest'])
       await world.run(queue.schedule(name, { everyMs: 3_600_000 }, null));
-    const action = { do: 'cancel', thing: mails, id: 'daily', scope: 'schedule' };
+    const action = await shown({ do: 'cancel', thing: mails, id: 'daily', scope: 'schedule' });
 
     expect(await change(action)).toMatchObject({ status: 200 });
 
@@ -415,10 +445,10 @@ describe('an action on a job group', () => {
     await queue.enqueue(2, { group: 'globex' });
     for (const action of actions) {
       if (action.do === 'retry' || action.do === 'drop') await fail('acme');
-      expect(await change({ ...action, group: 'acme' })).toHaveProperty('text');
+      expect(await change(await shown({ ...action, group: 'acme' }))).toHaveProperty('text');
       expect(await queue.inspect({ group: 'globex' })).toMatchObject({ isPaused: false, ready: 1, dead: 1 });
     }
     expect(await queue.inspect()).toMatchObject({ ready: 1, grouped: 0, dead: 1 });
-    expect(seen).toEqual(actions.map((action) => ({ ...action, group: 'acme' })));
+    expect(seen).toMatchObject(actions.map(({ do: verb }) => ({ do: verb, thing: mails, group: 'acme' })));
   });
 });
