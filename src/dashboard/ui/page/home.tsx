@@ -5,6 +5,7 @@ import { HistoryCharts } from './chart.js';
 import { ListTable } from './list-page.js';
 import { JobIdLink, Name, ResourceLink } from './names.js';
 import { ProblemList } from './problems.js';
+import { linkStateLabels } from './queue/states.js';
 import { type Filter, hrefOf, listNames, listTitles, resourceKey } from './route.js';
 import { Section } from './section.js';
 import { SummaryStrip } from './summary-strip.js';
@@ -101,18 +102,10 @@ function SearchResults({
   );
 }
 
-const jobStates: Readonly<Record<JobLink['state'], string>> = {
-  waiting: 'Waiting',
-  running: 'Running',
-  dead: 'Dead letter',
-  ended: 'Finished',
-  unknown: 'Unknown',
-};
-
 const jobColumns: readonly Column<JobLink>[] = [
   { title: 'Job', cell: ({ queue, id }) => <JobIdLink queue={queue} id={id} /> },
   { title: 'Queue', cell: ({ queue }) => <ResourceLink resource={queue} /> },
-  { title: 'State', cell: ({ state }) => jobStates[state] },
+  { title: 'State', cell: ({ state }) => linkStateLabels[state] },
 ];
 
 interface TopListProps {

@@ -3,7 +3,7 @@ import { counted, numberText } from '../../../base/format.js';
 import type { WaitReason } from '../../../index.js';
 import type { LockView, TicketView } from '../../overview/views.js';
 import { Age, TimeLeft } from './age.js';
-import { HolderName, kindLabels, ResourceLink } from './names.js';
+import { HolderName, kindLabels, ResourceLink, withCommas } from './names.js';
 import { whyColumn } from './problems.js';
 import { resourceKey } from './route.js';
 import { type Column, Table } from './table.js';
@@ -141,12 +141,7 @@ interface MutexLinksProps {
 
 export function MutexLinks({ namespace, names }: MutexLinksProps): JSX.Element {
   return (
-    <>
-      {names.map((name, index) => [
-        index > 0 && ', ',
-        <ResourceLink key={name} resource={{ namespace, kind: 'mutex', name }} />,
-      ])}
-    </>
+    <>{withCommas(names.map((name) => <ResourceLink resource={{ namespace, kind: 'mutex', name }} />))}</>
   );
 }
 

@@ -173,7 +173,7 @@ it('finds a job by its id', async () => {
   await page.getByRole('searchbox').fill('mail/17');
 
   await page.getByRole('heading', { name: '1 result for mail/17' }).waitFor();
-  expect(await row(page, 'mail/17').innerText()).toContain('Dead letter');
+  expect(await row(page, 'mail/17').innerText()).toContain('Dead');
   expect(await page.getByRole('link', { name: 'mail/17' }).getAttribute('href')).toBe(
     '#/queue/shop/mails/job/mail%2F17',
   );

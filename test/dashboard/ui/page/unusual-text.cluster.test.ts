@@ -2,7 +2,7 @@ import type { Page } from 'playwright-core';
 import { expect, it } from 'vitest';
 import type { LockView } from '../../../../src/dashboard/overview/views.js';
 import { confirmButton, dashboard } from './fixture.js';
-import { changeable } from './queue/samples.js';
+import { changeable, queuePage } from './queue/samples.js';
 import * as sample from './sample-views.js';
 
 /** Tests long text and invisible characters outside the tables, which truncate and mark them. */
@@ -43,12 +43,16 @@ it('truncates a long process name, and marks the space after a lock name, in a d
   expect(await page.locator('dialog h2').innerText()).toMatch(/^Force-release ordersU\+0020 from W+…W+ /);
 });
 
-it('searches for a name with a right-to-left mark inside it', async () => {
-  ui.server.show(() => sample.home());
-  const page = await ui.open();
-  await page.getByPlaceholder('Name or job id').pressSequentially('\u200bא\u200f7 ', { delay: 80 });
+it.each([
+  ['Name or job id', 'search'],
+  ['Job type', 'type'],
+])('keeps a right-to-left mark inside the text of the field "%s"', async (field, parameter) => {
+  ui.server.show(({ view }) => (view === 'queue' ? queuePage() : sample.home()));
+  const page = await ui.open('#/queue/shop/mails?state=dead');
+  await page.getByPlaceholder(field).pressSequentially('\u200bא\u200f7 ', { delay: 80 });
   await page.keyboard.press('Enter');
-  expect(new URLSearchParams(page.url().split('?')[1]).get('search')).toBe('א\u200f7');
+  const query = (): URLSearchParams => new URLSearchParams(page.url().split('?')[1]);
+  await expect.poll(() => query().get(parameter)).toBe('א\u200f7');
 });
 
 it('does not squeeze the reason for a problem beside a long name', async () => {

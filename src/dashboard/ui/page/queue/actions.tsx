@@ -66,12 +66,12 @@ export function PauseButtons({ queue, group }: PauseProps): JSX.Element {
     <>
       {isPaused
         ? button('Resume', <ResumeConsequence queue={queue} {...(group && { group })} />)
-        : button('Pause', pauseConsequence(queue, group))}
+        : button('Pause', pauseConsequence(group))}
       {pausedUntil !== undefined &&
         button(
           'Pause',
           <>
-            This replaces the pause that ends <Until time={pausedUntil} />. {pauseConsequence(queue, group)}
+            This replaces the pause that ends <Until time={pausedUntil} />. {pauseConsequence(group)}
           </>,
           'Keep paused',
         )}
@@ -79,9 +79,9 @@ export function PauseButtons({ queue, group }: PauseProps): JSX.Element {
   );
 }
 
-function pauseConsequence(queue: QueueView, group: GroupPauseView | undefined): string {
+function pauseConsequence(group: GroupPauseView | undefined): string {
   if (!group)
-    return `Workers will not claim jobs until the queue is resumed. ${counted(queue.jobs.running, 'running job')} will continue, and producers and schedules will keep enqueueing.`;
+    return 'Workers will not claim jobs until the queue is resumed. Running jobs will continue, and producers and schedules will keep enqueueing.';
   return hasNoJobs(group)
     ? `${noJobsNote} Jobs that join it later will not start until it is resumed.`
     : 'No job of this group will start until the group is resumed. Running jobs and other groups will continue.';

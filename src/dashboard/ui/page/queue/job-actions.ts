@@ -14,7 +14,9 @@ export interface JobAction {
 
 /** Returns the actions that apply to a job in its current state. */
 export function actionsOn(job: JobView, queue: QueueView): readonly JobAction[] {
-  if (job.state === 'completed' || job.state === 'cancelled') return [];
+  if (job.isRecordOnly || job.state === 'completed' || job.state === 'cancelled') return [];
+  // Canceling a job again has no effect, except that it drops a next run that was requested since.
+  if (job.isCancelled && job.nextValue === undefined) return [];
   if (job.state === 'dead') return [retry(job, queue), drop];
   if (job.isNextRun) return [cancelNextRun];
   return job.state === 'delayed' ? [run(job, queue), cancel(job)] : [cancel(job)];

@@ -44,7 +44,7 @@ export function jobColumns(queue: QueueView, state: JobScope, jobs: readonly Job
       isNumber: true,
       cell: (job) => !job.isRecordOnly && failuresText(job),
     },
-    { title: '', cell: (job) => hasActions(job) && <JobButtons queue={queue} job={job} /> },
+    { title: '', cell: (job) => <JobButtons queue={queue} job={job} /> },
   ];
 }
 
@@ -69,11 +69,6 @@ function stateColumns(queue: QueueView, state: JobScope): Column<JobView>[] {
   };
   if (state !== 'held') return [age];
   return [{ title: 'Depends on', cell: (job) => <Dependencies queue={queue} job={job} /> }, age];
-}
-
-/** Canceling a job again has no effect, except that it drops a next run that was requested since. */
-export function hasActions({ isRecordOnly, isCancelled, nextValue }: JobView): boolean {
-  return !isRecordOnly && (!isCancelled || nextValue !== undefined);
 }
 
 /** Formats the number of failed attempts, with its limit if the job can still run. */

@@ -9,10 +9,10 @@ import { type Column, Table } from '../table.js';
 import { JobButtons } from './actions.js';
 import { Attempts } from './attempts.js';
 import { LookAlikeNote } from './entered-name.js';
-import { hasActions, ResultNote, Omitted } from './job-columns.js';
+import { ResultNote, Omitted } from './job-columns.js';
 import { JobSearch } from './job-search.js';
 import { JobStatus } from './job-status.js';
-import { retentionNote } from './states.js';
+import { linkStateLabels, retentionNote } from './states.js';
 import { JsonBlock } from './text-blocks.js';
 
 type JobPageView = Extract<View, { readonly view: 'job' }>;
@@ -22,7 +22,7 @@ export function JobDetailsPage({ view }: { readonly view: JobPageView }): JSX.El
   return (
     <div class="job-page" key={`${resourceKey(queue)} ${id}`}>
       <Heading kind="job" resource={{ namespace: queue.namespace, name: id }}>
-        {job && !job.isRecordOnly && hasActions(job) && <JobButtons queue={queue} job={job} />}
+        {job && <JobButtons queue={queue} job={job} />}
       </Heading>
       <LookAlikeNote name={id} routeTo={(other) => ({ view: 'job', thing: queue, id: other })} />
       {job ? <Job queue={queue} job={job} /> : <MissingJob view={view} />}
@@ -172,14 +172,6 @@ const stepColumns: readonly Column<JobDetails['steps'][number]>[] = [
     ),
   },
 ];
-
-const linkStateLabels: Readonly<Record<JobLink['state'], string>> = {
-  waiting: 'Waiting',
-  running: 'Running',
-  dead: 'Dead',
-  ended: 'Finished',
-  unknown: 'No longer in the queue', // its page searches the recent jobs
-};
 
 const linkColumns: readonly Column<JobLink>[] = [
   { title: 'Job', cell: ({ queue, id }) => <JobIdLink queue={queue} id={id} /> },

@@ -1,7 +1,7 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import { counted, numberText } from '../../../../base/format.js';
-import { pastedName, trimPasted } from '../../../../base/pasted-text.js';
+import { trimPasted } from '../../../../base/pasted-text.js';
 import type { ResourceId, SearchProgress } from '../../../overview/views.js';
 import { useDraft } from '../draft.js';
 import { hrefOf, type PageRoute, type QueueRoute } from '../route.js';
@@ -40,7 +40,7 @@ export function JobFilterForm({ route }: { readonly route: QueueRoute }): JSX.El
       : cleared;
   const submit = (event: Event): void => {
     event.preventDefault();
-    const filter = { type: pastedName(type), search: trimPasted(search) };
+    const filter = { type: trimPasted(type), search: trimPasted(search) };
     const wanted = scopes.find((each) => each === state) ?? 'all';
     if (filter.type || filter.search) location.hash = hrefOf({ ...cleared, ...filter, state: wanted });
     else if (scope) location.hash = hrefOf(all);
@@ -73,6 +73,7 @@ export function SearchStatus({ route, progress, total }: SearchStatusProps): JSX
   const more = route.after === undefined ? '' : 'more ';
   const parts = [
     state !== 'recent' &&
+      (Math.max(searched, total) > 0 || searchedRecent === 0) &&
       `${numberText(searched)} ${more}of ${counted(Math.max(searched, total), state === 'all' ? 'job' : `${state} job`)}`,
     (state === 'recent' || searchedRecent > 0) && counted(searchedRecent, `${more}recent job`),
   ];

@@ -1,4 +1,4 @@
-import type { JobScope, JobView, JobTab } from '../../../overview/views.js';
+import type { JobLink, JobScope, JobView, JobTab } from '../../../overview/views.js';
 
 /** The states that have a tab, in the order in which a job passes through them. */
 export const listedStates: readonly JobTab[] = [
@@ -20,6 +20,15 @@ export const stateLabels: Readonly<Record<JobView['state'], string>> = {
   completed: 'Completed',
   cancelled: 'Canceled',
   dead: 'Dead',
+};
+
+/** The states of a job that is only linked, as a search result or a dependency. */
+export const linkStateLabels: Readonly<Record<JobLink['state'], string>> = {
+  waiting: 'Waiting',
+  running: 'Running',
+  dead: 'Dead',
+  ended: 'Finished',
+  unknown: 'No longer in the queue', // its page searches the recent jobs
 };
 
 export const stateDescriptions: Readonly<Record<JobView['state'], string>> = {

@@ -47,7 +47,7 @@ it('finds recent jobs by value, id and error, and marks the match as text', asyn
   const page = await browser.open(`${url}#/queue/conclave/${cli.name}?recent=all`, { width: 360 });
   await searchFor(page, '<B>zoë');
   await marks(page).toEqual(['<b>Zoë']);
-  await page.getByText('Searched 0 of 0 jobs and 603 recent jobs').waitFor();
+  await page.getByText('Searched 603 recent jobs').waitFor();
   expect(await page.evaluate(() => document.documentElement.scrollWidth)).toBeLessThanOrEqual(360);
   await searchFor(page, 'der/7');
   await marks(page).toEqual(['der/7']);
