@@ -50,6 +50,15 @@ it('reads only one page of many locks for the first entry of a list, and no othe
   expect(others).toEqual([]);
 });
 
+it.each(['conclave/delay/', 'conclave/lock/b/'])(
+  'reads a status with a role that lacks %s',
+  async (denied) => {
+    await fixture.api.multiLock(['a', 'b']).acquire();
+    fixture.world.deny(fixture.viewer, denied);
+    expect((await readStatuses(fixture.viewer, 'mutex', 'a')).size).toBe(1);
+  },
+);
+
 describe('a lock delay', () => {
   it('makes the first ticket a waiter until it has elapsed', async () => {
     await fixture.api.mutex('m', delayed).acquire();
