@@ -147,7 +147,7 @@ function checkDeadLetters(queue: QueueSample): Finding | undefined {
     ageMs: -1,
     severity: 'warning',
     title: 'Dead letters',
-    text: `${counted(dead, 'dead-letter job')} in queue ${queue.name}${largest ? `${share} with ${largest.error}` : ''}`,
+    text: `${counted(dead, 'dead-letter job')} in queue ${queue.name}${largest ? `${share} with this error: ${largest.error}` : ''}`,
     advice:
       'Check the errors and fix the cause, then retry or drop the jobs. Without keepDeadMs, they stay in etcd.',
   };

@@ -69,7 +69,7 @@ it('shows the common label on the page and in the diagnosis of dead letters', as
     '1 responded 401',
   ]);
   expect(await fixture.problems()).toEqual([
-    'warning: 4 dead-letter jobs in queue mails, 2 with user … not found',
+    'warning: 4 dead-letter jobs in queue mails, 2 with this error: user … not found',
   ]);
 });
 
