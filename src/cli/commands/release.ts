@@ -73,15 +73,17 @@ the notification arrives, so the system that it writes to should check the fenci
     const before = await inspectTarget(conclave, place, options.kind);
     const { kind } = before;
     const named = { kind, ...(typeof place === 'string' ? { name: place } : place) };
+    const mayBeFree = (ticket ?? fencingToken) === undefined || !isInUse(before);
+    const noMatch = mayBeFree ? 'free' : 'unchanged';
     const warnNoMatch = async (): Promise<void> => {
-      if ((ticket ?? fencingToken) === undefined || !isInUse(before)) return warnNotHeld(conclave, place);
+      if (mayBeFree) return warnNotHeld(conclave, place);
       warn(
         `nothing was changed: ${JSON.stringify(nameOf(place))} is in use, but not held with that ticket or token`,
       );
     };
     if (force) {
       const hit = await conclave.forceRelease(kind, place, defined({ reason, ticket, fencingToken }));
-      print({ ...named, hit: hit ?? null }, hit ? `force-released: ${describe(hit)}` : 'free');
+      print({ ...named, hit: hit ?? null }, hit ? `force-released: ${describe(hit)}` : noMatch);
       if (hit) warnAboutSideEffects(before, hit, nameOf(place));
       else await warnNoMatch();
       return;
@@ -108,7 +110,7 @@ the notification arrives, so the system that it writes to should check the fenci
     const isHeld = await Promise.all(asked.map((each) => isStillHeld(conclave, each, deadline)));
     interruption.throwIfAborted();
     const held = asked.filter((_, i) => isHeld[i]);
-    const outcome = asked.length > 0 ? 'released' : 'free';
+    const outcome = asked.length > 0 ? 'released' : noMatch;
     print({ ...named, asked, held }, ...(held.length === 0 ? [outcome] : []));
     if (asked.length === 0) await warnNoMatch();
     if (held.length === 0) return;

@@ -106,7 +106,7 @@ it('--ticket force-releases only that ticket', async () => {
   const [waiter] = (await cli.other.mutex(cli.name).inspect()).waiters;
   const { key, fencingToken } = waiter!;
   expect((await release('--force', '--ticket', key, '--token', `${fencingToken + 1n}`)).stdout).toBe(
-    'free\n',
+    'unchanged\n',
   );
   expect((await release('--force', '--ticket', key, '--token', `${fencingToken}`)).stdout).toContain(key);
   await expect(waiting).rejects.toMatchObject({ code: 'CONFLICT' });

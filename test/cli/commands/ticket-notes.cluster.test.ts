@@ -19,6 +19,7 @@ it('shows a multi-lock as waiting until it has all names, and then reports what 
   await blocker.release();
   const hold = await acquiring;
   const stale = await cli.run('release', 'stock', '--token', String(blocker.fencingToken));
+  expect(stale.stdout).toBe('unchanged\n');
   expect(stale.stderr).toContain('nothing was changed');
   expect(hold.releaseRequested.aborted).toBe(false);
   expect((await cli.run('release', 'cart', '--force')).stderr).toContain('also gives up "stock"');
