@@ -20,10 +20,21 @@ const denialOf = weakMemo<Store, { until: number }>(() => ({ until: -Infinity })
 
 export const unknownEtcd: EtcdState = { members: [], alarms: [] };
 
-/** Returns a state in which no member counts as healthy or as the leader, until it is read again. */
-export function unconfirmed(state: EtcdState): EtcdState {
+/** The `error` of a member whose status is outdated. */
+export const unknownStatus = 'unknown';
+
+/**
+ * Returns a state in which no member counts as healthy or as the leader, until it is read again.
+ *
+ * @param outage the reason why etcd does not respond. Once it responds again, the members' errors are outdated too
+ */
+export function unconfirmed(state: EtcdState, outage: Error | undefined): EtcdState {
   if (state === unknownEtcd) return state;
-  const members = state.members.map((member) => ({ error: 'unknown', ...member, isLeader: false }));
+  const members = state.members.map((member) => ({
+    ...member,
+    error: (outage && member.error) ?? unknownStatus,
+    isLeader: false,
+  }));
   return { ...state, members };
 }
 

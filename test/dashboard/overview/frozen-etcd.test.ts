@@ -1,4 +1,5 @@
 import { expect, it, vi } from 'vitest';
+import { sleep } from '../../../src/base/runtime.js';
 import type { ViewRequest } from '../../../src/dashboard/overview/views.js';
 import { fixtureForEach, mails } from './fixture.js';
 
@@ -34,6 +35,7 @@ it('shows no member as healthy during an outage, and reads the members as soon a
   vi.spyOn(viewer.store.identity, 'isOther').mockReturnValue(false);
   const readStatus = vi.spyOn(viewer.store.maintenance, 'status').mockImplementation(async () => {
     await viewer.store.get('conclave/probe', { timeoutMs: 2_000 });
+    await sleep(viewer.store.runtime, 300); // longer than the interval between snapshots
     return status as never;
   });
   const { views } = fixture.watch({ view: 'home' });
@@ -51,6 +53,8 @@ it('shows no member as healthy during an outage, and reads the members as soon a
 
   world.heal(viewer);
   while (!views.at(-1)?.summary.store.isAnswering) await world.advance(100);
-  await world.advance(500);
+  await world.advance(1_000);
   expect(states().at(-1)).toEqual([true, undefined]);
+  expect(states()).not.toContainEqual([true, 'unreachable']);
+  expect(JSON.stringify(views)).not.toContain('Unhealthy etcd member');
 });

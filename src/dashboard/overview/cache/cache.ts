@@ -117,8 +117,7 @@ export class Cache {
   async #readMembers(): Promise<void> {
     this.#etcdOutdated = new AbortController();
     const state = await readEtcdState(this.#store, this.#etcd);
-    const mayPrecedeOutage = this.#etcdOutdated.signal.aborted && this.#error !== undefined;
-    this.#etcd = mayPrecedeOutage ? unconfirmed(state) : state;
+    this.#etcd = this.#etcdOutdated.signal.aborted ? unconfirmed(state, this.#error) : state;
     this.#changed();
   }
 
@@ -208,8 +207,10 @@ export class Cache {
   }
 
   #setError(error: Error | undefined): void {
-    if (error && !this.#error) this.#etcd = unconfirmed(this.#etcd);
-    if (!error !== !this.#error) this.#etcdOutdated.abort();
+    if (!error !== !this.#error) {
+      this.#etcd = unconfirmed(this.#etcd, error);
+      this.#etcdOutdated.abort();
+    }
     this.#error = error;
   }
 

@@ -1,6 +1,7 @@
 import { fullest, isNearQuota, quotaAdvice, usageText } from '../../../base/quota.js';
 import { fromIsoTime } from '../../../base/runtime.js';
 import { isDenied } from '../../../store/request/rejections.js';
+import { unknownStatus } from '../etcd-members.js';
 import type { StoreView } from '../views.js';
 import { ageText, type Finding, handoverMs } from './finding.js';
 
@@ -75,7 +76,7 @@ export function checkEtcd(store: StoreView, now: number): readonly Finding[] {
           },
     );
   for (const { name, error } of members)
-    if (error !== undefined && isAnswering)
+    if (error !== undefined && error !== unknownStatus && isAnswering)
       findings.push({
         ...unhealthy,
         severity: 'warning',
