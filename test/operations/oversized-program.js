@@ -154,6 +154,37 @@ const file = Buffer.alloc(75e6);
 const huge = text(400e6);
 const others = {
   'session TTL': () => rejections(() => connect({ endpoints: 'memory:', sessionTtlMs: 2_000 / 100 })),
+  comparisons: () =>
+    rejections(() =>
+      client.store.txn({
+        if: names(12_800).map((key) => compare.version(key, '=', 0n)),
+        then: [put('kept', '')],
+      }),
+    ),
+  request: () =>
+    rejections(
+      ...[Buffer.alloc(150 * 2 ** 20), huge].flatMap((value) => [
+        () => client.store.put('kept', value),
+        () => client.store.txn({ then: [put('kept', value)] }),
+        () => client.atomically((transaction) => transaction.put('kept', value)),
+        () => client.store.get(value),
+      ]),
+      () => client.store.txn({ then: names(100).map((key) => put(key, Buffer.alloc(1.5 * 2 ** 20))) }),
+      () => client.mutex({ path: huge }),
+      () => queue.scheduleAll(huge, []),
+      () => client.requestRelease('mutex', 'm', { reason: huge }),
+    ),
+  bulk: () => {
+    const value = text(890_000);
+    return rejections(() => queue.enqueueAll([...Array(330).fill({ value }), { value, priority: 10 }]));
+  },
+  option: () =>
+    rejections(
+      () => queue.enqueue(1, { priority: huge }),
+      () => queue.jobs({ state: huge }),
+      () => queue.schedule('kept', { cron: '@daily', timeZone: huge }),
+    ),
+  // These come last, because their workers start maintenance, which writes in the background.
   result: () =>
     outcomesOf(
       ...shapes.map((shape) => () => shape(90e6)),
@@ -185,41 +216,15 @@ const others = {
         `throw Object.assign(new Error('x'.repeat(400e6)), { rows: Array(1e6).fill('x'.repeat(1e3)) })`,
       ),
     ),
-  comparisons: () =>
-    rejections(() =>
-      client.store.txn({
-        if: names(12_800).map((key) => compare.version(key, '=', 0n)),
-        then: [put('kept', '')],
-      }),
-    ),
-  request: () =>
-    rejections(
-      ...[Buffer.alloc(150 * 2 ** 20), huge].flatMap((value) => [
-        () => client.store.put('kept', value),
-        () => client.store.txn({ then: [put('kept', value)] }),
-        () => client.atomically((transaction) => transaction.put('kept', value)),
-        () => client.store.get(value),
-      ]),
-      () => client.store.txn({ then: names(100).map((key) => put(key, Buffer.alloc(1.5 * 2 ** 20))) }),
-      () => client.mutex({ path: huge }),
-      () => queue.scheduleAll(huge, []),
-      () => client.requestRelease('mutex', 'm', { reason: huge }),
-    ),
-  bulk: () => {
-    const value = text(890_000);
-    return rejections(() => queue.enqueueAll([...Array(330).fill({ value }), { value, priority: 10 }]));
-  },
-  option: () =>
-    rejections(
-      () => queue.enqueue(1, { priority: huge }),
-      () => queue.jobs({ state: huge }),
-      () => queue.schedule('kept', { cron: '@daily', timeZone: huge }),
-    ),
 };
 
 await client.store.put('kept', 'value');
-await queue.enqueue('value', { id: 'kept' });
-await queue.schedule('kept', hourly, 'value');
+{
+  // A schedule starts maintenance, whose writes would be attributed to a rejected call.
+  await using setup = await client.withSession();
+  await setup.queue('q').enqueue('value', { id: 'kept' });
+  await setup.queue('q').schedule('kept', hourly, 'value');
+}
 await client.config('kept').set('value', { force: true });
 
 const outcomes = {};
