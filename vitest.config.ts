@@ -86,6 +86,7 @@ const isolated = 'test/**/*.isolated.test.ts';
 const windowsOnly = 'test/**/*.windows.test.ts';
 const site = 'test/site/*.test.ts';
 const checkInvariants = 'test/support/setup/check-invariants.ts';
+const queueFormat = 'test/support/setup/queue-format.ts';
 const forbidRealTime = 'test/support/setup/forbid-real-time.ts';
 /** Loading the library costs more than most files' tests, so files share a process. */
 const sharedProcess = { isolate: false };
@@ -141,7 +142,7 @@ function project(name: string, groupOrder: number, options: Options): TestProjec
       hookTimeout: 60 * seconds,
       expect: { poll: { timeout: 15 * seconds } },
       ...options,
-      setupFiles: [checkInvariants, options.setupFiles ?? []].flat(),
+      setupFiles: [checkInvariants, queueFormat, options.setupFiles ?? []].flat(),
     },
   };
 }

@@ -1,6 +1,5 @@
 import { toText } from '../../base/bytes.js';
 import { flatMap, weakMemo } from '../../base/collections.js';
-import { isConclaveError, OutcomeUnknownError } from '../../base/errors.js';
 import type { ExactlyOnceParts, ExactlyOnceResult } from '../../core/commit/exactly-once.js';
 import type { ClientContext } from '../../core/context/client-context.js';
 import type { Witness } from '../../core/session/receipts.js';
@@ -22,23 +21,12 @@ import {
 } from '../model/floors.js';
 import type { Lane } from '../model/lane.js';
 import { type KnownJobState, knownStateIn, knownStateReads } from '../model/locate.js';
-import { type JobBatch, jobsOf, type PreparedJob, withoutDuplicates } from '../model/prepare-job.js';
+import { type JobBatch, jobsOf, type PreparedJob } from '../model/prepare-job.js';
 import { type JobTarget, whenDue } from '../model/target.js';
 import { transition } from '../model/transition.js';
+import { type EnqueueFormat, EnqueueTransaction } from './enqueue-transaction.js';
 import { floorsOfGroup, idleFloorsOf, type LaneFloor, noneWaiting } from './idle-groups.js';
 import { type EnqueueStrategy, isPlain, type RevisionSource } from './strategy.js';
-
-/** What happened to one job. */
-export interface JobOutcome {
-  /** The state of the existing job with this id, or undefined if the job was created. */
-  readonly existing: KnownJobState | undefined;
-  /** The groups that may now have a free slot and a waiting job. */
-  readonly groups: readonly string[];
-  /** The job was stored as a pending next run. */
-  readonly isNextRun?: true;
-  /** Set if the job's replacement failed, which it does independently of the other jobs. */
-  readonly failure?: { readonly error: unknown };
-}
 
 /** The number of drafts in the flat form. A further failure may be due to a generated id that is taken. */
 const flatDrafts = 2;
@@ -64,14 +52,13 @@ const staleSteps = [4n, 16n, 64n, 256n];
 const maxSteppedLanes = 2;
 const latestEnqueue = weakMemo<ClientContext, { at: number }>(() => ({ at: -Infinity }));
 
-/** Builds the transaction that creates the jobs of some batches, and interprets its responses. */
-export class EnqueueTransaction<Batch extends JobBatch> {
-  /** The batches of the current draft. */
-  batches: readonly Batch[];
-  /** The number of drafts so far. */
-  drafts = 0;
-  readonly #context: QueueContext;
-  readonly #strategy: EnqueueStrategy;
+export const laneEnqueue: EnqueueFormat = {
+  identify: (_, jobs) => jobs,
+  transaction: (context, strategy, batches) => new LaneEnqueue(context, strategy, batches),
+};
+
+/** Gives each job a key of its own, above the floor of its lane. */
+class LaneEnqueue<Batch extends JobBatch> extends EnqueueTransaction<Batch> {
   readonly #source: RevisionSource;
   readonly #lanes: readonly Lane[];
   /** The reads of the floors of the ready lanes, and of all floors of the groups. They also run after a conflict. */
@@ -80,22 +67,15 @@ export class EnqueueTransaction<Batch extends JobBatch> {
   #seen:
     | { readonly floors: Floors; readonly kvs: readonly KeyValue[]; readonly revision: bigint }
     | undefined;
-  /** The latest results of the reads of the size limit. */
-  #size: readonly GetResult[] = [];
-  /** The jobs of the current draft, whose ids are distinct. */
-  #jobs: readonly PreparedJob[] = [];
-  #sizeGuard = noMove;
   #targets: readonly JobTarget[] = [];
   /** If false, the first operations are the nested transactions of the jobs. */
   #isFlat = false;
 
   constructor(context: QueueContext, strategy: EnqueueStrategy, batches: readonly Batch[]) {
+    super(context, strategy, batches);
     const { layout } = context;
     const bodies = jobsOf(batches).map(({ body }) => body);
     const groups = new Set(flatMap(bodies, ({ group }) => (group === undefined ? [] : [group])));
-    this.batches = batches;
-    this.#context = context;
-    this.#strategy = strategy;
     this.#source = strategy.nextSource();
     this.#lanes = lanesOf(layout, bodies);
     this.#floorReads = [
@@ -104,21 +84,14 @@ export class EnqueueTransaction<Batch extends JobBatch> {
     ];
   }
 
-  get readsFirst(): boolean {
+  override get readsFirst(): boolean {
     return this.#source === 'read';
   }
 
-  /** Whether each draft needs a `read`. A conflict does not count the jobs, because it would block etcd's writes. */
-  get isLimited(): boolean {
-    return this.#strategy.limit !== undefined;
-  }
-
-  /** Reads the current revision, floors and size. */
-  async read(signal: AbortSignal): Promise<void> {
-    const reads = [...this.#floorReads, ...(this.#strategy.limit?.readsFor(jobsOf(this.batches)) ?? [])];
-    const { revision, results } = await readTogether(this.#context.client.store, reads, { signal });
+  /** Also reads the current revision and floors. */
+  override async read(signal: AbortSignal): Promise<void> {
+    const { revision, results } = await this.readWithSize(this.#floorReads, signal);
     this.#see(revision, results);
-    this.#size = results.slice(this.#floorReads.length);
   }
 
   /** @param results starts with the responses to `#floorReads` */
@@ -129,23 +102,14 @@ export class EnqueueTransaction<Batch extends JobBatch> {
     this.#seen = { floors: floorsIn(this.#lanes, ofLanes, revision), kvs, revision };
   }
 
-  /** Chooses the jobs to send, and rejects the batches for which the queue has no room. */
-  draft(batches: readonly Batch[]): void {
-    const { limit } = this.#strategy;
-    this.drafts++;
-    this.batches = batches;
-    if (limit) [this.batches, this.#sizeGuard] = limit.admit(batches, this.#size);
-    this.#jobs = withoutDuplicates(jobsOf(this.batches));
-  }
-
   /**
    * See `ExactlyOnceRequest` for `reached` and `latest`. A witness is read last if a comparison fails.
    *
    * @returns undefined if the transaction needs a `read`, because etcd might otherwise have to visit a backlog
    */
   build(reached: bigint, latest: Witness | undefined): ExactlyOnceParts | undefined {
-    const { client, layout } = this.#context;
-    const jobs = this.#jobs;
+    const { client, layout } = this.context;
+    const jobs = this.jobs;
     const read = this.#seen?.floors;
     const mayUseWitness = !read && this.#source === 'witness';
     const witness = mayUseWitness && latest && latest.revision > reached ? latest : undefined;
@@ -153,14 +117,14 @@ export class EnqueueTransaction<Batch extends JobBatch> {
     const targets = this.#targetsAt(read?.at ?? ((index) => ({ revision, index, isFloorChecked: true })));
     const floors = targets && (read ?? this.#assumeFloors(targets, revision));
     if (!targets || !floors) return undefined;
-    const guards = combineMoves([floors, this.#sizeGuard, proofBy(witness)]);
+    const guards = combineMoves([floors, this.sizeGuard, proofBy(witness)]);
     const fitsFlat = guards.if.length + jobs.length <= client.store.txnLimit.scale(maxFlatCompares);
     const isFlat = this.drafts <= flatDrafts && fitsFlat && jobs.every(isPlain);
     const enqueues = jobs.map((job, i) => {
       const to = targets[i];
       if (!to) return noMove;
-      const enqueue = enqueueMove(this.#context, job.replaces ? withArrival(job, reached) : job, to);
-      return isFlat ? enqueue : ifIdIsFree(this.#context, job.id, enqueue);
+      const enqueue = enqueueMove(this.context, job.replaces ? withArrival(job, reached) : job, to);
+      return isFlat ? enqueue : ifIdIsFree(this.context, job.id, enqueue);
     });
     const move = isFlat ? allOrNothing(enqueues, guards) : combineMoves([...enqueues, guards]);
     this.#targets = targets;
@@ -180,12 +144,12 @@ export class EnqueueTransaction<Batch extends JobBatch> {
    * @returns undefined if the floors of such a group are unknown
    */
   #targetsAt(positionAt: Floors['at']): readonly JobTarget[] | undefined {
-    const { client, layout } = this.#context;
-    const busy = this.#strategy.busyGroups();
+    const { client, layout } = this.context;
+    const busy = this.strategy.busyGroups();
     const groups = new Set<string>();
     const targets: JobTarget[] = [];
-    for (const job of this.#jobs) {
-      const to = firstTarget(this.#context, job, positionAt(targets.length));
+    for (const job of this.jobs) {
+      const to = firstTarget(this.context, job, positionAt(targets.length));
       const { group } = job.body;
       if (group === undefined || to.kind !== 'lane' || groups.has(group) || busy.has(group)) {
         targets.push(to);
@@ -195,7 +159,7 @@ export class EnqueueTransaction<Batch extends JobBatch> {
       const floors = this.#floorsOf(job, group);
       if (!floors) return undefined;
       if (floors.length > client.store.txnLimit.scale(maxLanesOfIdleGroup)) {
-        this.#strategy.onBusy(group); // so that its next jobs need no read
+        this.strategy.onBusy(group); // so that its next jobs need no read
         targets.push(to);
         continue;
       }
@@ -209,7 +173,7 @@ export class EnqueueTransaction<Batch extends JobBatch> {
 
   /** Returns the floors of a job's group, as read or remembered. */
   #floorsOf({ body }: PreparedJob, group: string): readonly LaneFloor[] | undefined {
-    const { client, layout } = this.#context;
+    const { client, layout } = this.context;
     if (this.#seen) return floorsOfGroup(layout.group(group), this.#seen.kvs);
     const lane = firstLaneOf(layout, body);
     const floor = idleFloorsOf(client).get(lane.floorKey);
@@ -223,10 +187,10 @@ export class EnqueueTransaction<Batch extends JobBatch> {
    * @returns undefined if the revision is too old to compare cheaply
    */
   #assumeFloors(targets: readonly JobTarget[], revision: bigint): Move | undefined {
-    const { client, layout } = this.#context;
+    const { client, layout } = this.context;
     const entered: Lane[] = [];
     const bounds = new Map<string, bigint>();
-    this.#jobs.forEach(({ body }, i) => {
+    this.jobs.forEach(({ body }, i) => {
       const lane = firstLaneOf(layout, body);
       entered.push(lane);
       if (targets[i]?.kind !== 'lane' || !targets[i].ifNoneWaiting) return;
@@ -237,7 +201,7 @@ export class EnqueueTransaction<Batch extends JobBatch> {
     const lanes = distinctLanes(entered);
     const steps = stepsFor(client, revision, lanes.length);
     if (!steps) {
-      this.#strategy.onConflict(0, false); // a witness may be more recent
+      this.strategy.onConflict(0, false); // a witness may be more recent
       return undefined;
     }
     return {
@@ -251,34 +215,26 @@ export class EnqueueTransaction<Batch extends JobBatch> {
   }
 
   /** Records that another producer enqueued jobs, a floor moved, or a lane has no floor yet. */
-  recordConflict({ revision, responses }: ExactlyOnceResult): void {
+  override recordConflict({ revision, responses }: ExactlyOnceResult): void {
     const results = responses as readonly GetResult[];
     const before = this.#seen;
     this.#see(revision, results);
-    if (before) pinFloors(this.#context.client, before.floors.if);
+    if (before) pinFloors(this.context.client, before.floors.if);
     // A missing floor is not contention.
     else if (this.#seen?.floors.then.length === 0)
-      this.#strategy.onConflict(this.#jobs.length, results[this.#floorReads.length]?.count === 0);
+      this.strategy.onConflict(this.jobs.length, results[this.#floorReads.length]?.count === 0);
   }
 
-  /** Gives each job its outcome. A duplicate, which was not sent, finds what the first job with its id left. */
-  async outcomes(applied: ExactlyOnceResult): Promise<readonly [Batch, readonly JobOutcome[]][]> {
-    const { revision, responses } = applied;
-    const sent = this.#jobs;
+  protected async existing({
+    revision,
+    responses,
+  }: ExactlyOnceResult): Promise<readonly (KnownJobState | undefined)[]> {
     const existing = this.#isFlat
       ? []
-      : (responses?.slice(0, sent.length).map(existingIn) ?? (await this.#readExisting(revision)));
-    if (!this.#seen) this.#strategy.onCommit();
-    latestEnqueue(this.#context.client).at = this.#context.client.runtime.now();
-    let next = 0;
-    const outcomeOf = (job: PreparedJob): JobOutcome => {
-      if (job !== sent[next])
-        return { existing: existing[sent.findIndex(({ id }) => id === job.id)] ?? 'waiting', groups: [] };
-      const i = next;
-      next++;
-      return { existing: existing[i], groups: this.#groupsToPromote(job, this.#targets[i], responses?.[i]) };
-    };
-    return this.batches.map((batch) => [batch, batch.jobs.map(outcomeOf)]);
+      : (responses?.slice(0, this.jobs.length).map(existingIn) ?? (await this.#readExisting(revision)));
+    if (!this.#seen) this.strategy.onCommit();
+    latestEnqueue(this.context.client).at = this.context.client.runtime.now();
+    return existing;
   }
 
   /**
@@ -286,30 +242,24 @@ export class EnqueueTransaction<Batch extends JobBatch> {
    * that this transaction created are identified by their create revision.
    */
   async #readExisting(revision: bigint): Promise<readonly (KnownJobState | undefined)[]> {
-    const { client, layout } = this.#context;
-    const jobs = this.#jobs;
+    const { client, layout } = this.context;
+    const jobs = this.jobs;
     if (!jobs.some(({ body }) => body.isNamed)) return [];
     const reads = jobs.map(({ id }) => readTogether(client.store, knownStateReads(layout, id, revision)));
-    const past = await Promise.all(reads).catch((error: unknown) => {
-      // Any other error would imply that nothing was enqueued.
-      const why = isConclaveError(error, 'COMPACTED') ? 'the revision was compacted' : String(error);
-      throw new OutcomeUnknownError(
-        `${layout.title}: enqueue: the jobs were enqueued, ` +
-          `but it is unknown whether this call or an earlier one created them: ${why}`,
-        { cause: error },
-      );
-    });
+    const past = await this.readOutcome(Promise.all(reads));
     return past.map(({ results }) =>
       results[0]?.kvs[0]?.createRevision === revision ? undefined : knownStateIn(results),
     );
   }
 
-  /** Returns the group of a job that got no slot. @param response undefined if it was lost */
-  #groupsToPromote(
+  /** Returns the group of a job that got no slot. */
+  protected override groupsToPromote(
     job: PreparedJob,
-    to: JobTarget | undefined,
-    response: OpResult | undefined,
+    index: number,
+    { responses }: ExactlyOnceResult,
   ): readonly string[] {
+    const to = this.#targets[index];
+    const response = responses?.[index];
     const { group } = job.body;
     if (group === undefined || to?.kind !== 'lane') return [];
     const choice =
@@ -323,7 +273,7 @@ export class EnqueueTransaction<Batch extends JobBatch> {
   }
 
   #recordIdle({ body }: PreparedJob, group: string): void {
-    const { client, layout } = this.#context;
+    const { client, layout } = this.context;
     if (!this.#seen) return;
     const lane = firstLaneOf(layout, body);
     const floors = floorsOfGroup(layout.group(group), this.#seen.kvs);
@@ -334,9 +284,9 @@ export class EnqueueTransaction<Batch extends JobBatch> {
   }
 
   #recordBusy({ body }: PreparedJob, group: string): void {
-    const { client, layout } = this.#context;
+    const { client, layout } = this.context;
     idleFloorsOf(client).set(firstLaneOf(layout, body).floorKey, undefined);
-    this.#strategy.onBusy(group);
+    this.strategy.onBusy(group);
   }
 }
 

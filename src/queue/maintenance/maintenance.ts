@@ -24,7 +24,8 @@ import { type MaintenanceContext, type MaintenanceTask, reconcile, type TaskLoop
 import { rescueOrphans } from './rescue-orphans.js';
 import { resolveDependencies, sweepOnce } from './resolve-dependencies.js';
 
-const tasks: readonly MaintenanceTask[] = [
+/** The tasks of format 1. In format 2, the workers' dispatcher does the work of the first three. */
+export const keyTasks: readonly MaintenanceTask[] = [
   rescueOrphans,
   promoteDelayed,
   checkGroups,
@@ -64,8 +65,16 @@ const candidaciesOf = weakMemo<ClientContext, Map<string, Candidacy>>(() => new 
  */
 export class QueueMaintenance {
   readonly #context: Omit<MaintenanceContext, 'signal'>;
+  readonly #tasks: readonly MaintenanceTask[];
 
-  constructor(context: QueueContext, options: Pick<MaintenanceContext, 'maxCrashes' | 'groups'>) {
+  constructor(
+    context: QueueContext,
+    {
+      tasks,
+      ...options
+    }: Pick<MaintenanceContext, 'maxCrashes' | 'groups'> & { readonly tasks: readonly MaintenanceTask[] },
+  ) {
+    this.#tasks = tasks;
     const onError = (error: unknown): void => this.#resignIfRejected(error);
     const onReady = (): void => this.catchUp?.noteReady();
     options.groups.onError = onError;
@@ -110,7 +119,7 @@ export class QueueMaintenance {
         work: (signal) => {
           const context = this.#termContext(signal);
           return Promise.all([
-            ...tasks.map((task) => reconcile(context, task, loops)),
+            ...this.#tasks.map((task) => reconcile(context, task, loops)),
             expireOutcomes(context),
           ]);
         },

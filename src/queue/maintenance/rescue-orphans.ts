@@ -1,16 +1,13 @@
 import { chunks } from '../../base/collections.js';
-import { HoldLostError, isConclaveError } from '../../base/errors.js';
+import { isConclaveError } from '../../base/errors.js';
 import { get, type GetOp, prefix } from '../../store/model/operations.js';
 import { isSpaceExceeded } from '../../store/request/outcome.js';
-import { backoffMs } from '../../store/request/retry.js';
-import { afterLoss, crashCount, crashLimit, lostSessions } from '../model/crashes.js';
 import { ifReadable } from '../model/if-readable.js';
-import { reportDeadLetter, reportFailedAttempt } from '../model/job-failures.js';
 import { runningAt, type RunningLocation } from '../model/location.js';
 import { maxRecordBytes } from '../model/recent-list.js';
-import { attemptOf, type WorkerLosses } from '../model/records.js';
 import type { JobTarget } from '../model/target.js';
 import { transition } from '../model/transition.js';
+import { lossOf, planRecoveries, type Recovery, reportLoss } from './lost-jobs.js';
 import {
   bodiesPerRead,
   bytesOf,
@@ -18,25 +15,10 @@ import {
   moveJobs,
   type PlannedMove,
   readEach,
-  whereFound,
   withBodies,
 } from './move-jobs.js';
 import type { MaintenanceContext, TaskLoop, TaskPass } from './reconcile.js';
 import { ClaimWatch, unpaired } from './watch-claims.js';
-
-/** How much later than this process the workers may reconnect after an outage: a request timeout and a retry. */
-const reconnectMs = 6_000;
-/** The longest delay after a repeated crash. */
-const maxDelayMs = 120_000;
-/** The loss in a row from which even exempt ones delay the job, because it may be causing them. */
-const firstDelayedLoss = 5;
-
-/** What becomes of a job whose worker was lost. */
-interface Recovery {
-  readonly losses: WorkerLosses;
-  readonly isDead: boolean;
-  readonly delayMs: number;
-}
 
 /**
  * Recovers the jobs of lost workers. One transaction writes both a running job and its claim, so a running
@@ -84,38 +66,6 @@ async function orphansAmong(
   return orphans.flatMap((kv) => ifReadable(() => runningAt(kv, undefined)) ?? []);
 }
 
-/** Decides on each orphan, by its id. Omits those for which a marker would matter and may be about to arrive. */
-async function planRecoveries(
-  context: MaintenanceContext,
-  orphans: readonly RunningLocation[],
-): Promise<ReadonlyMap<string, Recovery>> {
-  const { runtime, options, reconnectedAt } = context.client;
-  const mayBeEarly = runtime.now() < reconnectedAt + reconnectMs;
-  const sessions = [...new Set(orphans.flatMap(({ record }) => lostSessions(record)))];
-  const interrupted = await whereFound(context, sessions, (session) =>
-    get(context.layout.interruptionOf(session), { keysOnly: true }),
-  );
-  // The lost process gets time to restart before the job can crash the next one.
-  const backoff = { minMs: 2 * options.ttlMs, maxMs: maxDelayMs, jitter: 'half' } as const;
-  const now = runtime.wallNow();
-  const recoveries = new Map<string, Recovery>();
-  for (const { id, record } of orphans) {
-    const { maxCrashes = context.maxCrashes, session = '' } = record;
-    const losses = afterLoss(record, interrupted, now);
-    const isExempt = interrupted.has(session) && lostSessions(record).includes(session);
-    const count = isExempt ? 0 : crashCount({ ...record, crashes: record.crashes + 1, losses });
-    if (mayBeEarly && count > 0 && count >= maxCrashes - 1) continue;
-    const isDead = count >= crashLimit(record, maxCrashes, now);
-    const doublings = Math.max(count - 2, losses.streak - firstDelayedLoss);
-    recoveries.set(id, {
-      losses,
-      isDead,
-      delayMs: doublings < 0 ? 0 : backoffMs(runtime, doublings, backoff),
-    });
-  }
-  return recoveries;
-}
-
 /** @returns the ids of the jobs that changed after they were read, or that have no recovery yet */
 async function rescue(
   context: MaintenanceContext,
@@ -156,9 +106,8 @@ function moveOf(
 ): PlannedMove {
   const { layout } = context;
   const { id, body, record, routing } = from;
-  const { holder, groupConcurrency } = record;
+  const { groupConcurrency } = record;
   const at = context.client.runtime.wallNow();
-  const text = `its worker ${holder ? `${holder.name} ` : ''}was lost`;
   const build: PlannedMove['build'] = (position, expiry) => {
     if (!body) return discard(layout, from);
     const recent = context.recentWriter()?.next(record.since);
@@ -173,19 +122,14 @@ function moveOf(
       from,
       to: isDead ? { kind: 'dead', reason: 'crashed', at, expiry } : waiting,
       losses,
-      failure: { at, error: text },
+      failure: { at, error: lossOf(record) },
       recent,
     });
   };
   const onApplied = (): void => {
     context.recentWriter()?.trimSoon(); // also the records of the lost worker
     if (!body || from.cancelRevision) return;
-    const error = new HoldLostError(`job ${JSON.stringify(id)}: ${text}`, {
-      key: from.key,
-      fencingToken: from.modRevision,
-    });
-    reportFailedAttempt(context, body, { id, attempt: attemptOf(record), error });
-    if (isDead) reportDeadLetter(context, body, { id, reason: 'crashed', error });
+    reportLoss(context, { id, body, record, isDead }, { key: from.key, fencingToken: from.modRevision });
   };
   const keepDeadMs = isDead ? record.keepDeadMs : undefined;
   const bytes = bytesOf(record, isDead && body) + (context.recentWriter() ? maxRecordBytes : 0);

@@ -1,5 +1,6 @@
 import { chunks } from '../../base/collections.js';
 import { type Compare, type Op, txn } from '../../store/model/operations.js';
+import type { GetResult, OpResult } from '../../store/model/results.js';
 
 /**
  * Operations and the comparisons that guard them, not yet committed. `txn(move)` nests a move in a batch in
@@ -33,6 +34,15 @@ export const packedLength = 32;
  */
 export function packed(ops: readonly Op[], length: number = packedLength): readonly Op[] {
   return ops.length <= length ? ops : chunks(ops, length).map((then) => txn({ then }));
+}
+
+/** Returns the results of all reads in order, including those of nested transactions. */
+export function readsIn(responses: readonly OpResult[], reads: GetResult[] = []): readonly GetResult[] {
+  for (const response of responses) {
+    if (response.kind === 'get') reads.push(response);
+    else if (response.kind === 'txn') readsIn(response.responses, reads);
+  }
+  return reads;
 }
 
 /** The number of jobs that fit in one transaction, given etcd's default limit of 128 operations. */

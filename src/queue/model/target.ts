@@ -354,34 +354,8 @@ class Mover {
       const mayHaveRunBefore = body.isNamed ?? body.place === placeholderBody.place;
       if (mayHaveRunBefore && !('isKept' in to && to.isKept)) then.push(remove(layout.keptOf(id)));
     }
-    then.push(...this.#freeSlotUnless(undefined), ...this.#outcome(to));
+    then.push(...this.#freeSlotUnless(undefined), ...outcomeOps(layout, this.#job, to));
     return { states: [to.kind], key: undefined, if: [], then };
-  }
-
-  #outcome(to: FinalTarget): readonly Op[] {
-    const layout = this.#layout;
-    const { from, body = placeholderBody, record } = this.#job;
-    if (to.kind === 'absent') return [];
-    if (to.kind === 'dead') {
-      const { after, satisfied } = from.state === 'held' ? from.record : freshRecord;
-      const dependencies = { ...(after && { after }), ...(satisfied && { satisfied }) };
-      const letter = { body, record: { ...record, ...dependencies }, reason: to.reason, at: to.at };
-      const { keepDeadMs, lease = 0n, hasTombstone = lease !== 0n } = to.expiry ?? {};
-      const tombstone = hasTombstone ? [put(layout.tombstoneOf(this.#id), String(keepDeadMs))] : [];
-      return [put(layout.deadOf(this.#id), encodeDead({ ...letter, keepDeadMs }), { lease }), ...tombstone];
-    }
-    const { kind, at, lease, isKept } = to;
-    if (lease === undefined && !isKept) return [];
-    const { group, enqueuedAt } = this.#job.body ?? {};
-    const attempts = attemptOf(record);
-    if (from.state !== 'running') {
-      const cancelled = { at, group, attempts: attempts - 1, enqueuedAt };
-      return [put(layout.cancelledOf(this.#id), encode(cancelled), { lease: lease ?? 0n })];
-    }
-    const outcome: EndRecord = { state: kind, at, group, attempts, enqueuedAt, ...resultIn(to) };
-    const value = encode(outcome);
-    const retained = lease === undefined ? [] : [put(layout.result(this.#id), value, { lease })];
-    return isKept ? [...retained, put(layout.keptOf(this.#id), value)] : retained;
   }
 
   #record(slot?: number, admission?: SlotAdmission): JobRecord {
@@ -428,6 +402,36 @@ class Mover {
   #removeIfOwned(key: string): Op {
     return txn({ if: [compare.value(key, '=', this.#id)], then: [remove(key)] });
   }
+}
+
+interface FinishingJob extends Pick<MovingJob, 'body' | 'record'> {
+  readonly from: { readonly id: string; readonly state: State; readonly record?: JobRecord };
+}
+
+/** Returns the writes that store how a job finished. */
+export function outcomeOps(layout: QueueLayout, job: FinishingJob, to: FinalTarget): readonly Op[] {
+  const { from, body = placeholderBody, record } = job;
+  if (to.kind === 'absent') return [];
+  if (to.kind === 'dead') {
+    const { after, satisfied } = (from.state === 'held' && from.record) || freshRecord;
+    const dependencies = { ...(after && { after }), ...(satisfied && { satisfied }) };
+    const letter = { body, record: { ...record, ...dependencies }, reason: to.reason, at: to.at };
+    const { keepDeadMs, lease = 0n, hasTombstone = lease !== 0n } = to.expiry ?? {};
+    const tombstone = hasTombstone ? [put(layout.tombstoneOf(from.id), String(keepDeadMs))] : [];
+    return [put(layout.deadOf(from.id), encodeDead({ ...letter, keepDeadMs }), { lease }), ...tombstone];
+  }
+  const { kind, at, lease, isKept } = to;
+  if (lease === undefined && !isKept) return [];
+  const { group, enqueuedAt } = job.body ?? {};
+  const attempts = attemptOf(record);
+  if (from.state !== 'running') {
+    const cancelled = { at, group, attempts: attempts - 1, enqueuedAt };
+    return [put(layout.cancelledOf(from.id), encode(cancelled), { lease: lease ?? 0n })];
+  }
+  const outcome: EndRecord = { state: kind, at, group, attempts, enqueuedAt, ...resultIn(to) };
+  const value = encode(outcome);
+  const retained = lease === undefined ? [] : [put(layout.result(from.id), value, { lease })];
+  return isKept ? [...retained, put(layout.keptOf(from.id), value)] : retained;
 }
 
 /** A key at the front of a lane, and the comparison that the floor has not passed it. */

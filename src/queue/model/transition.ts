@@ -80,6 +80,16 @@ export function transition(layout: QueueLayout, request: Transition): Move {
   return combineMoves([source, nextRunMove(layout, rule, request), exit, placement, recent]);
 }
 
+/** Returns the part of an enqueue that takes a chosen id, if that is free, from the outcome of an earlier job. */
+export function takeId(layout: QueueLayout, id: string, cause: 'enqueue' | 'reuseId'): Move {
+  const rule = transitions[cause];
+  const from = { id, state: 'absent' } as const;
+  return {
+    if: [...guard(layout, from, rule, true), compare.createRevision(layout.heldOf(id), '=', 0n)],
+    then: leave(layout, from, rule, { isNamed: true, nextKey: undefined }),
+  };
+}
+
 /** @param record the job's record after the transition */
 function recentMove(layout: QueueLayout, { from, to, recent }: Transition, record: JobRecord): Move {
   if (!recent || !to || !('at' in to)) return noMove;
@@ -130,11 +140,14 @@ function nextBody(rule: TransitionRule, body: JobBody | undefined, request: Tran
   return { ...(dropsSteps ? without(body, 'steps') : body), ...update };
 }
 
+/** The inputs of a transition that change the job's record. */
+export type RecordChange = Pick<Transition, 'failure' | 'losses' | 'error' | 'errors'>;
+
 /** Applies the columns `failures` and `because`. The fields that belong to a state are added by `enter`. */
-function nextRecord(
+export function nextRecord(
   rule: TransitionRule,
   record: JobRecord,
-  { failure, losses, error, errors }: Transition,
+  { failure, losses, error, errors }: RecordChange,
 ): JobRecord {
   const kept = history(rule, losses ? { ...record, losses } : record, failure);
   const next = error === undefined ? kept : { ...kept, error, ...(errors && { errors }) };

@@ -16,10 +16,9 @@ import { backoffOf } from '../model/job-settings.js';
 import { hasUndeclaredType } from '../model/job-types.js';
 import type { CheckedQueueOptions } from '../model/options.js';
 import { bodyIn, type JobBody, type JobRecord, placeholderBody } from '../model/records.js';
-import type { ClaimedJob } from './claim.js';
-import type { PendingReceives, ReceiveCall } from './receive-call.js';
-import { afterFailure, type JobVerdict, type OwnedJob, settle } from './settle.js';
+import type { Recipient } from './receive-call.js';
 import { beginProcessing } from './tracing.js';
+import { afterFailure, type ClaimedJob, type JobVerdict, type OwnedJob } from './verdict.js';
 
 /** How long a job may wait for a worker that knows its type or schema, which is enough for a rolling deploy. */
 const unknownTypeMs = 3_600_000;
@@ -34,11 +33,13 @@ export interface ReadJob {
 }
 
 export interface ReadContext extends QueueContext {
-  readonly pending: PendingReceives;
+  /** The calls that could inherit a job. */
+  readonly pending: { readonly size: number };
   readonly options: Pick<CheckedQueueOptions, 'schema' | 'types' | 'timeoutMs' | 'attempts' | 'backoff'>;
-  readonly bodies: BodyReader;
+  /** Set if a claim can leave a body unread. */
+  readonly bodies?: BodyReader;
   /** Called with the group of a job that was settled instead of delivered. */
-  readonly onGroup: (group: string | undefined) => void;
+  readonly onGroup?: (group: string | undefined) => void;
 }
 
 /**
@@ -52,11 +53,12 @@ export interface ReadContext extends QueueContext {
 export async function readJob(
   context: ReadContext,
   claimed: ClaimedJob,
-  call: ReceiveCall | undefined,
+  call: Recipient | undefined,
 ): Promise<ReadJob | undefined> {
   const { client, options, bodies } = context;
   let kv = claimed.body;
   if (kv === 'unread') {
+    if (!bodies) throw new TypeError('a claim without its body needs a BodyReader');
     // A cancellation has to wait for the body, which names the group whose slot it frees.
     const read = await interruptible(context, { job: claimed, call }, (interrupted) =>
       bodies.read(claimed, interrupted),
@@ -68,7 +70,7 @@ export async function readJob(
   try {
     stored = bodyIn(kv);
   } catch (error) {
-    await settle(context, withoutBody(claimed, options), { kind: 'requeue', delayMs: 0 });
+    await claimed.claim.settle(withoutBody(claimed, options), { kind: 'requeue', delayMs: 0 });
     throw error;
   }
   const body = stored ?? substituteBody(claimed, kv);
@@ -87,7 +89,7 @@ export async function readJob(
 async function validateJob(
   context: ReadContext,
   { job, value, schema }: ReadJob & { readonly schema: StandardSchema },
-  call: ReceiveCall | undefined,
+  call: Recipient | undefined,
 ): Promise<ReadJob | undefined> {
   const { client, options } = context;
   const { ticket, body } = job;
@@ -127,10 +129,10 @@ function afterUnknownType(runtime: Runtime, record: JobRecord, cause: unknown): 
 }
 
 async function drop(context: ReadContext, job: OwnedJob, verdict: JobVerdict): Promise<undefined> {
-  await settle(context, job, verdict, ({ newGroup }) => {
-    if (newGroup !== undefined) context.onGroup(newGroup);
+  await job.claim.settle(job, verdict, ({ newGroup }) => {
+    if (newGroup !== undefined) context.onGroup?.(newGroup);
   });
-  context.onGroup(job.body.group);
+  context.onGroup?.(job.body.group);
 }
 
 /** Replaces a missing or foreign body. If the record does not name the group, maintenance frees the job's slot. */
@@ -138,8 +140,10 @@ function substituteBody({ record: { admission } }: ClaimedJob, kv: KeyValue | un
   return { ...placeholderBody, value: kv && toText(kv.value), ...(admission && { group: admission.group }) };
 }
 
+type RetryOptions = Partial<Pick<CheckedQueueOptions, 'attempts' | 'backoff'>>;
+
 /** Returning a job to the queue needs only its priority. */
-function withoutBody(claimed: ClaimedJob, options: ReadContext['options']): OwnedJob {
+export function withoutBody(claimed: ClaimedJob, options: RetryOptions): OwnedJob {
   return {
     ...withBody(claimed, { ...placeholderBody, priority: claimed.priority }, options),
     lacksBody: true,
@@ -147,18 +151,18 @@ function withoutBody(claimed: ClaimedJob, options: ReadContext['options']): Owne
 }
 
 function withBody(
-  { id, record: stored, ticket, readyKey, isUntouched, keepsSlot }: ClaimedJob,
+  { id, record: stored, ticket, claim }: ClaimedJob,
   body: JobBody,
-  { attempts: workerAttempts, backoff }: ReadContext['options'],
+  { attempts: workerAttempts, backoff }: RetryOptions,
 ): OwnedJob {
   const record = stored.workerAttempts === workerAttempts ? stored : { ...stored, workerAttempts };
-  return { id, body, record, backoff: backoffOf(body, backoff), ticket, readyKey, isUntouched, keepsSlot };
+  return { id, body, record, backoff: backoffOf(body, backoff), ticket, claim };
 }
 
 interface UndeliveredJob {
   readonly job: ClaimedJob | OwnedJob;
   /** The call for which the job was claimed. */
-  readonly call: ReceiveCall | undefined;
+  readonly call: Recipient | undefined;
   /** @default Infinity */
   readonly timeoutMs?: number;
   /** Also interrupts the step. @default never */
@@ -191,7 +195,7 @@ async function interruptible<T>(
   if (messages.forced || !session.isAlive()) interrupt();
   const unsubscribers = [whenAborted(closing, interrupt)];
   if (signal) unsubscribers.push(whenAborted(signal, interrupt));
-  const stop = call?.runner?.stop ?? call?.wait.ended;
+  const stop = call?.runner?.stop ?? call?.wait?.ended;
   const onStop = (): void => {
     // A later call inherits the job, or a caller that polls with a short timeout would never get one.
     const mayBeInherited =

@@ -11,6 +11,13 @@ import { QueueLimits } from '../limits/queue-limits.js';
 import type { QueueContext } from '../model/context.js';
 import type { Delivery } from './delivery.js';
 
+/** The caller that a job is for. */
+export interface Recipient {
+  /** Undefined for a call of `Queue.receive`. */
+  readonly runner: Runner | undefined;
+  readonly wait?: Wait | undefined;
+}
+
 /** A request for one job. */
 export interface ReceiveCall {
   readonly wait: Wait;
@@ -335,15 +342,15 @@ export class StartToken {
  * Records a transient error for the call's timeout message. A worker is also notified if etcd is over quota,
  * because that lasts until an operator intervenes.
  */
-export function noteRetry({ wait, runner }: ReceiveCall, queue: string, cause: unknown): void {
+export function noteRetry({ wait, runner }: Recipient, queue: string, cause: unknown): void {
   if (!isSpaceExceeded(cause)) {
-    wait.setReason(String(cause));
+    wait?.setReason(String(cause));
     return;
   }
   const text =
     'no job can be claimed while etcd is over quota (NOSPACE). Raise the quota, or compact and defragment ' +
     'etcd, then run "etcdctl alarm disarm". ' +
     'See "etcd is over quota" in docs/operations/runbooks.md.';
-  wait.setReason(text);
+  wait?.setReason(text);
   runner?.onError(new ResourceExhaustedError(`${queue}: ${text}`, { cause }));
 }

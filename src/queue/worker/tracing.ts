@@ -2,7 +2,7 @@ import { type Activities, TracedActivity, type QueueFacts, within } from '../../
 import { HoldLostError, isConclaveError } from '../../base/errors.js';
 import type { QueueContext } from '../model/context.js';
 import { attemptOf } from '../model/records.js';
-import type { JobVerdict, OwnedJob } from './settle.js';
+import type { JobVerdict, OwnedJob } from './verdict.js';
 
 export type Processing = TracedActivity<Activities['delivery']>;
 

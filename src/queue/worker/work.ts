@@ -8,7 +8,7 @@ import { Prefetcher } from './prefetch/prefetcher.js';
 import { Settlements } from './prefetch/settlements.js';
 import { type Occupancy, startRunners } from './runners.js';
 import { supervisorOptionNames, type WorkerContext, WorkerSupervisor } from './supervisor.js';
-import { type Consumer, type Receive, runJobs } from './worker-loop.js';
+import { type JobSource, type Receive, runJobs } from './run-jobs.js';
 
 export interface WorkOptions<T = unknown, Result = unknown> {
   /** The maximum number of jobs that this call runs concurrently. @default 1 */
@@ -80,7 +80,7 @@ interface RunnerOptions {
 /** Implements `Queue.work`: checks the options, and starts the runners. */
 export async function work(
   context: WorkerContext,
-  consumer: Consumer,
+  consumer: JobSource,
   handler: JobHandler,
   options: WorkOptions,
   { wrap = (each) => each, spareRunners = 2 * maxClaims }: RunnerOptions = {},

@@ -1,7 +1,7 @@
 /**
  * A worker's loop: wait, claim, run, settle.
  *
- * `Queue.work` starts up to `concurrency` *runners*, and each runs one job at a time (`runJobs`). They do not fetch
+ * `Queue.work` starts up to `concurrency` *runners*, and each runs one job at a time (run-jobs.ts). They do not fetch
  * their own jobs, because they would compete for the same ones. The `Consumer` of their `Queue` object fetches for all.
  *
  * 1. Wait. A free runner calls `Consumer.receive`. That *call* is *pending* until a claim is sent for it. While any
@@ -31,8 +31,6 @@
  * - A *suspect* is a job that may have crashed its worker. Runners start it without other jobs of its queue.
  * - A session is *in doubt*, alive but not valid, while its lease may have expired. No job starts then.
  */
-import { AsyncResource } from 'node:async_hooks';
-import { inOwnContext, outsideCallbacks } from '../../base/callback-context.js';
 import { untilAborted, whenAborted } from '../../base/cancellation.js';
 import { isConclaveError } from '../../base/errors.js';
 import { invariant } from '../../base/invariant.js';
@@ -44,14 +42,12 @@ import type { Hold } from '../../core/hold/hold.js';
 import type { Session } from '../../core/session/session.js';
 import { backgroundStore } from '../../store/traffic-classes.js';
 import { get } from '../../store/model/operations.js';
-import { isAwaitingCredentials } from '../../store/request/rejections.js';
-import { backoffMs, defaultBackoff, restartDelayMs } from '../../store/request/retry.js';
+import { backoffMs, defaultBackoff } from '../../store/request/retry.js';
 import { groupLimitsOf } from '../limits/limits.js';
 import { QueueLimits } from '../limits/queue-limits.js';
 import type { QueueMaintenance } from '../maintenance/maintenance.js';
 import type { QueueContext } from '../model/context.js';
 import { Search, type SearchResult, type WaitingJob } from '../model/search.js';
-import type { ClaimedJob } from './claim.js';
 import {
   type Candidates,
   Claimer,
@@ -65,9 +61,7 @@ import { IdleWorker } from './idle/idle-worker.js';
 import { wakeSuccessors } from './idle/wake-up.js';
 import { markIfInterrupted } from './interruption-marker.js';
 import { Isolation } from './isolation.js';
-import type { JobHandler } from './job-handlers.js';
 import { Permits } from './permits.js';
-import type { Settlements } from './prefetch/settlements.js';
 import { BodyReader, type ReadContext, type ReadJob, readJob } from './read-job.js';
 import {
   noteRetry,
@@ -78,122 +72,8 @@ import {
   StartToken,
   type Runner,
 } from './receive-call.js';
-import { settle } from './settle.js';
-import type { WorkerSupervisor } from './supervisor.js';
-
-/** What a runner needs from its `work` call. */
-interface Worker {
-  readonly context: QueueContext;
-  readonly supervisor: WorkerSupervisor;
-  /** `Consumer.receive`. With `prefetch`, a buffer of claimed jobs is in between. */
-  readonly receive: Receive;
-  readonly handler: JobHandler;
-  /** With `prefetch`, lets a runner start its next job while earlier jobs are being settled. */
-  readonly settlements: Settlements | undefined;
-}
-
-export type Receive = (options: { readonly signal: AbortSignal }, runner: Runner) => Promise<Delivery>;
-
-/** Runs jobs sequentially until the supervisor stops the worker. Never rejects. */
-export async function runJobs(worker: Worker, markBusy: () => void): Promise<void> {
-  const { context, supervisor, receive, settlements } = worker;
-  const { runtime } = context.client;
-  const { signal } = supervisor.stop;
-  const isStopped = (): boolean => signal.aborted;
-  // Under a rate limit, the consumer reserves this token before a claim, and the runner spends it.
-  const token = new StartToken(context, supervisor.tokens);
-  // The consumer is shared, so it runs in the async context of whichever call started it.
-  const onError = AsyncResource.bind((error: unknown) => supervisor.reportWhileWaiting(error));
-  // A spare runner must replace this one before the next claim, however long this job takes to read and validate.
-  const runner: Runner = { token, onError, stop: signal, listener: { claimed: markBusy } };
-  /** The next job, requested while the previous one is being settled, so that one request does both. */
-  let next: Promise<Delivery> | undefined;
-  const requestNext = (): void => {
-    if (isStopped()) return;
-    outsideCallbacks(() => {
-      next = receive({ signal }, runner);
-    });
-    // The next iteration handles errors, but it may never start: the settlement retries rejected credentials.
-    next?.catch((error: unknown) => {
-      if (isAwaitingCredentials(error)) supervisor.stopOrReport(error);
-    });
-  };
-
-  let failures = 0;
-  while (!isStopped()) {
-    let delivery: Delivery | undefined;
-    try {
-      const receiving = next ?? receive({ signal }, runner);
-      next = undefined;
-      delivery = await receiving; // steps 1 and 2
-      markBusy(); // a prefetched or inherited job was not claimed for this runner
-      failures = 0;
-      supervisor.claimed();
-      // Waiting for a session in doubt would count against the job's timeout, so return the job instead. A delivery
-      // that is already lost or canceled is passed to `handle`, which does not call the handler.
-      const isInDoubt = !delivery.isHeld() && !delivery.stopped.aborted;
-      let mayStart = false;
-      // A job can expire while the previous one is being settled. Its next claim then dead-letters it.
-      if (!isInDoubt && !delivery.isExpired) {
-        // No I/O may come between spending the token, or checking a prefetched job, and the handler.
-        mayStart = token.spend();
-        if (!mayStart) {
-          // The token had expired, or none was reserved for an inherited job.
-          const hasNewToken = await token.spendLate(signal, delivery.signal); // never rejects
-          mayStart = hasNewToken && delivery.isHeld() && !delivery.isExpired;
-        }
-      }
-      if (!mayStart) await delivery[Symbol.asyncDispose]();
-      else if (settlements) await settlements.overlap(runAndSettle.bind(undefined, worker, delivery));
-      else await runAndSettle(worker, delivery, requestNext); // steps 3 and 4
-    } catch (error) {
-      const wasStopped = isStopped();
-      // This is never the handler's error. Only a permanent one stops the worker.
-      supervisor.stopOrReport(error, delivery);
-      if (wasStopped) break;
-      // Do not back off after a lost delivery.
-      if (isConclaveError(error, 'HOLD_LOST')) continue;
-      token.refund();
-      await sleep(runtime, restartDelayMs(runtime, failures, error), { signal }).catch(() => {});
-      failures++;
-    }
-  }
-  token.refund();
-  await next?.then(
-    (unwanted) => unwanted[Symbol.asyncDispose](),
-    () => {},
-  );
-}
-
-// 3. Run, and 4. Settle
-
-/**
- * Runs the handler, calls `onHandled`, and settles the job unless the handler did. Never rejects.
- *
- * - If the handler returns, the job is acknowledged.
- * - If it throws or times out, the job is retried after its backoff. The last attempt, or a `FailJob`, dead-letters it.
- * - If it throws because the worker is stopping, the job returns to the queue without using up an attempt, as it does
- *   when an unsettled delivery is disposed of.
- * - If the job is canceled, lost or timed out, `delivery.signal` aborts, and the handler has `graceMs` to finish.
- */
-async function runAndSettle(worker: Worker, delivery: Delivery, onHandled: () => void): Promise<void> {
-  const { supervisor, handler } = worker;
-  const run = (): unknown => inOwnContext(() => handler(delivery));
-  const handling = { stop: supervisor.drain, graceMs: supervisor.drainTimeoutMs, onHandled };
-  // `onError` is called before the callback ends, so that a drain cannot finish in between.
-  await supervisor.drain.run(
-    () =>
-      delivery.handle(run, handling).then(
-        (problem) => {
-          if (problem) supervisor.report(problem.error, delivery);
-        },
-        (error: unknown) => supervisor.stopOrReport(error, delivery),
-      ),
-    supervisor.title,
-  );
-}
-
-// The consumer, which does steps 1 and 2 for all runners
+import type { JobSource } from './run-jobs.js';
+import type { ClaimedJob } from './verdict.js';
 
 type State =
   | { readonly name: 'searching'; readonly readAhead?: ReadAhead | undefined }
@@ -213,7 +93,9 @@ const interrupted = new Error('the pending receives have changed');
 /** How often to check whether an isolation has ended by time, or by a job of another `Queue` object. */
 const isolationPollMs = 1_000;
 
-type ConsumerContext = ClaimerContext & ReadContext & { readonly maintenance: QueueMaintenance };
+type ConsumerContext = ClaimerContext &
+  ReadContext &
+  Required<Pick<ReadContext, 'onGroup'>> & { readonly maintenance: QueueMaintenance };
 
 /**
  * What each state of a `Consumer` does, and the states that can follow it. With a backlog, a consumer alternates
@@ -257,7 +139,7 @@ const transitions: Readonly<Record<State['name'], readonly State['name'][]>> = {
 };
 
 /** Fetches jobs for all pending calls of one `Queue`, with one search and one transaction for all of them. */
-export class Consumer {
+export class Consumer implements JobSource {
   readonly #context: ConsumerContext;
   readonly #pending: PendingReceives;
   readonly #permits: Permits;
@@ -287,12 +169,10 @@ export class Consumer {
 
   // 1. Wait: a call becomes pending
 
-  /** Returns undefined for a prefetch if the queue's limits change, because they may rule out prefetching. */
   receive(
     options: WaitOptions,
     runner: Runner & { readonly isPrefetch: true },
   ): Promise<Delivery | undefined>;
-  /** Returns the next job. Rejects as soon as the wait is aborted, even if a claim is in flight. */
   receive(options: WaitOptions, runner?: Runner): Promise<Delivery>;
   async receive(options: WaitOptions, runner?: Runner): Promise<Delivery | undefined> {
     const { client, layout, groups, maintenance } = this.#context;
@@ -669,7 +549,7 @@ export class Consumer {
           return;
         }
         // After a force-release, this only cleans up. If the job has expired since, its next claim dead-letters it.
-        await settle(this.#context, read.job, { kind: 'returned' });
+        await read.job.claim.settle(read.job, { kind: 'returned' });
       }
     } catch (error) {
       if (isConclaveError(error, 'CONFLICT')) {

@@ -9,7 +9,7 @@ import type { Delivery } from '../delivery.js';
 import { Preemption } from '../prefetch/preemption.js';
 import { StartToken } from '../receive-call.js';
 import type { WorkerSupervisor } from '../supervisor.js';
-import type { Consumer } from '../worker-loop.js';
+import type { JobSource } from '../run-jobs.js';
 import { ExpectedJobs } from './expected-jobs.js';
 
 /** The maximum number of pending receives. It fills one claim and lets that claim read ahead for the next. */
@@ -25,7 +25,7 @@ interface Job {
 export class BatchBuffer {
   readonly expected: ExpectedJobs;
   readonly #context: QueueContext;
-  readonly #consumer: Consumer;
+  readonly #consumer: JobSource;
   readonly #supervisor: WorkerSupervisor;
   readonly #onChange: () => void;
   readonly #onError: (error: unknown) => void;
@@ -42,7 +42,12 @@ export class BatchBuffer {
   #backoffMs = 0;
 
   /** @param onChange called when a job has arrived or left, or a receive has failed */
-  constructor(context: QueueContext, consumer: Consumer, supervisor: WorkerSupervisor, onChange: () => void) {
+  constructor(
+    context: QueueContext,
+    consumer: JobSource,
+    supervisor: WorkerSupervisor,
+    onChange: () => void,
+  ) {
     this.#context = context;
     this.#consumer = consumer;
     this.#supervisor = supervisor;
@@ -193,5 +198,5 @@ export class BatchBuffer {
 function inQueueOrder({ job: a }: Delivery, { job: b }: Delivery): number {
   const byPriority = b.body.priority - a.body.priority;
   if (byPriority) return byPriority;
-  return a.readyKey < b.readyKey ? -1 : 1;
+  return a.claim.position < b.claim.position ? -1 : 1;
 }

@@ -7,7 +7,7 @@ import type { Delivery } from '../delivery.js';
 import { exclusiveMs } from '../isolation.js';
 import { supervisorOptionNames, type WorkerContext, WorkerSupervisor } from '../supervisor.js';
 import type { WorkOptions } from '../work.js';
-import type { Consumer } from '../worker-loop.js';
+import type { JobSource } from '../run-jobs.js';
 import { BatchBuffer } from './batch-buffer.js';
 import { type BatchHandler, runBatch } from './run-batch.js';
 
@@ -58,7 +58,7 @@ const lingerMs = 100;
 /** Implements `Queue.workBatches`. */
 export async function workBatches(
   context: WorkerContext,
-  consumer: Consumer,
+  consumer: JobSource,
   handler: BatchHandler<unknown>,
   options: BatchWorkOptions,
   maxRunning: number,
@@ -113,7 +113,7 @@ class BatchWorker {
   #wake = (): void => {};
   #isWakeScheduled = false;
 
-  constructor(context: QueueContext, consumer: Consumer, supervisor: WorkerSupervisor, settings: Settings) {
+  constructor(context: QueueContext, consumer: JobSource, supervisor: WorkerSupervisor, settings: Settings) {
     this.#context = context;
     this.#supervisor = supervisor;
     this.#settings = settings;

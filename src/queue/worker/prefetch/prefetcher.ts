@@ -5,7 +5,7 @@ import { QueueLimits } from '../../limits/queue-limits.js';
 import type { QueueContext } from '../../model/context.js';
 import type { Delivery } from '../delivery.js';
 import type { ClaimListener, Runner } from '../receive-call.js';
-import type { Consumer } from '../worker-loop.js';
+import type { JobSource } from '../run-jobs.js';
 import { Preemption } from './preemption.js';
 
 /** How long a prefetched job may wait for a runner before it is returned to the queue. */
@@ -21,7 +21,7 @@ interface PrefetcherOptions {
   readonly concurrency: number;
   /** Aborts when the worker stops. */
   readonly signal: AbortSignal;
-  readonly consumer: Consumer;
+  readonly consumer: JobSource;
 }
 
 interface Prefetched {

@@ -7,7 +7,7 @@ import { backoffMs, restartBackoff } from '../../../store/request/retry.js';
 import type { Delivery } from '../delivery.js';
 import type { WorkerContext } from '../supervisor.js';
 import { knownOptions, work } from '../work.js';
-import type { Consumer, Receive } from '../worker-loop.js';
+import type { JobSource, Receive } from '../run-jobs.js';
 import { Grace } from './grace.js';
 import { type HandlerProcess, handlerVariable } from './handler-process.js';
 import { Pool } from './pool.js';
@@ -25,7 +25,7 @@ const minSpareProcesses = 8;
 /** Runs `work` with the default export of a module as the handler, in child processes. See `Queue.work`. */
 export async function workInProcesses(
   context: WorkerContext,
-  consumer: Consumer,
+  consumer: JobSource,
   module: URL,
   options: ProcessWorkOptions,
 ): Promise<void> {

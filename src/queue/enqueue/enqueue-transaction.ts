@@ -1,0 +1,129 @@
+import { isConclaveError, OutcomeUnknownError } from '../../base/errors.js';
+import type { ExactlyOnceParts, ExactlyOnceResult } from '../../core/commit/exactly-once.js';
+import type { Witness } from '../../core/session/receipts.js';
+import type { GetOp } from '../../store/model/operations.js';
+import type { GetResult } from '../../store/model/results.js';
+import type { Reading } from '../../store/read/read-batcher.js';
+import { readTogether } from '../../store/read/read-together.js';
+import { type Move, noMove } from '../model/batch.js';
+import type { QueueContext } from '../model/context.js';
+import type { KnownJobState } from '../model/locate.js';
+import { type JobBatch, jobsOf, type PreparedJob, withoutDuplicates } from '../model/prepare-job.js';
+import type { EnqueueStrategy } from './strategy.js';
+
+/** What happened to one job. */
+export interface JobOutcome {
+  /** The state of the existing job with this id, or undefined if the job was created. */
+  readonly existing: KnownJobState | undefined;
+  /** The groups that may now have a free slot and a waiting job. */
+  readonly groups: readonly string[];
+  /** The job was stored as a pending next run. */
+  readonly isNextRun?: true;
+  /** Set if the job's replacement failed, which it does independently of the other jobs. */
+  readonly failure?: { readonly error: unknown };
+}
+
+/** The part of an enqueue that depends on how jobs are stored. */
+export interface EnqueueFormat {
+  /**
+   * Gives the jobs of a batch their final ids, just before the batch is queued.
+   *
+   * @param sequence the same object for all batches that may share a transaction
+   */
+  identify(context: QueueContext, jobs: readonly PreparedJob[], sequence: object): readonly PreparedJob[];
+  transaction<Batch extends JobBatch>(
+    context: QueueContext,
+    strategy: EnqueueStrategy,
+    batches: readonly Batch[],
+  ): EnqueueTransaction<Batch>;
+}
+
+/** Builds the transaction that creates the jobs of some batches, and interprets its responses. */
+export abstract class EnqueueTransaction<Batch extends JobBatch> {
+  /** The batches of the current draft. */
+  batches: readonly Batch[];
+  /** The number of drafts so far. */
+  drafts = 0;
+  protected readonly context: QueueContext;
+  protected readonly strategy: EnqueueStrategy;
+  /** The jobs of the current draft, whose ids are distinct. */
+  protected jobs: readonly PreparedJob[] = [];
+  protected sizeGuard: Move = noMove;
+  /** The latest results of the reads of the size limit. */
+  #size: readonly GetResult[] = [];
+
+  constructor(context: QueueContext, strategy: EnqueueStrategy, batches: readonly Batch[]) {
+    this.batches = batches;
+    this.context = context;
+    this.strategy = strategy;
+  }
+
+  get readsFirst(): boolean {
+    return this.isLimited;
+  }
+
+  /** Whether each draft needs a `read`. A conflict does not count the jobs, because it would block etcd's writes. */
+  get isLimited(): boolean {
+    return this.strategy.limit !== undefined;
+  }
+
+  /** Reads the size of the queue, if that is limited. */
+  async read(signal: AbortSignal): Promise<void> {
+    await this.readWithSize([], signal);
+  }
+
+  /** Chooses the jobs to send, and rejects the batches for which the queue has no room. */
+  draft(batches: readonly Batch[]): void {
+    const { limit } = this.strategy;
+    this.drafts++;
+    this.batches = batches;
+    if (limit) [this.batches, this.sizeGuard] = limit.admit(batches, this.#size);
+    this.jobs = withoutDuplicates(jobsOf(this.batches));
+  }
+
+  /** See `ExactlyOnceRequest`. @returns undefined if the transaction needs a `read` */
+  abstract build(reached: bigint, latest: Witness | undefined): ExactlyOnceParts | undefined;
+
+  /** Called with the response if a comparison has failed. */
+  recordConflict?(result: ExactlyOnceResult): void;
+
+  /** Gives each job its outcome. A duplicate, which was not sent, finds what the first job with its id left. */
+  async outcomes(applied: ExactlyOnceResult): Promise<readonly [Batch, readonly JobOutcome[]][]> {
+    const sent = this.jobs;
+    const existing = await this.existing(applied);
+    let next = 0;
+    const outcomeOf = (job: PreparedJob): JobOutcome => {
+      if (job !== sent[next])
+        return { existing: existing[sent.findIndex(({ id }) => id === job.id)] ?? 'waiting', groups: [] };
+      const i = next;
+      next++;
+      return { existing: existing[i], groups: this.groupsToPromote?.(job, i, applied) ?? [] };
+    };
+    return this.batches.map((batch) => [batch, batch.jobs.map(outcomeOf)]);
+  }
+
+  /** Returns, for each job that was sent, the state of the job that already had its id. */
+  protected abstract existing(applied: ExactlyOnceResult): Promise<readonly (KnownJobState | undefined)[]>;
+
+  protected groupsToPromote?(job: PreparedJob, index: number, applied: ExactlyOnceResult): readonly string[];
+
+  /** Runs some reads together with those of the size limit. */
+  protected async readWithSize(first: readonly GetOp[], signal: AbortSignal): Promise<Reading> {
+    const reads = [...first, ...(this.strategy.limit?.readsFor(jobsOf(this.batches)) ?? [])];
+    const reading = await readTogether(this.context.client.store, reads, { signal });
+    this.#size = reading.results.slice(first.length);
+    return reading;
+  }
+
+  /** Awaits a read that follows the commit. Any other error would imply that nothing was enqueued. */
+  protected readOutcome<T>(reading: Promise<T>): Promise<T> {
+    return reading.catch((error: unknown) => {
+      const why = isConclaveError(error, 'COMPACTED') ? 'the revision was compacted' : String(error);
+      throw new OutcomeUnknownError(
+        `${this.context.layout.title}: enqueue: the jobs were enqueued, ` +
+          `but it is unknown whether this call or an earlier one created them: ${why}`,
+        { cause: error },
+      );
+    });
+  }
+}

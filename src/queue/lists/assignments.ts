@@ -1,0 +1,358 @@
+import { toText } from '../../base/bytes.js';
+import type { TicketEntry, TicketRequest } from '../../core/wait-queue/ticket.js';
+import { unread } from '../../core/wait-queue/wait-queue.js';
+import { type Compare, remove } from '../../store/model/operations.js';
+import type { KeyValue } from '../../store/model/results.js';
+import type { QueueContext } from '../model/context.js';
+import { ifReadable } from '../model/if-readable.js';
+import type { JobRun } from '../model/records.js';
+import { forgetOps, ListChange } from './change.js';
+import { type ClaimedRun, RunClaim } from './claim.js';
+import { firstUnused, type ListKeys } from './keys.js';
+import { fittingIn, maxOffers } from './planner.js';
+import type { Settlement } from './settlement.js';
+import { countOf, inOrder, namesOf, offsetOf, positionIn, slice, type Stretch } from './stretch.js';
+import { listIn, type Offer, type Run } from './values.js';
+import type { Stored } from './view.js';
+
+/** The most jobs that one transaction settles, apart from those that it only deletes. Each may need a new position. */
+const maxWrittenJobs = 200;
+/** Leaves room in the request for the rest. The first settlement may be larger, and then goes alone. */
+const maxSettledBytes = 256 * 1024;
+
+/** The worker that the assignments belong to. */
+export interface Assignee {
+  readonly context: QueueContext;
+  readonly keys: ListKeys;
+  readonly name: string;
+  readonly ticketRequest: TicketRequest;
+  readonly isRegistered: Compare;
+  /** Called when a run has to be rewritten. */
+  wake(): void;
+}
+
+/** The part of a transaction that rewrites runs. */
+export interface Settling {
+  readonly settlements: readonly Settlement[];
+  /** The number of jobs that leave the runs. */
+  readonly count: number;
+  /** The groups of the jobs that finish. */
+  readonly finishing: readonly string[];
+  /** The transaction must have nothing else. */
+  readonly isAlone: boolean;
+}
+
+/**
+ * A worker's own offers and runs. Its writes, its watch and its reads all report them, and for each key, the report
+ * with the highest revision wins.
+ *
+ * The `add` methods build a transaction, and change nothing until `onApplied` is called with its revision. No report
+ * may come in between, because the worker could not tell its own write from another's.
+ */
+export class Assignments {
+  readonly offers: Map<string, Stored<Offer>> = new Map();
+  readonly #runs = new Map<string, OwnRun>();
+  readonly #due = new Set<OwnRun>();
+  readonly #worker: Assignee;
+  readonly #seenAt = new Map<string, bigint>();
+  /** What the transaction that is being built or sent changes. */
+  #effects: ((revision: bigint) => void)[] = [];
+
+  constructor(worker: Assignee) {
+    this.#worker = worker;
+  }
+
+  /** The number of jobs in the runs. */
+  get running(): number {
+    let count = 0;
+    for (const { claims, orphans } of this.#runs.values()) count += claims.length + countOf(orphans);
+    return count;
+  }
+
+  get hasDueRuns(): boolean {
+    return this.#due.size > 0;
+  }
+
+  /** Records the value of a key at a revision. @returns the offer, if it is a new one */
+  observe(key: string, revision: bigint, kv: KeyValue | undefined): Offer | undefined {
+    if (revision <= (this.#seenAt.get(key) ?? 0n)) return undefined;
+    this.#seenAt.set(key, revision);
+    if (this.#worker.keys.assignmentIn(key).isRun) return void this.#observeRun(key, revision, kv);
+    if (kv?.modRevision === this.offers.get(key)?.modRevision) return undefined;
+    const content = kv && ifReadable(() => listIn<Offer>(kv));
+    if (content) this.offers.set(key, { key, modRevision: kv.modRevision, content });
+    else this.offers.delete(key);
+    return content;
+  }
+
+  /** Pairs a read of all of the worker's keys with the known keys that it lacks. */
+  withDeleted(kvs: readonly KeyValue[]): ReadonlyMap<string, KeyValue | undefined> {
+    const all = new Map<string, KeyValue | undefined>(this.#seenAt.keys().map((key) => [key, undefined]));
+    for (const kv of kvs) all.set(toText(kv.key), kv);
+    return all;
+  }
+
+  /** Ends every claim, because the worker or its session is gone. */
+  loseAll(): void {
+    const runs = [...this.#runs.values()];
+    this.#runs.clear();
+    this.#due.clear();
+    for (const { claims } of runs) for (const claim of claims) claim.lose();
+  }
+
+  /** Starts a transaction with the runs that have to be rewritten. One comparison fences all jobs of a run. */
+  addSettlements(change: ListChange, { maxRuns, block }: { maxRuns: number; block: () => string }): Settling {
+    this.#effects = [];
+    const batch = new SettlementBatch(change, block);
+    for (const run of this.#due) {
+      if (change.if.length >= maxRuns || batch.isFull) break;
+      const rest = batch.takeFrom(run.claims);
+      if (rest.length === run.claims.length && !run.isStale) {
+        if (!batch.isFull) this.#due.delete(run);
+        continue;
+      }
+      const isAbandoned = (claim: RunClaim): boolean => claim.state === 'abandoned';
+      const abandoned = rest.filter(isAbandoned).map(({ listed }) => change.markLost(listed, true));
+      const claims = abandoned.length > 0 ? rest.filter((claim) => !isAbandoned(claim)) : rest;
+      const orphans = [...run.orphans, ...abandoned];
+      change.expect(run.key, run.modRevision);
+      change.rewrite(run.key, { by: run.by, stretches: [...stretchesOf(claims), ...orphans] });
+      this.#effects.push((modRevision) => {
+        Object.assign(run, { modRevision, claims, orphans, hasUnmarkedOrphans: false });
+        this.#seenAt.set(run.key, modRevision);
+        if (!claims.some(isDue)) this.#due.delete(run);
+        if (claims.length + orphans.length === 0) this.#runs.delete(run.key);
+      });
+    }
+    this.#effects.push(() => batch.settlements.forEach((each) => each.onApplied()));
+    return batch;
+  }
+
+  /** Takes the first jobs from the offers, and deletes those that have none. */
+  addClaims(change: ListChange, wanted: { readonly jobs: number; readonly bytes: number }): Stretch[] {
+    const claimed: Stretch[] = [];
+    let { jobs } = wanted;
+    let bytes = 0;
+    const maxCompares =
+      change.if.length + this.#worker.ticketRequest.session.store.txnLimit.scale(2 * maxOffers);
+    for (const { key, modRevision, content } of [...this.offers.values()].sort(byFirstJob)) {
+      const rest: Stretch[] = [];
+      for (const stretch of content.stretches) {
+        const count = Math.min(jobs, stretch.count, fittingIn(wanted.bytes, bytes, stretch.bytes));
+        if (count > 0) claimed.push(slice(stretch, 0, count));
+        if (count < stretch.count) rest.push(slice(stretch, count));
+        jobs = count < stretch.count ? 0 : jobs - count;
+        bytes += count * stretch.bytes;
+      }
+      if (rest.length > 0 && countOf(rest) === countOf(content.stretches)) break;
+      const left = { ...content, stretches: rest };
+      change.expect(key, modRevision);
+      change.rewrite(key, left);
+      this.#effects.push((revision) => {
+        this.#seenAt.set(key, revision);
+        if (rest.length > 0) this.offers.set(key, { key, modRevision: revision, content: left });
+        else this.offers.delete(key);
+      });
+      if (change.if.length >= maxCompares) break;
+    }
+    return claimed;
+  }
+
+  /** Stores a new run. @param onClaimed called with its jobs if the transaction is applied */
+  addRun(change: ListChange, { by, stretches }: Run, onClaimed: (claims: readonly RunClaim[]) => void): void {
+    const { context, keys, name: worker } = this.#worker;
+    const key = firstUnused(this.#runs, (index) => keys.run(worker, index));
+    change.expect(key, 0n);
+    change.rewrite(key, { by, stretches });
+    this.#effects.push((token) => {
+      const run = this.#open(key, { token, by });
+      for (const stretch of stretches)
+        namesOf(stretch).forEach((name, offset) =>
+          run.claims.push(new RunClaim(context, run, { stretch, offset, name })),
+        );
+      this.#seenAt.set(key, token);
+      onClaimed(run.claims);
+    });
+  }
+
+  onApplied(revision: bigint): void {
+    for (const effect of this.#effects.splice(0)) effect(revision);
+  }
+
+  #open(key: string, { token, by }: Pick<ClaimedRun, 'token' | 'by'>): OwnRun {
+    const run = new OwnRun(this.#worker, { key, token, by }, () => {
+      if (this.#runs.get(key) === run) this.#due.add(run);
+      this.#worker.wake();
+    });
+    this.#runs.set(key, run);
+    return run;
+  }
+
+  /** Follows a cancel, a force-release or a recovery. A restore can also revive jobs that the worker has settled. */
+  #observeRun(key: string, revision: bigint, kv: KeyValue | undefined): void {
+    const known = this.#runs.get(key);
+    if (kv?.modRevision === known?.modRevision) return;
+    const stored = kv && ifReadable(() => listIn<Run>(kv));
+    const isSame = stored !== undefined && kv?.createRevision === known?.token;
+    if (known && !isSame) {
+      this.#runs.delete(key);
+      this.#due.delete(known);
+      for (const claim of known.claims) claim.lose();
+    }
+    if (!kv || !stored) return;
+    const run = (isSame && known) || this.#open(key, { token: kv.createRevision, by: stored.by });
+    run.follow(stored, kv.modRevision, revision);
+  }
+}
+
+/** A run as its worker last wrote or saw it. */
+class OwnRun implements ClaimedRun {
+  readonly keys: ListKeys;
+  readonly key: string;
+  readonly token: bigint;
+  readonly by: JobRun;
+  readonly isRegistered: Compare;
+  readonly ticketRequest: TicketRequest;
+  readonly ticketEntries: readonly TicketEntry[];
+  readonly markDue: () => void;
+  modRevision: bigint;
+  /** The jobs that the worker holds, in the order of the run. */
+  claims: RunClaim[] = [];
+  /** The jobs that wait for recovery. */
+  orphans: readonly Stretch[] = [];
+  hasUnmarkedOrphans = false;
+
+  constructor(
+    worker: Assignee,
+    { key, token, by }: Pick<ClaimedRun, 'key' | 'token' | 'by'>,
+    markDue: () => void,
+  ) {
+    const { keys, isRegistered, ticketRequest } = worker;
+    this.keys = keys;
+    this.key = key;
+    this.token = token;
+    this.modRevision = token;
+    this.by = by;
+    this.isRegistered = isRegistered;
+    this.ticketRequest = ticketRequest;
+    this.ticketEntries = ticketRequest.waitQueues.map((waitQueue) => ({
+      waitQueue,
+      key,
+      initialState: unread,
+      isFirst: true,
+    }));
+    this.markDue = markDue;
+  }
+
+  /** Whether the stored run lacks a mark. */
+  get isStale(): boolean {
+    return this.hasUnmarkedOrphans || this.claims.some(({ state }) => state === 'abandoned');
+  }
+
+  /** Adopts what another process has stored. */
+  follow({ stretches }: Run, modRevision: bigint, revision: bigint): void {
+    const found = this.claims.map((claim) => {
+      const offsets = stretches.map((each) => offsetOf(each, claim.name, claim.stretch.born));
+      const index = offsets.findIndex((offset) => offset >= 0);
+      return { claim, stretch: stretches[index], offset: offsets[index] ?? 0 };
+    });
+    const held = found.filter(({ stretch }) => stretch && !stretch.lost);
+    const orphans = stretches.flatMap((stretch) => {
+      const offsets = new Set(held.flatMap((each) => (each.stretch === stretch ? [each.offset] : [])));
+      const unheld = Array.from({ length: stretch.count }, (_, i) => i).filter((i) => !offsets.has(i));
+      return unheld.map((offset) => slice(stretch, offset, offset + 1));
+    });
+    this.modRevision = modRevision;
+    this.claims = held.map(({ claim }) => claim);
+    this.hasUnmarkedOrphans = orphans.some(({ lost }) => !lost);
+    this.orphans = orphans.map((each) => ({ ...each, lost: each.lost ?? true }));
+    for (const { claim, stretch, offset } of found) claim.observe(stretch, offset, revision);
+    if (this.hasUnmarkedOrphans) this.markDue();
+  }
+}
+
+/** The settlements of one transaction. */
+class SettlementBatch implements Settling {
+  readonly settlements: Settlement[] = [];
+  readonly finishing: string[] = [];
+  count = 0;
+  isAlone = false;
+  isFull = false;
+  readonly #change: ListChange;
+  readonly #newBlock: () => string;
+  #block: string | undefined;
+  #written = 0;
+
+  constructor(change: ListChange, newBlock: () => string) {
+    this.#change = change;
+    this.#newBlock = newBlock;
+  }
+
+  /** Settles the claims that are due, as far as they fit. @returns the other claims */
+  takeFrom(claims: readonly RunClaim[]): RunClaim[] {
+    const change = this.#change;
+    const rest: RunClaim[] = [];
+    const deleted: RunClaim[] = [];
+    for (const claim of claims) {
+      const { settlement, state, stretch } = claim;
+      if (this.isFull || (state !== 'gone' && !settlement?.isReady)) rest.push(claim);
+      else if (state === 'gone') change.add(...forgetOps(change.keys, claim));
+      else if (!settlement || !this.#add(settlement)) rest.push(claim);
+      else if (settlement.onlyDeletes) deleted.push(claim);
+      if (rest.at(-1) !== claim && stretch.group !== undefined && (state === 'gone' || settlement?.finishes))
+        this.finishing.push(stretch.group);
+    }
+    for (const [first, last] of spansOf(deleted))
+      change.add(remove(change.keys.bodies(first.name, last.name)));
+    this.count += claims.length - rest.length;
+    this.isFull ||= change.size > 4 * maxWrittenJobs;
+    return rest;
+  }
+
+  #add(settlement: Settlement): boolean {
+    const change = this.#change;
+    let isLarge = false;
+    let own: ListChange | undefined;
+    if (!settlement.onlyDeletes) {
+      own = new ListChange(change.keys);
+      this.#block ??= this.#newBlock();
+      settlement.addTo(own, positionIn(this.#block, this.#written));
+      isLarge = change.bytes + own.bytes > maxSettledBytes;
+    }
+    this.isFull = isLarge || settlement.mustGoAlone;
+    if (this.isFull && this.settlements.length > 0) return false;
+    this.isAlone = this.isFull;
+    this.settlements.push(settlement);
+    if (!own) return true;
+    change.include(own);
+    this.#written++;
+    this.isFull ||= this.#written === maxWrittenJobs;
+    return true;
+  }
+}
+
+function isDue({ state, settlement }: RunClaim): boolean {
+  return state !== 'held' || settlement?.isReady === true;
+}
+
+function byFirstJob({ content: a }: Stored<Offer>, { content: b }: Stored<Offer>): number {
+  const [first, second] = [a.stretches[0], b.stretches[0]];
+  return first && second
+    ? inOrder(first, second)
+    : Number(first !== undefined) - Number(second !== undefined);
+}
+
+/** Returns the first and last claim of each sequence of consecutive jobs. */
+function spansOf(claims: readonly RunClaim[]): readonly (readonly [RunClaim, RunClaim])[] {
+  const spans: [RunClaim, RunClaim][] = [];
+  for (const claim of claims) {
+    const span = spans.at(-1);
+    if (span?.[1].stretch === claim.stretch && span[1].offset + 1 === claim.offset) span[1] = claim;
+    else spans.push([claim, claim]);
+  }
+  return spans;
+}
+
+function stretchesOf(claims: readonly RunClaim[]): readonly Stretch[] {
+  return spansOf(claims).map(([first, last]) => slice(first.stretch, first.offset, last.offset + 1));
+}

@@ -1,0 +1,281 @@
+import { type Signal, whenAborted } from '../../base/cancellation.js';
+import { isConclaveError } from '../../base/errors.js';
+import { type Link, LinkedList } from '../../base/linked-list.js';
+import { isTransient } from '../../core/context/is-transient.js';
+import type { QueueContext } from '../model/context.js';
+import type { CheckedQueueOptions } from '../model/options.js';
+import { Delivery } from '../worker/delivery.js';
+import { type ReadContext, type ReadJob, readJob, withoutBody } from '../worker/read-job.js';
+import { type ClaimReport, noteRetry, type Recipient } from '../worker/receive-call.js';
+import type { ClaimedJob } from '../worker/verdict.js';
+import type { WithBody } from './bodies.js';
+import type { RunClaim } from './claim.js';
+import type { Pace } from './pace.js';
+
+/** The `Queue` object that a call was made on. */
+export type CallContext = ReadContext & { readonly options: CheckedQueueOptions };
+
+/** A request for one job. */
+interface Call extends Recipient {
+  readonly context: CallContext;
+  readonly ended: Signal;
+  readonly resolve: (delivery: Delivery) => void;
+  readonly reject: (error: unknown) => void;
+  link: Link<Call> | undefined;
+  /** The transaction of the worker that was built first after the call. It is 0 for a runner, which needs none. */
+  announcement: number;
+  /** For a call with `timeoutMs: 0`: the `ask` whose answer ends it. */
+  ask: number | undefined;
+}
+
+const noEnd = (): void => {};
+
+/**
+ * The calls that wait for a job of one worker, oldest first. They outlast its session.
+ *
+ * A `receive` must not miss a job that was enqueued before it. It therefore counts only after the worker has written
+ * its key again, because a mirror that has that write also has the job.
+ */
+export class Calls {
+  /** Set by the worker that serves them. */
+  onChange: () => void = noEnd;
+  readonly #context: QueueContext;
+  readonly #pending = new LinkedList<Call>();
+  /** The pending calls of `Queue.receive`. */
+  readonly #receives = new Set<Call>();
+  /** The numbers of the latest transaction that was built, and of the latest that was applied. */
+  #built = 0;
+  #announced = 0;
+  #ask = 0;
+  /** The worker has asked without a call that has `timeoutMs: 0`. */
+  #isProbing = false;
+  #hasOnlyRunners = true;
+  /** The transient error of the latest request, if it failed. */
+  #failure: unknown;
+
+  constructor(context: QueueContext) {
+    this.#context = context;
+  }
+
+  get size(): number {
+    return this.#pending.size;
+  }
+
+  /** Whether the latest call was a runner's, and no `receive` is pending. Only a runner is sure to want another job. */
+  get hasOnlyRunners(): boolean {
+    return this.#hasOnlyRunners && this.#receives.size === 0;
+  }
+
+  get isAsking(): boolean {
+    return this.#isProbing || this.#receives.values().some(({ ask }) => ask !== undefined);
+  }
+
+  /** Resolves with the next job that is left for this call. */
+  add(context: CallContext, { runner, wait }: Recipient, ended: Signal): Promise<Delivery> {
+    return new Promise((resolve, reject) => {
+      const call: Call = {
+        context,
+        runner,
+        wait,
+        ended,
+        resolve: (delivery) => {
+          forget();
+          resolve(delivery);
+        },
+        reject: (error) => {
+          forget();
+          reject(error);
+        },
+        link: undefined,
+        announcement: runner ? 0 : this.#built + 1,
+        ask: undefined,
+      };
+      const forget = whenAborted(ended, () => this.#reject(call, ended.reason));
+      if (wait?.immediate) call.ask = this.#nextAsk();
+      if (this.#failure) noteRetry(call, this.#context.layout.title, this.#failure);
+      this.#hasOnlyRunners = runner !== undefined;
+      this.#link(call, this.#pending.add(call));
+    });
+  }
+
+  /** Requests an answer from the dispatcher. */
+  ask(): void {
+    this.#isProbing = true;
+    this.#nextAsk();
+    this.onChange();
+  }
+
+  /** Counts the leading calls that a plan may serve, up to `max`. */
+  countAnnounced(max: number): number {
+    if (this.#receives.size === 0) return Math.min(max, this.size);
+    let count = 0;
+    this.#pending.find(
+      ({ value }) => count === max || value.announcement > this.#announced || (count += 1) < 0,
+    );
+    return count;
+  }
+
+  /** Says what the next transaction has to announce. @param served the number of calls that it claims a job for */
+  announce(served: number): { readonly hasNewCall: boolean; readonly ask: number | undefined } {
+    this.#built++;
+    const unserved = this.#receives.size > 0 ? this.#pending.values().slice(served) : [];
+    const isAsking = (this.#isProbing && served === 0) || unserved.some(({ ask }) => ask !== undefined);
+    if (served > 0) this.#isProbing = false;
+    return {
+      hasNewCall: unserved.some(({ announcement }) => announcement > this.#announced),
+      ask: isAsking ? this.#ask : undefined,
+    };
+  }
+
+  /** Records that the latest transaction was applied. */
+  onAnnounced(): void {
+    this.#announced = this.#built;
+  }
+
+  /** Makes the calls wait for the first transaction of a new worker. */
+  onNewWorker(): void {
+    this.#isProbing = false;
+  }
+
+  onOffer(): void {
+    this.#isProbing = false;
+  }
+
+  /** Times out the calls that had asked by then, because there is no job for them. */
+  onAnswer(answered: number): void {
+    for (const call of this.#receives) if ((call.ask ?? Infinity) <= answered) this.#timeOut(call);
+  }
+
+  /** Rejects all calls, unless the error may pass. It then only ends those with `timeoutMs: 0`. */
+  onError(error: unknown): void {
+    const { client, layout } = this.#context;
+    if (!isTransient(client, error, 'COMPACTED', 'FUTURE_REVISION')) {
+      for (const call of this.#pending.values()) this.#reject(call, error);
+      return;
+    }
+    this.#failure = error;
+    for (const call of this.#pending.values()) {
+      noteRetry(call, layout.title, error);
+      if (call.ask !== undefined && !isConclaveError(error, 'SESSION_LOST')) this.#timeOut(call);
+    }
+  }
+
+  clearFailure(): void {
+    if (!this.#failure) return;
+    this.#failure = undefined;
+    for (const { wait } of this.#receives) wait?.clearReason();
+  }
+
+  /** Passes each job to the oldest call, and returns the jobs for which no call is left. */
+  deliver(jobs: readonly WithBody<RunClaim>[], pace: Pace): void {
+    const claimedAt = this.#context.client.runtime.now();
+    const { roundTripMs } = pace;
+    const onEnd = (): void => pace.recordJob(this.#context.client.runtime.now() - claimedAt - roundTripMs);
+    const delivering: Promise<void>[] = [];
+    for (const { job: claim, body, record } of jobs) {
+      if (claim.state !== 'held') continue;
+      if (!body) {
+        claim.state = 'gone';
+        claim.run.markDue();
+        continue;
+      }
+      const { id, ticket, stretch } = claim;
+      const report = {
+        revision: claim.run.token,
+        readyRevision: BigInt(stretch.order),
+        roundTripMs,
+        mayLeaveJobs: true,
+      };
+      delivering.push(
+        this.#deliver({ id, ticket, claim, body, record, priority: stretch.priority }, report, onEnd),
+      );
+    }
+    jobs[0]?.job.session.runInBackground(Promise.all(delivering).then(noEnd)); // `close` waits for it
+  }
+
+  /**
+   * The job becomes a `Delivery`, is settled, or was lost. Its call is resolved, rejected, or pending again. Never
+   * rejects, because the callbacks of a runner never throw.
+   */
+  async #deliver(
+    claimed: ClaimedJob & { readonly claim: RunClaim },
+    report: ClaimReport,
+    onEnd: () => void,
+  ): Promise<void> {
+    const { claim } = claimed;
+    const { session } = claim;
+    let call = this.#take();
+    try {
+      if (!call) {
+        await claim.settle(withoutBody(claimed, {}), { kind: 'returned' });
+        return;
+      }
+      const { context } = call;
+      claim.context = context;
+      call.runner?.listener?.claimed?.(call.runner, report);
+      // This settles a job that has expired or is invalid, and then returns undefined.
+      const read = await readJob(context, claimed, call);
+      if (read) {
+        // Nothing is granted while the session is in doubt. The wait throws if the session is lost.
+        if (!session.isValid()) await session.untilValid(session.signal);
+        // A later call inherits the job, or a caller that polls with a short timeout would never get one.
+        if (call.ended.aborted)
+          call = this.#take((next) => next.context.options.schema === context.options.schema);
+        const isExpired = context.client.runtime.wallNow() > (read.job.body.expiresAt ?? Infinity);
+        if (call && claim.state === 'held' && !isExpired) return call.resolve(deliveryOf(call, read, onEnd));
+        await claim.settle(read.job, { kind: 'returned' });
+      }
+    } catch (error) {
+      // A newer version of Conclave wrote the job, and `readJob` has requeued it.
+      if (isConclaveError(error, 'CONFLICT')) return call?.reject(error);
+      if (session.isAlive()) call?.runner?.onError(error);
+    }
+    if (call && !call.ended.aborted) this.#link(call, this.#pending.addFirst(call));
+  }
+
+  #take(accepts: (call: Call) => boolean = () => true): Call | undefined {
+    const call = this.#pending.first;
+    if (!call || !accepts(call)) return undefined;
+    this.#unlink(call);
+    return call;
+  }
+
+  #link(call: Call, link: Link<Call>): void {
+    call.link = link;
+    if (!call.runner) this.#receives.add(call);
+    this.onChange();
+  }
+
+  #unlink(call: Call): void {
+    if (call.link) this.#pending.remove(call.link);
+    if (!call.runner) this.#receives.delete(call);
+  }
+
+  #reject(call: Call, error: unknown): void {
+    this.#unlink(call);
+    call.reject(error);
+    this.onChange();
+  }
+
+  #timeOut(call: Call): void {
+    this.#reject(call, call.wait?.timeout());
+  }
+
+  #nextAsk(): number {
+    this.#ask++;
+    return this.#ask;
+  }
+}
+
+/** @throws SessionLostError */
+function deliveryOf({ context, wait }: Call, { job, value }: ReadJob, onEnd: () => void): Delivery {
+  const { options } = context;
+  const timeoutMs = job.body.timeoutMs ?? options.timeoutMs;
+  return Delivery.of(context, job, value, {
+    waitedMs: wait?.waitedMs() ?? 0,
+    timeoutMs,
+    profile: options,
+    permit: undefined,
+    onEnd,
+  });
+}

@@ -1,0 +1,172 @@
+import { compare, type Compare, type Op, put, putBytesOf, remove } from '../../store/model/operations.js';
+import { type Move, packed } from '../model/batch.js';
+import { encode, type JobBody, type JobRecord } from '../model/records.js';
+import { type FinalTarget, outcomeOps } from '../model/target.js';
+import type { ListKeys } from './keys.js';
+import { idOf, type StoredStretch, type Stretch } from './stretch.js';
+import { encodeValue, type Offer, type Run } from './values.js';
+
+/** The most comparisons of a change. With the nested operations of `toMove`, it stays within etcd's limit of 128. */
+export const maxCompares = 96;
+const minPackedLength = 16;
+
+/** One job of a list. */
+export interface ListedJob {
+  /** The job alone. */
+  readonly stretch: Stretch;
+  readonly name: string;
+}
+
+/** Where a job waits next. */
+export interface Destination {
+  /** A new position, at the back of the job's lane. @default its old position */
+  readonly position?: string | undefined;
+  readonly dueAt?: number | undefined;
+  readonly delayMs?: number | undefined;
+  /** The job blocks its group, if it has one. @default false */
+  readonly isFirst?: boolean | undefined;
+  /** Replaces the stored record. @default the job keeps it */
+  readonly record?: JobRecord | undefined;
+  /** The size of the body, if it has changed. */
+  readonly bodyBytes?: number | undefined;
+}
+
+/** How a job finishes. */
+export interface Finish {
+  readonly from: 'ready' | 'running';
+  readonly body: JobBody | undefined;
+  /** The record after the last attempt. */
+  readonly record: JobRecord;
+  readonly to: FinalTarget;
+}
+
+/**
+ * Collects a transaction that changes keys in `live/`. Every such transaction is built here, except an enqueue, so that
+ * a mirror can tell from `ListKeys.moves` whether it has missed one, or a part of one.
+ *
+ * The caller must `expect` every list that it takes a job from, and may write each key only once.
+ */
+export class ListChange {
+  readonly keys: ListKeys;
+  readonly if: Compare[] = [];
+  readonly #ops: Op[] = [];
+  /** The number of keys in `live/` that it changes. */
+  #count = 0;
+  /** The size of the values that it writes. */
+  bytes = 0;
+
+  constructor(keys: ListKeys) {
+    this.keys = keys;
+  }
+
+  /** The number of its operations. */
+  get size(): number {
+    return this.#ops.length;
+  }
+
+  get isEmpty(): boolean {
+    return this.#ops.length === 0;
+  }
+
+  /** Requires that a key is unchanged. @param modRevision 0n if it must not exist */
+  expect(key: string, modRevision: bigint): void {
+    this.if.push(compare.modRevision(key, '=', modRevision));
+  }
+
+  /** Adds an operation on one key in `live/`. A key that it deletes must exist. */
+  change(op: Op): void {
+    this.#count++;
+    this.add(op);
+  }
+
+  /** Adds operations on keys outside `live/`. */
+  add(...ops: readonly Op[]): void {
+    for (const op of ops) {
+      this.#ops.push(op);
+      this.bytes += putBytesOf(op);
+    }
+  }
+
+  include(other: ListChange): void {
+    this.if.push(...other.if);
+    this.#ops.push(...other.#ops);
+    this.#count += other.#count;
+    this.bytes += other.bytes;
+  }
+
+  /** Stores an offer or a run, or deletes it if it has no jobs left. */
+  rewrite(key: string, list: Offer | Run): void {
+    this.change(list.stretches.length > 0 ? put(key, encodeValue(list)) : remove(key));
+  }
+
+  /** Stores waiting jobs at their key. */
+  wait(stretch: StoredStretch & Pick<Stretch, 'born'>): void {
+    this.change(put(this.keys.listOf(stretch), encodeValue({ stretches: [stretch] })));
+  }
+
+  /**
+   * Stores a job that has left its list, and points to it. The pointer also fences the job's delivery, if it had one.
+   *
+   * @returns the job's key
+   */
+  move({ stretch, name }: ListedJob, to: Destination): string {
+    const { priority, group, born } = stretch;
+    const record = to.record && encode(to.record);
+    const moved = {
+      position: to.position ?? stretch.position,
+      count: 1,
+      name,
+      priority,
+      group,
+      born,
+      order: to.position === undefined ? stretch.order : undefined,
+      bytes: record ? (to.bodyBytes ?? stretch.bytes) + record.length : stretch.bytes,
+      attemptsMade: to.record ? to.record.failures + to.record.crashes : stretch.attemptsMade,
+      isMoved: true,
+      dueAt: to.dueAt,
+      delayMs: to.delayMs,
+      isFirst: (to.isFirst && group !== undefined) || undefined,
+    } as const;
+    const key = this.keys.listOf(moved);
+    this.wait(moved);
+    this.add(put(this.keys.pointer(name, born), key));
+    if (record) this.add(put(this.keys.record(name, born), record));
+    return key;
+  }
+
+  /** Fences the delivery of a running job. @returns the job with the mark `lost`, which the caller stores in its run */
+  markLost({ stretch, name }: ListedJob, lost: NonNullable<Stretch['lost']>): Stretch {
+    this.add(put(this.keys.pointer(name, stretch.born), ''));
+    return { ...stretch, isMoved: true, lost };
+  }
+
+  /** Deletes a job that has left its list, and stores its outcome. */
+  finish(job: ListedJob, finish: Finish): void {
+    this.add(...finishOps(this.keys, job, finish));
+  }
+
+  /** @param reads run after the writes, and their results come last */
+  toMove(reads: readonly Op[] = []): Move {
+    const ops = [...this.#ops, ...reads];
+    const length = Math.max(minPackedLength, Math.ceil(ops.length / maxCompares));
+    return { if: this.if, then: [put(this.keys.moves, String(this.#count)), ...packed(ops, length)] };
+  }
+}
+
+/** Returns the operations that delete a job and store its outcome. Without a lease, they only delete. */
+export function finishOps(keys: ListKeys, job: ListedJob, { from, body, record, to }: Finish): readonly Op[] {
+  const { layout } = keys;
+  const id = idOf(job.name);
+  return [
+    remove(keys.body(job.name)),
+    ...forgetOps(keys, job),
+    ...(job.stretch.cancel ? [remove(layout.cancelOf(id))] : []),
+    ...outcomeOps(layout, { from: { id, state: from, record }, body, record }, to),
+  ];
+}
+
+/** Returns the operations that delete the pointer and the record of a job, which also works if its body is gone. */
+export function forgetOps(keys: ListKeys, { stretch, name }: ListedJob): readonly Op[] {
+  if (!stretch.isMoved) return [];
+  return [remove(keys.pointer(name, stretch.born)), remove(keys.record(name, stretch.born))];
+}

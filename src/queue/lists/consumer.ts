@@ -1,0 +1,114 @@
+import { detached } from '../../base/callback-context.js';
+import { weakMemo } from '../../base/collections.js';
+import { keepProcessAlive, sleep } from '../../base/runtime.js';
+import { Wait, type WaitOptions } from '../../base/wait.js';
+import type { ClientContext } from '../../core/context/client-context.js';
+import { limitAttempt } from '../../core/context/with-wait.js';
+import { backoffMs, defaultBackoff } from '../../store/request/retry.js';
+import type { QueueMaintenance } from '../maintenance/maintenance.js';
+import type { QueueContext } from '../model/context.js';
+import type { CheckedQueueOptions } from '../model/options.js';
+import { jobRunSettings } from '../model/records.js';
+import type { Delivery } from '../worker/delivery.js';
+import type { Runner } from '../worker/receive-call.js';
+import type { JobSource } from '../worker/run-jobs.js';
+import { type CallContext, Calls } from './calls.js';
+import type { WorkerSettings } from './values.js';
+import { Worker } from './worker.js';
+
+/** The calls that share a worker, and that worker while there is one. */
+interface Shared {
+  readonly calls: Calls;
+  worker: Worker | undefined;
+}
+
+/** By the prefix of the queue, and then by the settings of the worker. */
+const sharedOf = weakMemo<ClientContext, Map<string, Map<string, Shared>>>(() => new Map());
+
+/** Lets the workers of a client know of its enqueue, which their next jobs must not overtake. */
+export function onEnqueued({ client, layout }: QueueContext, revision: bigint): void {
+  for (const { worker } of sharedOf(client).get(layout.prefix)?.values() ?? []) worker?.onEnqueued(revision);
+}
+
+/** Gets the jobs of one `Queue` object from a worker. All objects of a client with the same settings share one. */
+export class ListConsumer implements JobSource {
+  readonly #context: CallContext;
+  readonly #maintenance: QueueMaintenance;
+  readonly #settings: WorkerSettings;
+  readonly #settingsKey: string;
+  #shared: Shared | undefined;
+
+  constructor(context: QueueContext, options: CheckedQueueOptions, maintenance: QueueMaintenance) {
+    const size = (): number => this.#shared?.calls.size ?? 0;
+    const pending = {
+      get size(): number {
+        return size();
+      },
+    };
+    this.#context = { ...context, options, pending };
+    this.#maintenance = maintenance;
+    this.#settings = jobRunSettings(options);
+    this.#settingsKey = JSON.stringify(this.#settings);
+  }
+
+  receive(options: WaitOptions, runner?: Runner): Promise<Delivery> {
+    const { signal } = options;
+    // A runner's signal also aborts when the client closes, and its supervisor keeps the process alive.
+    if (!runner || !signal) return this.#receiveWithWait(options);
+    if (signal.aborted) return Promise.reject(signal.reason as Error);
+    return this.#calls().add(this.#context, { runner }, signal);
+  }
+
+  async #receiveWithWait(options: WaitOptions): Promise<Delivery> {
+    const { client, layout } = this.#context;
+    using wait = Wait.start(client.runtime, options, `${layout.title}: receive`);
+    wait.store = client.store;
+    wait.abortOn(client.closing);
+    wait.ended.throwIfAborted();
+    if (wait.immediate) limitAttempt(client, wait);
+    const keepAlive = keepProcessAlive(client.runtime);
+    wait.onEnd(() => keepAlive.cancel());
+    return await this.#calls().add(this.#context, { runner: undefined, wait }, wait.ended);
+  }
+
+  #calls(): Calls {
+    const { client, layout } = this.#context;
+    const all = sharedOf(client).getOrInsertComputed(layout.prefix, () => new Map());
+    this.#shared = all.getOrInsertComputed(this.#settingsKey, () => {
+      const shared = { calls: new Calls(this.#context), worker: undefined };
+      const unregister = (): void => {
+        all.delete(this.#settingsKey);
+        if (all.size === 0) sharedOf(client).delete(layout.prefix);
+      };
+      void detached(() => this.#serve(shared, unregister));
+      return shared;
+    });
+    return this.#shared.calls;
+  }
+
+  /** Runs one worker after another, until no call is left. Never rejects. */
+  async #serve(shared: Shared, unregister: () => void): Promise<void> {
+    const { client } = this.#context;
+    const { calls } = shared;
+    const endUse = this.#maintenance.use();
+    let failures = 0;
+    do {
+      try {
+        const session = await client.session();
+        const worker = new Worker(this.#context, session, { settings: this.#settings, calls });
+        shared.worker = worker;
+        calls.onChange = (): void => worker.wake();
+        calls.onNewWorker();
+        failures = 0;
+        await worker.run();
+      } catch (error) {
+        calls.onError(error);
+        failures++;
+        const delayMs = calls.size > 0 ? backoffMs(client.runtime, failures, defaultBackoff) : 0;
+        if (delayMs > 0) await sleep(client.runtime, delayMs, { signal: client.closing }).catch(() => {});
+      }
+    } while (calls.size > 0);
+    unregister();
+    endUse();
+  }
+}

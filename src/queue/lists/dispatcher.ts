@@ -1,0 +1,220 @@
+import type { Timer } from '../../base/runtime.js';
+import type { ClientContext } from '../../core/context/client-context.js';
+import type { ResyncRead } from '../../store/watch/resync.js';
+import { StallDetector } from '../model/stall-detector.js';
+import type { ListKeys } from './keys.js';
+import { Mirror } from './mirror.js';
+import { type Demand, type Plan, plan } from './planner.js';
+import { blockOf } from './stretch.js';
+import type { Turn } from './values.js';
+import type { QueueView, Waiting } from './view.js';
+
+/** The clock skew that is not corrected. */
+const toleranceMs = 1_000;
+/** The longest that a timer for a due time runs, because the wall clock may jump. */
+const maxIdleMs = 10_000;
+/** The share of its patience after which a standby first checks for work, if turns have just stopped. */
+const firstCheckShare = 0.2;
+/** A plan is refused this often for the same view before the view counts as wrong. */
+const maxRefusals = 3;
+
+/** The worker that a dispatcher runs in. */
+export interface DispatcherHost {
+  readonly name: string;
+  readonly patienceMs: number;
+  /** Makes the worker call `decide` soon. */
+  wake(): void;
+  /** Requests an offer, so that a live dispatcher takes a turn. */
+  ask(): void;
+  onError(error: unknown): void;
+}
+
+/** Returns the jobs of lost workers to the queue. */
+export interface Recovery {
+  /** Whether it may return jobs without further delay. */
+  readonly isBusy: boolean;
+  /** Starts to recover the orphans of a view, unless it is running or has to wait. */
+  check(view: QueueView): void;
+  stop(): void;
+}
+
+/**
+ * Keeps a mirror, and decides when to plan from it. The worker that took the latest turn is *active*. Any other is a
+ * *standby*, which takes over if that worker is gone, or has left work undone. Both may plan at once, because only one
+ * of two plans for the same turn is applied.
+ */
+export class Dispatcher {
+  readonly #client: ClientContext;
+  readonly #host: DispatcherHost;
+  readonly #mirror: Mirror;
+  readonly #recovery: Recovery;
+  readonly #stop = new AbortController();
+  readonly #stalls: StallDetector;
+  /** The revision that the view must have reached, because this process knows of a change at it. */
+  #known = 0n;
+  #alarm: { readonly at: number; readonly timer: Timer } | undefined;
+  /** A standby's next check for work, and whether the previous one found some. */
+  #check: { readonly turn: bigint | undefined; at: number; hadWork: boolean } | undefined;
+  #refusals = { revision: 0n, count: 0 };
+  /** The clock of the latest turn that the watch has reported, as an offset from the monotonic time. */
+  #clock: { readonly worker: string; readonly offsetMs: number } | undefined;
+  #turn: { readonly view: QueueView; readonly modRevision: bigint } | undefined;
+
+  constructor(
+    { client, keys }: { readonly client: ClientContext; readonly keys: ListKeys },
+    host: DispatcherHost,
+    recovery: Recovery,
+  ) {
+    this.#client = client;
+    this.#host = host;
+    this.#recovery = recovery;
+    this.#stalls = StallDetector.of(client, this.#stop.signal);
+    this.#mirror = new Mirror(client, keys, {
+      changed: (view) => this.#onChange(view),
+      correct: (list) => this.#correctDueTime(list),
+      failed: (error) => host.onError(error),
+    });
+  }
+
+  get isActive(): boolean {
+    const { view } = this.#mirror;
+    const worker = view?.turn.content?.worker ?? '';
+    return view !== undefined && (worker === this.#host.name || !view.members.get(worker)?.entry);
+  }
+
+  /** Whether it could plan once an event has arrived that is already on its way. */
+  get isBehind(): boolean {
+    return this.isActive && (this.#mirror.view?.revision ?? 0n) < this.#known;
+  }
+
+  start(): void {
+    this.#mirror.load();
+  }
+
+  /** Skips a standby's first wait, because the active worker has already failed to respond. */
+  takeOver(): void {
+    this.#check = { turn: undefined, at: 0, hadWork: true };
+  }
+
+  stop(): void {
+    this.#stop.abort();
+    this.#mirror.stop();
+    this.#recovery.stop();
+    this.#alarm?.timer.cancel();
+  }
+
+  resyncRead(): ResyncRead {
+    return this.#mirror.resyncRead();
+  }
+
+  /** Holds back plans until the view has a change of `live/` that this process has made or read. */
+  awaitRevision(revision: bigint): void {
+    if (revision > this.#known) this.#known = revision;
+  }
+
+  /** Records that the latest plan was not applied. */
+  onRefused(): void {
+    const revision = this.#mirror.view?.revision ?? 0n;
+    const count =
+      revision === this.#refusals.revision && revision >= this.#known ? this.#refusals.count + 1 : 1;
+    this.#refusals = { revision, count };
+    if (count >= maxRefusals) this.#mirror.load();
+  }
+
+  /** Returns a plan that has a change, if this worker should dispatch now. */
+  decide(demand: Demand): Plan | undefined {
+    const { view } = this.#mirror;
+    const known = this.#known;
+    if (!view) return undefined;
+    if (view.revision < known) {
+      this.#mirror.expect(({ revision }) => revision >= known);
+      return undefined;
+    }
+    if (!this.isActive) return this.#standBy(view, demand);
+    this.#check = undefined;
+    return this.#plan(view, demand);
+  }
+
+  /** Work that a standby sees may be new, so it has to see work twice without a turn in between. */
+  #standBy(view: QueueView, demand: Demand): Plan | undefined {
+    const now = this.#client.runtime.now();
+    const { patienceMs } = this.#host;
+    const turn = view.turn.modRevision;
+    if (!this.#check || (this.#check.turn ?? turn) !== turn)
+      this.#check = { turn, at: now + firstCheckShare * patienceMs, hadWork: false };
+    const check = (this.#check = { ...this.#check, turn });
+    if (now >= check.at) {
+      const planned = this.#plan(view, demand);
+      if (planned && check.hadWork) return planned;
+      check.hadWork = planned !== undefined;
+      if (!planned) return undefined;
+      check.at = now + (1 - firstCheckShare) * patienceMs;
+      // The work may only be due by this worker's clock, and a turn shows the right one.
+      if (!this.#clock && view.delayed.size > 0) this.#host.ask();
+    }
+    this.#wakeAt(check.at);
+    return undefined;
+  }
+
+  #plan(view: QueueView, demand: Demand): Plan | undefined {
+    const { runtime } = this.#client;
+    const now = runtime.now();
+    const planned = plan(view, {
+      ...demand,
+      worker: this.#host.name,
+      now,
+      clock: this.#readClock(view),
+      block: blockOf(view.revision, runtime.id()),
+      isRecovering: this.#recovery.isBusy,
+    });
+    if (planned.idleMs < Infinity) this.#wakeAt(now + Math.min(planned.idleMs, maxIdleMs));
+    return planned.change && planned;
+  }
+
+  #onChange(view: QueueView): void {
+    const { modRevision, content } = view.turn;
+    const isNewTurn = this.#turn?.view === view && this.#turn.modRevision !== modRevision;
+    if (isNewTurn && content && content.worker !== this.#host.name && this.#stalls.maxLagMs === 0)
+      this.#clock = {
+        worker: content.clock.worker,
+        offsetMs: content.clock.now - this.#client.runtime.now(),
+      };
+    if (isNewTurn || this.#turn?.view !== view) this.#turn = { view, modRevision };
+    this.#recovery.check(view);
+    this.#host.wake();
+  }
+
+  /** A takeover must not change what is due, so the clock of an earlier dispatcher applies while that is registered. */
+  #readClock({ members }: QueueView): Turn['clock'] {
+    const { runtime } = this.#client;
+    const own = { now: runtime.wallNow(), worker: this.#host.name };
+    const { worker = own.worker, offsetMs = 0 } = this.#clock ?? {};
+    if (worker === own.worker || !members.get(worker)?.entry) return own;
+    const now = Math.floor(runtime.now() + offsetMs);
+    return { now: Math.abs(now - own.now) > toleranceMs ? now : own.now, worker };
+  }
+
+  /**
+   * A relative delay starts when its job arrives, whatever the clock of its producer. An event that the network holds up
+   * looks like a producer whose clock is behind, so its lag extends the delay.
+   */
+  #correctDueTime({ content: { dueAt = 0, delayMs } }: Waiting): number | undefined {
+    const { view } = this.#mirror;
+    if (delayMs === undefined || !view || !this.isActive) return undefined;
+    const expected = this.#readClock(view).now + delayMs;
+    const earliest = expected - this.#stalls.maxLagMs;
+    return dueAt >= earliest - toleranceMs && dueAt <= expected + toleranceMs ? undefined : expected;
+  }
+
+  #wakeAt(at: number): void {
+    if (this.#alarm && this.#alarm.at <= at) return;
+    const { runtime } = this.#client;
+    const ring = (): void => {
+      this.#alarm = undefined;
+      this.#host.wake();
+    };
+    this.#alarm?.timer.cancel();
+    const options = { background: true, isLimit: true };
+    this.#alarm = { at, timer: runtime.setTimer(Math.max(1, Math.ceil(at - runtime.now())), ring, options) };
+  }
+}

@@ -1,0 +1,116 @@
+import { weakMemo } from '../../base/collections.js';
+import { encodeName } from '../../base/keys.js';
+import { type KeyRange, range } from '../../store/model/operations.js';
+import { dueKeyOf, type QueueLayout } from '../model/keys.js';
+import { hex, positionAt, revisionDigits, type StoredStretch } from './stretch.js';
+
+export const listKeysOf: (layout: QueueLayout) => ListKeys = weakMemo((layout) => new ListKeys(layout));
+
+/** The keys that format 2 adds to a `QueueLayout`, as described in `docs/internals/queue-lists.md`. */
+export class ListKeys {
+  readonly layout: QueueLayout;
+  /** The parent of all keys that a mirror copies. */
+  readonly live: string;
+  /** A key that every transaction writes if it creates a job. Its version numbers those transactions. */
+  readonly arrivals: string;
+  /** A key that every other change in `live` writes, with the number of keys that it changes. */
+  readonly moves: string;
+  readonly turn: string;
+  readonly ready: string;
+  readonly grouped: string;
+  readonly delayed: string;
+  readonly workers: string;
+  /** The offers and runs of all workers. */
+  readonly assigned: string;
+  readonly pointers: string;
+  readonly records: string;
+  readonly progress: string;
+
+  constructor(layout: QueueLayout) {
+    const live = `${layout.prefix}live/`;
+    this.layout = layout;
+    this.live = live;
+    this.arrivals = `${live}arrivals`;
+    this.moves = `${live}moves`;
+    this.turn = `${live}turn`;
+    this.ready = `${live}ready/`;
+    this.grouped = `${live}group/`;
+    this.delayed = `${live}delayed/`;
+    this.workers = `${live}worker/`;
+    this.assigned = `${live}assigned/`;
+    this.pointers = `${layout.prefix}place/`;
+    this.records = `${layout.prefix}record/`;
+    this.progress = `${layout.prefix}progress/`;
+  }
+
+  /** Returns the prefix of the ready lists of one priority. Higher priorities sort first. */
+  lane(priority: number): string {
+    return `${this.ready}${9 - priority}/`;
+  }
+
+  /** Returns the key at which a stretch waits. It names the last job, because jobs leave a stretch at the front. */
+  listOf(stretch: StoredStretch): string {
+    const { priority, group, dueAt, isFirst, count } = stretch;
+    const last = positionAt(stretch, count - 1);
+    if (dueAt !== undefined && !isFirst) return `${this.delayed}${dueKeyOf(dueAt)}/${last}`;
+    if (group === undefined) return this.lane(priority) + last;
+    return `${this.grouped}${encodeName(group)}/${9 - priority}/${last}`;
+  }
+
+  worker(worker: string): string {
+    return this.workers + worker;
+  }
+
+  assignedTo(worker: string): string {
+    return `${this.assigned}${worker}/`;
+  }
+
+  offer(worker: string, index: number): string {
+    return `${this.assignedTo(worker)}offer/${index}`;
+  }
+
+  run(worker: string, index: number): string {
+    return `${this.assignedTo(worker)}run/${index}`;
+  }
+
+  /** Returns the worker and the kind of a key in `assigned`. */
+  assignmentIn(key: string): { readonly worker: string; readonly isRun: boolean } {
+    const [worker = '', kind] = key.slice(this.assigned.length).split('/', 2);
+    return { worker, isRun: kind === 'run' };
+  }
+
+  body(name: string): string {
+    return this.layout.jobs + name;
+  }
+
+  /** Returns the range from the body of one job to that of a later job in the same stretch. */
+  bodies(first: string, last: string): KeyRange | string {
+    return first === last ? this.body(first) : range(this.body(first), `${this.body(last)}\0`);
+  }
+
+  /**
+   * Returns the key that points to a job's list once the job has moved. It includes the create revision of the body, so
+   * that a list that outlives its job cannot affect a later job with the same id.
+   */
+  pointer(name: string, born: number): string {
+    return `${this.pointers}${name}/${hex(born, revisionDigits)}`;
+  }
+
+  /** Returns the key of the `JobRecord` of a job that has left a run. */
+  record(name: string, born: number): string {
+    return `${this.records}${name}/${hex(born, revisionDigits)}`;
+  }
+
+  /** Returns the key of the latest progress report of one delivery, which is on the worker's lease. */
+  progressOf(name: string, fencingToken: bigint): string {
+    return `${this.progress}${name}/${hex(fencingToken, revisionDigits)}`;
+  }
+}
+
+/** Returns the lowest key that `keyOf` builds and that is not in use. Reused names leave few deleted keys behind. */
+export function firstUnused(used: { has(key: string): boolean }, keyOf: (index: number) => string): string {
+  for (let index = 0; ; index++) {
+    const key = keyOf(index);
+    if (!used.has(key)) return key;
+  }
+}

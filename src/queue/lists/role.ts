@@ -1,0 +1,145 @@
+import type { Timer } from '../../base/runtime.js';
+import type { Session } from '../../core/session/session.js';
+import type { ResyncRead } from '../../store/watch/resync.js';
+import type { QueueContext } from '../model/context.js';
+import { Backup, type BackupHost } from './backup.js';
+import type { Calls } from './calls.js';
+import { Dispatcher, type DispatcherHost } from './dispatcher.js';
+import { listKeysOf } from './keys.js';
+import type { Pace } from './pace.js';
+import { RunRecovery } from './recovery.js';
+import type { Offer } from './values.js';
+
+/** How often a worker that is no senior checks whether its mirror is still needed. */
+const spareMirrorMs = 60_000;
+
+interface RoleHost {
+  readonly name: string;
+  readonly pace: Pace;
+  readonly calls: Calls;
+  readonly wake: () => void;
+}
+
+/** Decides whether a worker keeps a mirror: always as a senior, and otherwise after no dispatcher has answered it. */
+export class Role implements DispatcherHost, BackupHost {
+  readonly name: string;
+  readonly wake: () => void;
+  dispatcher: Dispatcher | undefined;
+  offerCount = 0;
+  readonly #context: QueueContext;
+  readonly #session: Session;
+  readonly #host: RoleHost;
+  #backup: Backup | undefined;
+  /** Waits for an answer, or until a spare mirror is checked. */
+  #timer: Timer | undefined;
+  #hasBacklog = false;
+  #writtenAt = 0n;
+
+  constructor(context: QueueContext, session: Session, host: RoleHost) {
+    this.name = host.name;
+    this.wake = host.wake;
+    this.#context = context;
+    this.#session = session;
+    this.#host = host;
+  }
+
+  get patienceMs(): number {
+    return this.#host.pace.patienceMs;
+  }
+
+  get isStarving(): boolean {
+    return !this.dispatcher && this.#host.calls.size > 0;
+  }
+
+  start(registeredAt: bigint): void {
+    const { client, layout } = this.#context;
+    if (!this.#session.isAlive()) return;
+    this.#backup = new Backup({ client, keys: listKeysOf(layout) }, this, registeredAt);
+    void this.#backup.untilSenior();
+  }
+
+  stop(): void {
+    this.#backup?.stop();
+    this.#backup = undefined;
+    this.#closeMirror();
+  }
+
+  becomeSenior(): void {
+    this.#backup?.stop();
+    this.#backup = undefined;
+    this.#cancelTimer();
+    this.#openMirror();
+  }
+
+  ask(): void {
+    this.#host.calls.ask();
+  }
+
+  onError(error: unknown): void {
+    this.#host.calls.onError(error);
+  }
+
+  onWritten(revision: bigint): void {
+    this.#writtenAt = revision;
+    this.dispatcher?.awaitRevision(revision);
+  }
+
+  onOffer({ hasBacklog }: Offer): void {
+    this.offerCount++;
+    this.#hasBacklog = hasBacklog ?? false;
+    this.#host.calls.onOffer();
+    if (!this.dispatcher) this.#cancelTimer();
+  }
+
+  /** Called when the worker has nothing to send. */
+  onIdle(): void {
+    const { calls } = this.#host;
+    if (!this.#backup || this.dispatcher) return;
+    if (calls.isAsking) this.#timer ??= this.#after(2 * this.patienceMs, () => this.#replaceDispatcher());
+    else if (calls.size > 0) this.#backup.onStarving(this.#hasBacklog ? this.#writtenAt : 0n);
+  }
+
+  resyncRead(): ResyncRead | undefined {
+    return (this.dispatcher ?? this.#backup)?.resyncRead();
+  }
+
+  #replaceDispatcher(): void {
+    if (!this.#host.calls.isAsking) return;
+    const check = (): void => {
+      if (this.dispatcher?.isActive) this.#timer = this.#after(spareMirrorMs, check);
+      else this.#closeMirror();
+      this.wake();
+    };
+    this.#openMirror().takeOver();
+    this.#timer = this.#after(spareMirrorMs, check);
+  }
+
+  #openMirror(): Dispatcher {
+    if (this.dispatcher) return this.dispatcher;
+    const { client, layout } = this.#context;
+    const recovery = new RunRecovery(this.#context, this.#session, this.wake);
+    this.dispatcher = new Dispatcher({ client, keys: listKeysOf(layout) }, this, recovery);
+    this.dispatcher.awaitRevision(this.#writtenAt);
+    this.dispatcher.start();
+    return this.dispatcher;
+  }
+
+  #closeMirror(): void {
+    this.dispatcher?.stop();
+    this.dispatcher = undefined;
+    this.#cancelTimer();
+  }
+
+  #after(ms: number, act: () => void): Timer {
+    const onTimer = (): void => {
+      this.#timer = undefined;
+      act();
+    };
+    return this.#context.client.runtime.setTimer(ms, onTimer, { background: true, isLimit: true });
+  }
+
+  #cancelTimer(): void {
+    this.#timer?.cancel();
+    this.#timer = undefined;
+  }
+}

@@ -1,0 +1,87 @@
+import { isObject } from '../../base/collections.js';
+import type { Holder } from '../../core/session/holder.js';
+import type { KeyValue } from '../../store/model/results.js';
+import { decode, type JobRun } from '../model/records.js';
+import { blockSize, type StoredStretch, type Stretch } from './stretch.js';
+
+/** The value of a key that names jobs. A list of waiting jobs has one stretch. */
+export interface List<Entry = Stretch> {
+  readonly stretches: readonly Entry[];
+}
+
+/** Jobs that are set aside for a worker. While it has an offer without jobs, the worker gets no other. */
+export interface Offer extends List {
+  /** More jobs could have started when the offer was made. */
+  readonly hasBacklog?: true | undefined;
+  /** In an offer without jobs: the `WorkerEntry.ask` for which there is no job. Otherwise, an offer was taken back. */
+  readonly answers?: number | undefined;
+}
+
+/** Jobs that a worker has claimed. The create revision of the key is their fencing token. */
+export interface Run extends List {
+  readonly by: JobRun;
+}
+
+/** The queue options that a worker stores in its runs. */
+export type WorkerSettings = Omit<JobRun, 'holder' | 'session' | 'since'>;
+
+/** What a worker announces to the dispatcher. */
+export interface WorkerEntry {
+  readonly holder: Holder;
+  /** The jobs that it holds, and those that it could start now. */
+  readonly capacity: number;
+  /** Its handlers are so short that it gets jobs before it has room for them. */
+  readonly isFast: boolean;
+  /** How long it may take to claim an offer. */
+  readonly patienceMs: number;
+  readonly groupConcurrency: number;
+  /** Requests an offer even if that has no jobs. Each new request has a higher number. */
+  readonly ask?: number | undefined;
+}
+
+/** The latest decision of a dispatcher. */
+export interface Turn {
+  readonly worker: string;
+  /** The wall-clock time by which it decided what is due, and the worker whose clock that is. */
+  readonly clock: { readonly now: number; readonly worker: string };
+  /** When the next delayed job is due. */
+  readonly dueAt?: number | undefined;
+}
+
+const format = 2;
+
+export function encodeValue(content: List<StoredStretch> | Offer | Run | WorkerEntry | Turn): string {
+  return `{"v":${format},${JSON.stringify(content).slice(1)}`;
+}
+
+/** Like `decode`, as are the other decoders in this file. */
+export function listIn<Content extends List = List>(kv: KeyValue): Content | undefined {
+  const content: Partial<List<Partial<Stretch>>> | undefined = decode(kv, format);
+  const stretches = content?.stretches;
+  if (!Array.isArray(stretches) || !stretches.every(isStretch)) return undefined;
+  const created = Number(kv.createRevision);
+  for (const stretch of stretches as { born?: number; order?: number }[]) {
+    stretch.born ??= created;
+    stretch.order ??= created;
+  }
+  return content as Content;
+}
+
+export function workerIn(kv: KeyValue): WorkerEntry | undefined {
+  const entry: Partial<WorkerEntry> | undefined = decode(kv, format);
+  const numbers = [entry?.capacity, entry?.patienceMs, entry?.groupConcurrency];
+  return numbers.every(Number.isSafeInteger) ? (entry as WorkerEntry) : undefined;
+}
+
+export function turnIn(kv: KeyValue): Turn | undefined {
+  const turn: Partial<Turn> | undefined = decode(kv, format);
+  return typeof turn?.clock?.now === 'number' ? (turn as Turn) : undefined;
+}
+
+function isStretch(value: unknown): boolean {
+  if (!isObject(value)) return false;
+  const { position, count = 0, seed, name, priority, bytes }: Partial<Stretch> = value;
+  const maxCount = typeof name === 'string' ? 1 : Number(typeof seed === 'string') * blockSize;
+  const hasNumbers = [count, priority, bytes].every(Number.isInteger);
+  return typeof position === 'string' && hasNumbers && count >= 1 && count <= maxCount;
+}

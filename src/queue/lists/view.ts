@@ -1,0 +1,187 @@
+import { compareStrings } from '../../base/collections.js';
+import { SortedList } from '../../base/sorted-list.js';
+import type { KeyValue } from '../../store/model/results.js';
+import { ifReadable } from '../model/if-readable.js';
+import type { ListKeys } from './keys.js';
+import { countOf, inOrder, type Ordered, type Stretch } from './stretch.js';
+import { listIn, type Offer, type Run, type Turn, turnIn, type WorkerEntry, workerIn } from './values.js';
+
+/** A key and its decoded value. */
+export interface Stored<Content> {
+  readonly key: string;
+  readonly modRevision: bigint;
+  readonly content: Content;
+}
+
+/** A list of waiting jobs. */
+export type Waiting = Stored<Stretch>;
+
+/** A worker that is registered, or that still has an offer or a run. */
+export interface Member {
+  readonly name: string;
+  /** Undefined if the worker is gone. */
+  entry: WorkerEntry | undefined;
+  readonly offers: Map<string, Stored<Offer>>;
+  readonly runs: Map<string, Stored<Run> & { readonly createRevision: bigint }>;
+  /** The number of jobs in its offers. */
+  offered: number;
+  /** The number of jobs in its runs. */
+  running: number;
+  /** When the view last saw it claim jobs, or get an offer while it had none. */
+  activeAt: number;
+}
+
+/** The keys of `live/` at one revision, indexed for the planner. Of `ready/` and `delayed/`, it may have only the first. */
+export class QueueView {
+  readonly keys: ListKeys;
+  revision = 0n;
+  turn: Stored<Turn | undefined>;
+  readonly members: Map<string, Member> = new Map();
+  readonly ready: SortedList<Waiting> = new SortedList(byOrder);
+  /** If set, `ready` lacks lists, and all of those follow this bound. */
+  readyBound: Ordered | undefined;
+  /** The first list of each group, unless that has a due time. */
+  readonly heads: SortedList<Waiting> = new SortedList(byOrder);
+  /** The lists that have a due time, including those that block a group. */
+  readonly delayed: SortedList<Waiting> = new SortedList(byDueTime);
+  /** False if `delayed` lacks lists. */
+  hasAllDelayed = true;
+  /** The lists whose due time is wrong, by key, with the right time. `delayed` need not have them. */
+  readonly skewed: Map<string, { readonly list: Waiting; readonly dueAt: number }> = new Map();
+  /** The number of jobs of each group that are in offers and runs. */
+  readonly assignedByGroup: Map<string, number> = new Map();
+  /** The keys of the runs that have a job with the mark `lost`. */
+  readonly runsWithLosses: Set<string> = new Set();
+  readonly #grouped = new SortedList(byGroup);
+  readonly #waiting = new Map<string, Waiting>();
+
+  constructor(keys: ListKeys) {
+    this.keys = keys;
+    this.turn = { key: keys.turn, modRevision: 0n, content: undefined };
+  }
+
+  /**
+   * Records the value of a key. One that another application wrote counts as missing.
+   *
+   * @param kv undefined if the key was deleted
+   * @param now the monotonic time
+   * @throws ConflictError if a newer version of Conclave wrote it
+   */
+  set(key: string, kv: KeyValue | undefined, now: number): void {
+    const { keys } = this;
+    if (key.startsWith(keys.assigned)) this.#setAssigned(key, kv, now);
+    else if (key === keys.turn)
+      this.turn = { key, modRevision: kv?.modRevision ?? 0n, content: kv && turnIn(kv) };
+    else if (key.startsWith(keys.workers))
+      this.#update(key.slice(keys.workers.length), (member) => {
+        member.entry = kv && workerIn(kv);
+      });
+    else this.#setWaiting(key, kv && waitingIn(keys, key, kv));
+  }
+
+  /** Iterates over the waiting lists of a group, in the order in which they start. */
+  listsOf(group: string): IteratorObject<Waiting, undefined> {
+    return takeWhile(
+      this.#grouped.values(({ content }) => (content.group ?? '') < group),
+      ({ content }) => content.group === group,
+    );
+  }
+
+  /** Whether a run has jobs that no worker holds. */
+  get hasOrphans(): boolean {
+    return (
+      this.runsWithLosses.size > 0 || this.members.values().some(({ entry, runs }) => !entry && runs.size > 0)
+    );
+  }
+
+  #setWaiting(key: string, list: Waiting | undefined): void {
+    const old = this.#waiting.get(key);
+    const group = key.startsWith(this.keys.grouped) ? (list ?? old)?.content.group : undefined;
+    const oldHead = group === undefined ? undefined : this.listsOf(group).next().value;
+    if (oldHead) this.heads.delete(oldHead);
+    if (old) for (const index of this.#indexesOf(old)) index.delete(old);
+    if (list) for (const index of this.#indexesOf(list)) index.add(list);
+    if (list) this.#waiting.set(key, list);
+    else this.#waiting.delete(key);
+    const head = group === undefined ? undefined : this.listsOf(group).next().value;
+    if (head && head.content.dueAt === undefined) this.heads.add(head);
+  }
+
+  #indexesOf({ key, content }: Waiting): readonly SortedList<Waiting>[] {
+    if (!key.startsWith(this.keys.grouped)) return [content.dueAt === undefined ? this.ready : this.delayed];
+    return content.dueAt === undefined ? [this.#grouped] : [this.#grouped, this.delayed];
+  }
+
+  #setAssigned(key: string, kv: KeyValue | undefined, now: number): void {
+    const { worker, isRun } = this.keys.assignmentIn(key);
+    const content = kv && listIn<Run>(kv);
+    const stretches = content?.stretches ?? [];
+    this.#update(worker, (member) => {
+      const lists = isRun ? member.runs : member.offers;
+      const old = lists.get(key)?.content.stretches ?? [];
+      const added = countOf(stretches) - countOf(old);
+      this.#countGroups(old, -1);
+      this.#countGroups(stretches, 1);
+      if (added > 0 && (isRun || member.offered === 0)) member.activeAt = now;
+      if (isRun) member.running += added;
+      else member.offered += added;
+      if (content)
+        lists.set(key, { key, modRevision: kv.modRevision, createRevision: kv.createRevision, content });
+      else lists.delete(key);
+    });
+    if (stretches.some(({ lost }) => lost)) this.runsWithLosses.add(key);
+    else this.runsWithLosses.delete(key);
+  }
+
+  #countGroups(stretches: readonly Stretch[], sign: 1 | -1): void {
+    for (const { group, count } of stretches) {
+      if (group === undefined) continue;
+      const total = (this.assignedByGroup.get(group) ?? 0) + sign * count;
+      if (total > 0) this.assignedByGroup.set(group, total);
+      else this.assignedByGroup.delete(group);
+    }
+  }
+
+  #update(name: string, change: (member: Member) => void): void {
+    const member = this.members.getOrInsertComputed(name, newMember);
+    change(member);
+    if (!member.entry && member.offers.size + member.runs.size === 0) this.members.delete(name);
+  }
+}
+
+/** Decodes a list of waiting jobs. @returns undefined unless it is stored where its stretch belongs */
+export function waitingIn(keys: ListKeys, key: string, kv: KeyValue): Waiting | undefined {
+  const content = listIn(kv)?.stretches[0];
+  const isValid = content !== undefined && ifReadable(() => keys.listOf(content)) === key;
+  return isValid ? { key, modRevision: kv.modRevision, content } : undefined;
+}
+
+function newMember(name: string): Member {
+  return { name, entry: undefined, offers: new Map(), runs: new Map(), offered: 0, running: 0, activeAt: 0 };
+}
+
+function byOrder({ content: a }: Waiting, { content: b }: Waiting): number {
+  return inOrder(a, b);
+}
+
+function byDueTime({ content: a }: Waiting, { content: b }: Waiting): number {
+  return (a.dueAt ?? 0) - (b.dueAt ?? 0) || a.order - b.order || compareStrings(a.position, b.position);
+}
+
+/** Ignores `rank`, which orders a group among others. */
+function byGroup({ content: a }: Waiting, { content: b }: Waiting): number {
+  return (
+    compareStrings(a.group ?? '', b.group ?? '') ||
+    Number(b.isFirst ?? false) - Number(a.isFirst ?? false) ||
+    b.priority - a.priority ||
+    a.order - b.order ||
+    compareStrings(a.position, b.position)
+  );
+}
+
+function* takeWhile<T>(items: Iterable<T>, test: (item: T) => boolean): Generator<T, undefined, undefined> {
+  for (const item of items) {
+    if (!test(item)) return;
+    yield item;
+  }
+}

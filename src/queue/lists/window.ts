@@ -1,0 +1,77 @@
+import { toBytes, toText } from '../../base/bytes.js';
+import type { KeyValue } from '../../store/model/results.js';
+import type { ScanPage, ScanPosition } from '../../store/read/scan.js';
+
+/** The lists per read. A window keeps between half a page and a few pages that the planner can use. */
+export const pageSize = 500;
+const keptPages = 2;
+
+export interface WindowRules {
+  /** Passes a key on to the view. */
+  readonly set: (key: string, kv: KeyValue | undefined) => void;
+  /** Counts the lists that the planner could use if the window ended before this key. */
+  readonly usableBefore: (end: string) => number;
+  /** Called with the first key outside the window, or with undefined if it has the whole prefix. */
+  readonly onEnd: (end: string | undefined) => void;
+}
+
+/** Keeps only the first keys of a prefix in a view, however many there are. Later keys are read when they are needed. */
+export class Window {
+  readonly prefix: string;
+  readonly #rules: WindowRules;
+  readonly #keys = new Set<string>();
+  #end: { readonly key: string; readonly position: ScanPosition } | undefined;
+  /** The changes beyond the end since the revision of the page that is being read. */
+  #late: (readonly [string, KeyValue | undefined])[] | undefined;
+  #trimAt = 2 * keptPages * pageSize;
+
+  constructor(prefix: string, rules: WindowRules) {
+    this.prefix = prefix;
+    this.#rules = rules;
+  }
+
+  set(key: string, kv: KeyValue | undefined): void {
+    if (this.#end && key >= this.#end.key) {
+      this.#late?.push([key, kv]);
+      return;
+    }
+    if (kv) this.#keys.add(key);
+    else this.#keys.delete(key);
+    this.#rules.set(key, kv);
+  }
+
+  endAt(position: ScanPosition | undefined): void {
+    this.#end = position && { key: toText(position.from), position };
+    this.#rules.onEnd(this.#end?.key);
+  }
+
+  /**
+   * Drops keys if the window has too many, and reads the next page if it has too few.
+   *
+   * @param read reads at the revision up to which `set` has been called
+   * @returns undefined unless it has started a read. After a rejection, the window is unusable.
+   */
+  slide(read: (position: ScanPosition) => Promise<ScanPage>): Promise<void> | undefined {
+    if (this.#late) return undefined;
+    if (this.#keys.size > this.#trimAt) this.#trim();
+    if (!this.#end || this.#rules.usableBefore(this.#end.key) >= pageSize / 2) return undefined;
+    const late: (readonly [string, KeyValue | undefined])[] = [];
+    this.#late = late;
+    return read(this.#end.position).then(({ kvs, next }) => {
+      this.#late = undefined;
+      this.endAt(next);
+      for (const kv of kvs) this.set(toText(kv.key), kv);
+      for (const [key, kv] of late) this.set(key, kv);
+    });
+  }
+
+  #trim(): void {
+    const dropped = [...this.#keys].sort().slice(keptPages * pageSize);
+    const [end] = dropped;
+    if (end !== undefined && this.#rules.usableBefore(end) >= pageSize) {
+      for (const key of dropped) this.set(key, undefined);
+      this.endAt({ from: toBytes(end) });
+    }
+    this.#trimAt = 2 * Math.max(this.#keys.size, keptPages * pageSize);
+  }
+}

@@ -1,0 +1,512 @@
+/*
+ * A *worker* is one client's presence on a queue under one session. Its loop has one transaction in flight, which
+ * carries whichever of these are due, and is applied as a whole and exactly once:
+ *
+ *     settle    if   each run is as last written
+ *               then shorten or delete the run, and delete each job or put it in a list
+ *     claim     if   each offer is as seen, and the new run does not exist
+ *               then shorten or delete the offers, put the run, read the bodies
+ *     dispatch  the planner's transaction, whose jobs for this worker go straight into that run
+ *     announce  put the worker's key, on the session's lease
+ *
+ * Every transaction compares that the worker's key exists, so each run has an owner. A run has no lease: once that key
+ * is gone, recovery returns its jobs. A refusal reads the worker's keys again, and the next transaction omits the plan,
+ * so that a contended list cannot starve a settlement.
+ */
+import { toText } from '../../base/bytes.js';
+import { Cancellation, whenAborted } from '../../base/cancellation.js';
+import { chunks, weakMemo } from '../../base/collections.js';
+import { isConclaveError } from '../../base/errors.js';
+import { sleep, type Timer } from '../../base/runtime.js';
+import { commitExactlyOnce } from '../../core/commit/exactly-once.js';
+import type { ClientContext } from '../../core/context/client-context.js';
+import type { Session } from '../../core/session/session.js';
+import { exclusive } from '../../core/wait-queue/ticket-spec.js';
+import type { TicketRequest } from '../../core/wait-queue/ticket.js';
+import { WaitQueue } from '../../core/wait-queue/wait-queue.js';
+import { compare, type Compare, get, type GetOp, prefix, put, remove } from '../../store/model/operations.js';
+import type { GetResult, KeyValue, OpResult } from '../../store/model/results.js';
+import { readTogether } from '../../store/read/read-together.js';
+import { isSpaceExceeded } from '../../store/request/outcome.js';
+import { hasTooManyOps } from '../../store/request/rejections.js';
+import {
+  fastBackoff,
+  isUnreachable,
+  isUnreachableOrUnknown,
+  restartDelayMs,
+  retry,
+} from '../../store/request/retry.js';
+import { maxBatchOps } from '../../store/request/txn-limit.js';
+import { PeriodicResync, type ResyncRead } from '../../store/watch/resync.js';
+import type { Watch } from '../../store/watch/watch.js';
+import { readsIn } from '../model/batch.js';
+import type { QueueContext } from '../model/context.js';
+import { markIfInterrupted } from '../worker/interruption-marker.js';
+import { inUploadWindow } from '../worker/upload-window.js';
+import { type Assignee, Assignments, type Settling } from './assignments.js';
+import type { Calls } from './calls.js';
+import { ListChange, maxCompares } from './change.js';
+import type { RunClaim } from './claim.js';
+import { bodyReads, withBodies } from './bodies.js';
+import { type ListKeys, listKeysOf } from './keys.js';
+import { Pace } from './pace.js';
+import { maxJobsPerList } from './planner.js';
+import { Role } from './role.js';
+import { blockOf, countOf, type Stretch } from './stretch.js';
+import { encodeValue, type WorkerEntry, type WorkerSettings } from './values.js';
+
+/** Every member loads the bodies of a claim while writes wait. */
+const maxClaimBytes = 512 * 1024;
+/** How long a worker without calls or jobs stays, so that a loop of `receive` calls keeps its key and its mirror. */
+const lingerMs = 60_000;
+
+/** One request per 10 s serves all queues of a client, because a worker may be idle for days in thousands of them. */
+const resyncOf = weakMemo(
+  ({ store, runtime }: ClientContext) => new PeriodicResync(store, runtime, { batchDelayMs: 10_000 }),
+);
+
+/** One transaction of the loop. */
+interface Request {
+  readonly change: ListChange;
+  readonly settling: Settling;
+  /** The reads of the claimed jobs. */
+  readonly reads: readonly GetOp[];
+  /** The value of the worker's key after it, or undefined if it deletes the key. */
+  readonly entry: string | undefined;
+  readonly hasPlan: boolean;
+  /** Set once it is applied. */
+  claims: readonly RunClaim[];
+}
+
+export class Worker implements Assignee {
+  readonly context: QueueContext;
+  readonly keys: ListKeys;
+  readonly name: string;
+  readonly ticketRequest: TicketRequest;
+  isRegistered: Compare;
+  readonly #session: Session;
+  readonly #settings: WorkerSettings;
+  readonly #calls: Calls;
+  readonly #key: string;
+  readonly #assignments = new Assignments(this);
+  readonly #pace = new Pace();
+  readonly #role: Role;
+  /** Reads the worker's key, its offers and runs, and the latest change of `live/`. */
+  readonly #ownReads: readonly GetOp[];
+  readonly #stopped = new Cancellation();
+  #registeredAt = 0n;
+  /** The stored value of the worker's key. */
+  #entry: string | undefined;
+  #watch: Watch | undefined;
+  #isWatching = false;
+  /** What the watch and the reads have reported while a transaction is in flight. */
+  #inbox: (() => void)[] | undefined;
+  #isAwake = true;
+  #resume: (() => void) | undefined;
+  #wasRefused = false;
+  #failures = 0;
+  /** Until when a settlement waits for the mirror, so that its request can also claim. */
+  #lag: { readonly timer: Timer; isOver: boolean } | undefined;
+  #linger: { readonly timer: Timer; isOver: boolean } | undefined;
+  #unmark: (() => void) | undefined;
+
+  constructor(
+    context: QueueContext,
+    session: Session,
+    { settings, calls }: { settings: WorkerSettings; calls: Calls },
+  ) {
+    const { client, layout } = context;
+    const keys = listKeysOf(layout);
+    const { title } = layout;
+    this.context = context;
+    this.keys = keys;
+    // A ticket's name lets the session delete this key if a restore revives it.
+    this.name = session.nextTicketName(title);
+    const waitQueues = [new WaitQueue({ prefix: keys.assignedTo(this.name), title })];
+    this.ticketRequest = { waitQueues, title, session, spec: exclusive, views: client.views };
+    this.#session = session;
+    this.#settings = settings;
+    this.#calls = calls;
+    this.#key = keys.worker(this.name);
+    this.isRegistered = compare.createRevision(this.#key, '=', 0n);
+    this.#ownReads = [
+      get(this.#key, { keysOnly: true }),
+      get(prefix(keys.assignedTo(this.name))),
+      get(keys.moves, { keysOnly: true }),
+    ];
+    this.#role = new Role(context, session, {
+      name: this.name,
+      pace: this.#pace,
+      calls,
+      wake: () => this.wake(),
+    });
+  }
+
+  /** Makes the loop build another transaction. */
+  wake(): void {
+    this.#isAwake = true;
+    this.#resume?.();
+    this.#resume = undefined;
+  }
+
+  /** Holds back this worker's plans until they include an enqueue of its client. */
+  onEnqueued(revision: bigint): void {
+    this.#role.dispatcher?.awaitRevision(revision);
+  }
+
+  /** Runs until the session ends, the worker's key is deleted, or the worker has been unused for a while. */
+  async run(): Promise<void> {
+    const { client } = this.context;
+    const session = this.#session;
+    const forget = whenAborted(session.signal, () => this.#stop());
+    const resync = resyncOf(client).add({ resyncRead: () => this.#resyncRead() });
+    this.#openWatch();
+    try {
+      while (!this.#stopped.aborted) {
+        if (!this.#isAwake) await new Promise<void>((resolve) => (this.#resume = resolve));
+        await client.store.untilNextBatch(); // lets the settlements and calls until then join the transaction
+        this.#isAwake = false;
+        const request = session.isAlive() && !this.#stopped.aborted ? this.#build() : undefined;
+        if (!request) continue;
+        const sending = this.#send(request);
+        session.runInBackground(sending.then(() => {})); // `close` waits for a claim, and then for the return of its jobs
+        const delayMs = await sending;
+        const options = { signal: this.#stopped, background: request.settling.settlements.length === 0 };
+        if (delayMs > 0) await sleep(client.runtime, delayMs, options).catch(() => {});
+      }
+    } finally {
+      forget();
+      resyncOf(client).remove(resync);
+      this.#stop();
+      this.#assignments.loseAll();
+      this.#unmark?.();
+      session.messages.end(this.#key);
+    }
+  }
+
+  // Building
+
+  #build(): Request | undefined {
+    const { keys, context } = this;
+    const { store, runtime } = context.client;
+    const [assignments, calls] = [this.#assignments, this.#calls];
+    if (this.#waitsForMirror() || (!this.#isWatching && this.#registeredAt === 0n)) return undefined;
+    const change = new ListChange(keys);
+    const budget = store.txnLimit.scale(maxCompares);
+    const block = (): string => blockOf(store.context.highWater.latest.revision, runtime.id());
+    const settling = assignments.addSettlements(change, { maxRuns: Math.ceil(budget / 2), block });
+    const capacity = calls.size + assignments.running - settling.count;
+    if (settling.isAlone)
+      return { change, settling, reads: [], entry: this.#entry, hasPlan: false, claims: [] };
+
+    const before = change.size;
+    const claimed = assignments.addClaims(change, {
+      jobs: Math.min(calls.size, maxJobsPerList),
+      bytes: maxClaimBytes,
+    });
+    const plan = this.#wasRefused
+      ? undefined
+      : this.#role.dispatcher?.decide({
+          jobs: Math.max(0, calls.countAnnounced(maxJobsPerList) - countOf(claimed)),
+          bytes: claimed.length > 0 ? 0 : maxClaimBytes,
+          finishing: settling.finishing,
+          isClaiming: change.size > before,
+          maxCompares: budget - change.if.length - 1,
+        });
+    if (plan?.change) change.include(plan.change);
+    claimed.push(...(plan?.own ?? []));
+
+    const entry = this.#announce(change, { capacity, claimed });
+    const request: Request = {
+      change,
+      settling,
+      reads: bodyReads(keys, claimed),
+      entry,
+      hasPlan: plan !== undefined,
+      claims: [],
+    };
+    if (claimed.length > 0) this.#addRun(request, claimed);
+    if (!change.isEmpty) return request;
+    if (this.#wasRefused) this.wake();
+    this.#wasRefused = false;
+    this.#role.onIdle();
+    return undefined;
+  }
+
+  /** A plan needs the event of the previous write, which usually arrives together with its response. */
+  #waitsForMirror(): boolean {
+    const isUseful = this.#calls.size > 0 && !this.#wasRefused && this.#assignments.hasDueRuns;
+    if (isUseful && this.#role.dispatcher?.isBehind) {
+      this.#lag ??= this.#startTimer(Math.max(1, this.#pace.roundTripMs), { isLimit: true });
+      if (!this.#lag.isOver) return true;
+    }
+    this.#lag?.timer.cancel();
+    this.#lag = undefined;
+    return false;
+  }
+
+  /** Writes the worker's key if its value has changed, or deletes it. @returns the new value */
+  #announce(
+    change: ListChange,
+    { capacity, claimed }: { capacity: number; claimed: readonly Stretch[] },
+  ): string | undefined {
+    const { keys } = this;
+    const session = this.#session;
+    const isUnused = capacity === 0 && claimed.length === 0;
+    if (isUnused && this.#registeredAt === 0n) return void this.#stop();
+    if (isUnused) this.#linger ??= this.#startTimer(lingerMs, { background: true });
+    else this.#linger = void this.#linger?.timer.cancel();
+    if (this.#linger?.isOver) return void change.change(remove(this.#key));
+
+    const { hasNewCall, ask } = this.#calls.announce(countOf(claimed));
+    const { isFast, patienceMs } = this.#pace;
+    const { groupConcurrency } = this.#settings;
+    const { holder } = session.options;
+    const content: WorkerEntry = {
+      holder,
+      capacity,
+      isFast: isFast && this.#calls.hasOnlyRunners,
+      patienceMs,
+      groupConcurrency,
+      ask,
+    };
+    const entry = encodeValue(content);
+    if (entry === this.#entry && !hasNewCall) return entry;
+    change.change(put(this.#key, entry, { lease: session.leaseId }));
+    // A mirror that has missed the latest enqueue notices the gap before it answers.
+    if (ask !== undefined) change.add(put(keys.arrivals, ''));
+    return entry;
+  }
+
+  #addRun(request: Request, stretches: readonly Stretch[]): void {
+    const session = this.#session;
+    const { holder, runtime } = session.options;
+    const by = { holder, session: session.id, since: runtime.wallNow(), ...this.#settings };
+    this.#unmark ??= markIfInterrupted(this.context, session);
+    this.#assignments.addRun(request.change, { by, stretches }, (claims) => {
+      request.claims = claims;
+    });
+  }
+
+  // Sending
+
+  /** Never rejects. @returns how long to wait before the next transaction */
+  async #send(request: Request): Promise<number> {
+    const { change, reads } = request;
+    const session = this.#session;
+    const { runtime } = session.options;
+    const { if: compares, then } = change.toMove(reads);
+    const parts = { if: [this.isRegistered, ...compares], then, else: this.#ownReads, waitsForBatch: true };
+    const sentAt = runtime.now();
+    this.#inbox = [];
+    try {
+      if (reads.length > 0) runtime.probe('queue.claim');
+      const result = await inUploadWindow(session, change.bytes, () =>
+        commitExactlyOnce(session, parts, session.signal),
+      );
+      this.#pace.recordRoundTrip(runtime.now() - sentAt);
+      this.#wasRefused = !result.isDone;
+      if (result.isDone) await this.#onApplied(request, result.revision, result.responses);
+      else this.#onRefused(request, result.revision, result.responses as readonly GetResult[]);
+      this.#failures = 0;
+      this.#calls.clearFailure();
+      return 0;
+    } catch (error) {
+      return session.isAlive() || isConclaveError(error, 'OUTCOME_UNKNOWN')
+        ? this.#onError(request, error)
+        : 0;
+    } finally {
+      this.#readInbox();
+      this.wake();
+    }
+  }
+
+  /** @param responses undefined if only the receipt shows that it was applied */
+  async #onApplied(
+    request: Request,
+    revision: bigint,
+    responses: readonly OpResult[] | undefined,
+  ): Promise<void> {
+    const { runtime } = this.context.client;
+    if (this.#registeredAt === 0n) this.#onRegistered(revision);
+    this.#entry = request.entry;
+    if (request.entry === undefined) this.#stop();
+    if (request.settling.settlements.length > 0) runtime.probe('queue.settled');
+    this.#assignments.onApplied(revision);
+    if (!request.settling.isAlone) this.#calls.onAnnounced();
+    this.#role.onWritten(revision);
+    const { claims } = request;
+    if (claims.length > 0) {
+      runtime.probe('queue.claimed');
+      const results = responses ? readsIn(responses) : await this.#readAgain(request.reads);
+      this.#readInbox();
+      this.#calls.deliver(withBodies(this.keys, claims, results), this.#pace);
+    } else if (this.#assignments.running === 0) this.#unmark = void this.#unmark?.();
+  }
+
+  #onRegistered(revision: bigint): void {
+    this.#registeredAt = revision;
+    this.isRegistered = compare.createRevision(this.#key, '=', revision);
+    this.#session.messages.created(this.#key, revision, 1);
+    this.#role.start(revision);
+  }
+
+  /** Reads the jobs of a claim whose response was lost, and then the run, which shows whether they are still held. */
+  async #readAgain(reads: readonly GetOp[]): Promise<readonly GetResult[]> {
+    const { store, signal, options } = this.#session;
+    const read = (ops: readonly GetOp[]): Promise<{ revision: bigint; results: readonly GetResult[] }> =>
+      // Without a timeout, the attempts get longer until even a very slow link delivers the bodies.
+      retry(options.runtime, () => readTogether(store, ops, { signal, timeoutMs: Infinity }), {
+        signal,
+        shouldRetry: (error) => !signal.aborted && !isConclaveError(error, 'CLOSED'),
+      });
+    const results: GetResult[] = [];
+    for (const some of chunks(reads, maxBatchOps)) results.push(...(await read(some)).results);
+    const own = await read(this.#ownReads);
+    this.#onRead(own.revision, own.results);
+    return results;
+  }
+
+  #onRefused({ hasPlan }: Request, revision: bigint, results: readonly GetResult[]): void {
+    this.#onRead(revision, results);
+    if (hasPlan) this.#role.dispatcher?.onRefused();
+  }
+
+  /** @returns how long to back off */
+  #onError({ settling: { settlements, isAlone } }: Request, error: unknown): number {
+    const { client } = this.context;
+    const maxOps = client.store.txnLimit.maxOps;
+    const isUnknown = isConclaveError(error, 'OUTCOME_UNKNOWN');
+    const isRejected =
+      !isUnreachableOrUnknown(error) && !isConclaveError(error, 'NOT_FOUND', 'RESOURCE_EXHAUSTED');
+    if (hasTooManyOps(error) && maxOps < this.#maxOps) {
+      this.#maxOps = maxOps;
+      return 0;
+    }
+    for (const settlement of settlements) {
+      settlement.mayBeApplied ||= isUnknown && !isSpaceExceeded(error);
+      settlement.mustGoAlone ||= isRejected;
+      if (isConclaveError(error, 'NOT_FOUND')) settlement.forgetLease();
+      if (isSpaceExceeded(error)) settlement.onOverQuota(error);
+      if (isRejected && isAlone) settlement.abandon(error);
+      else settlement.prepare();
+    }
+    if (isRejected && settlements.length > 0) return 0;
+    if (!isConclaveError(error, 'NOT_FOUND')) this.#calls.onError(error);
+    this.#failures++;
+    return restartDelayMs(client.runtime, this.#failures - 1, error, isRejected ? undefined : fastBackoff);
+  }
+
+  #maxOps = Infinity;
+
+  // Observing
+
+  #openWatch(failures = 0): void {
+    const { store, runtime } = this.context.client;
+    this.#watch?.cancel();
+    if (this.#stopped.aborted) return;
+    this.#watch = store.listen(
+      prefix(this.keys.assignedTo(this.name)),
+      {},
+      {
+        created: () => {
+          this.#isWatching = true;
+          if (this.#registeredAt > 0n) void this.#refresh();
+          this.wake();
+        },
+        // A restore may have put this watch ahead of etcd.
+        resumed: () => this.#openWatch(),
+        events: (revision, events) =>
+          this.#report(() => {
+            for (const { type, kv } of events)
+              this.#observe(toText(kv.key), revision, type === 'put' ? kv : undefined);
+          }),
+        ended: (error) => {
+          if (!isConclaveError(error, 'COMPACTED')) this.#calls.onError(error);
+          if (this.#registeredAt === 0n && this.#calls.size === 0) this.#stop();
+          runtime.setTimer(restartDelayMs(runtime, failures, error), () => this.#openWatch(failures + 1), {
+            background: true,
+          });
+        },
+      },
+    );
+  }
+
+  /** Never rejects: the periodic resync follows. */
+  async #refresh(): Promise<void> {
+    const { store, options } = this.#session;
+    const { signal } = this.#stopped;
+    const read = (): Promise<{ revision: bigint; results: readonly GetResult[] }> =>
+      readTogether(store, this.#ownReads, { signal });
+    await retry(options.runtime, read, { signal, isBackground: true, shouldRetry: isUnreachable }).then(
+      ({ revision, results }) => this.#onRead(revision, results),
+      () => {},
+    );
+  }
+
+  #resyncRead(): ResyncRead {
+    const own = this.#ownReads;
+    const role = this.#role.resyncRead();
+    return {
+      reads: [...own, ...(role?.reads ?? [])],
+      keyCount: own.length + (role?.keyCount ?? 0),
+      onResult: (revision, results) => {
+        this.#onRead(revision, results.slice(0, own.length));
+        if (!this.#stopped.aborted) role?.onResult(revision, results.slice(own.length));
+      },
+      onRejected: (error) => this.#calls.onError(error),
+    };
+  }
+
+  /** @param results the responses to `#ownReads` */
+  #onRead(revision: bigint, [self, assigned, moves]: readonly GetResult[]): void {
+    this.#report(() => {
+      if (revision < this.#registeredAt) return;
+      // Its runs are orphans now, so the calls need a new worker.
+      if ((self?.kvs[0]?.createRevision ?? 0n) !== this.#registeredAt) return this.#stop();
+      for (const [key, kv] of this.#assignments.withDeleted(assigned?.kvs ?? []))
+        this.#observe(key, revision, kv);
+      this.#role.dispatcher?.awaitRevision(moves?.kvs[0]?.modRevision ?? 0n);
+    });
+  }
+
+  #observe(key: string, revision: bigint, kv: KeyValue | undefined): void {
+    const offer = this.#assignments.observe(key, revision, kv);
+    if (!offer) return;
+    this.#role.onOffer(offer);
+    if (offer.answers !== undefined) this.#calls.onAnswer(offer.answers);
+    else if (offer.stretches.length === 0) this.#pace.recordStall();
+    this.wake();
+  }
+
+  #report(observe: () => void): void {
+    if (this.#inbox) this.#inbox.push(observe);
+    else if (!this.#stopped.aborted) observe();
+  }
+
+  #readInbox(): void {
+    const inbox = this.#inbox ?? [];
+    this.#inbox = undefined;
+    for (const observe of inbox) this.#report(observe);
+  }
+
+  #startTimer(
+    ms: number,
+    options: { background?: boolean; isLimit?: boolean },
+  ): { timer: Timer; isOver: boolean } {
+    const onTimer = (): void => {
+      state.isOver = true;
+      this.wake();
+    };
+    const state = { timer: this.context.client.runtime.setTimer(ms, onTimer, options), isOver: false };
+    return state;
+  }
+
+  #stop(): void {
+    this.#stopped.abort(undefined);
+    this.#watch?.cancel();
+    this.#role.stop();
+    for (const each of [this.#lag, this.#linger]) each?.timer.cancel();
+    this.wake();
+  }
+}
