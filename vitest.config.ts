@@ -79,6 +79,12 @@ const scaled = [
   ...clusterTests('transport/memory/differential'),
 ];
 
+/** `.ci/run` runs these on format 1 of job queues, and `npm run verify` on format 2. */
+const bothFormats = [
+  // One file per line, in alphabetical order.
+  'test/queue/order.test.ts',
+];
+
 const smoke = 'test/**/*.smoke.cluster.test.ts';
 const cluster = 'test/**/*.cluster.test.ts';
 const realtime = 'test/**/*.realtime.test.ts';
@@ -205,6 +211,12 @@ const config: ViteUserConfig = {
         include: [...verify['full-size'], ...scaled],
         env: { TEST_SIZE: 'full' },
         testTimeout: 180_000, // 1,000 calls that keep retrying take up to 25 s of CPU time
+      }),
+      project('queue-format-2', 5, {
+        include: bothFormats,
+        env: { TEST_QUEUE_FORMAT: '2' },
+        testTimeout: 180 * seconds,
+        ...sharedProcess,
       }),
       project('site', 6, { include: [site] }),
     ],

@@ -37,11 +37,11 @@ export function tally(report) {
 
 /** @param {FileResult} file @returns {Tally} */
 function tallyFile(file) {
-  const of = (/** @type {string} */ status) =>
-    file.assertionResults.filter((t) => outcome(t) === status).length;
+  const tests = testsOf(file);
+  const of = (/** @type {string} */ status) => tests.filter((t) => outcome(t) === status).length;
   const passed = of('passed');
   const failed = of('failed');
-  const skipped = file.assertionResults.length - passed - failed;
+  const skipped = tests.length - passed - failed;
   return { passed, skipped, failed: file.status === 'failed' ? Math.max(failed, 1) : failed };
 }
 
@@ -69,6 +69,15 @@ function isSkipped({ status }) {
 }
 
 /**
+ * Omits the tests that `test/support/queue-format.ts` skipped on format 2, because they also run on format 1.
+ *
+ * @param {FileResult} file
+ */
+function testsOf({ assertionResults }) {
+  return assertionResults.filter(({ meta }) => !meta?.skipReason?.startsWith('format 1 only: '));
+}
+
+/**
  * In CI, a skip would go unnoticed, so it counts as a failure. A CI machine may lack only root.
  *
  * @param {TestResult} test
@@ -80,7 +89,7 @@ function outcome(test) {
 
 /** Prints the skipped tests, grouped by reason. @param {Report | undefined} report */
 export function printSkips(report) {
-  const skipped = (report?.testResults ?? []).flatMap((file) => file.assertionResults).filter(isSkipped);
+  const skipped = (report?.testResults ?? []).flatMap(testsOf).filter(isSkipped);
   for (const reason of new Set(skipped.map(({ meta }) => meta?.skipReason))) {
     const names = skipped.filter(({ meta }) => meta?.skipReason === reason).map(({ fullName }) => fullName);
     const more = names.length > 5 ? [`and ${names.length - 5} more`] : [];

@@ -37,6 +37,7 @@ const parts = new Map([
   ['bench', { setup: [etcd, newerEtcd, 'node scripts/ensure-postgres.js', 'node scripts/ensure-redis.js'] }],
   ['chaos-rig', { setup: [etcd, newerEtcd, chaosTools] }],
   ['full-size', { setup: [etcd] }],
+  ['queue-format-2', { setup: [etcd] }],
   ['simulation', { setup: [chaosTools], command: 'npm run simulate --', report: 'simulate' }],
   ['mutants', { setup: [], command: 'node --no-warnings scripts/evidence.js mutants' }],
 ]);

@@ -41,6 +41,7 @@ jobs:
           - drill
           - bench
           - chaos-rig
+          - queue-format-2
           - full-size
           - simulation
           - mutants
