@@ -1,5 +1,6 @@
-import type { Op, TxnOp } from '../../src/index.js';
+import type { Compare, Op, TxnOp } from '../../src/index.js';
 import type { RequestTo } from '../../src/testing/index.js';
+import { isFormat2 } from '../support/queue-format.js';
 
 type Txn = RequestTo<'txn'>;
 
@@ -27,28 +28,41 @@ const isWrite = ({ then }: Txn): boolean => flat(then).some(({ kind }) => kind !
  */
 export const isRead = (request: Txn): boolean => !isWrite(request);
 export const isEnqueue = (request: Txn): boolean => puts(request, '/job/');
-export const isClaim = (request: Txn): boolean => puts(request, '/active/');
+export const isClaim = (request: Txn): boolean =>
+  isFormat2() ? runComparisons(request).some(({ operand }) => operand === 0n) : puts(request, '/active/');
 /** Returns the number of jobs that a claim names, including its spares. */
 export const candidatesIn = ({ then }: Txn): number =>
   keysOf('remove', then).filter((key) => key.includes('/ready/')).length;
 /** Matches the settlement of a delivery, whatever its outcome. */
-export const isSettlement = (request: Txn): boolean => removes(request, '/active/') && hasToken(request);
-export const isReclaim = (request: Txn): boolean => removes(request, '/active/') && !hasToken(request);
+export const isSettlement = (request: Txn): boolean =>
+  isFormat2()
+    ? isOfWorker(request) && (changesRun(request) || removes(request, '/job/'))
+    : removes(request, '/active/') && hasToken(request);
+/** Matches the request that recovers a job of a lost worker. */
+export const isReclaim = (request: Txn): boolean =>
+  isFormat2()
+    ? !isOfWorker(request) && changesRun(request) && !marksJob(request)
+    : removes(request, '/active/') && !hasToken(request);
 export const isPromotion = (request: Txn): boolean => removes(request, '/delayed/');
 /** Matches the request that corrects the due time of a delayed job for clock skew. */
 export const isCorrection = (request: Txn): boolean => isPromotion(request) && puts(request, '/delayed/');
-/** Matches the request that assigns a group slot to a job. */
-export const isFill = (request: Txn): boolean => puts(request, '/slot/') && !isEnqueue(request);
+/** Matches the request that lets a job of a group start. */
+export const isFill = (request: Txn): boolean =>
+  isFormat2()
+    ? removes(request, '/live/group/') && isOfWorker(request)
+    : puts(request, '/slot/') && !isEnqueue(request);
 /** Matches the request that returns ready jobs to their group. */
 export const isYield = (request: Txn): boolean =>
   removes(request, '/ready/') && removes(request, '/slot/') && puts(request, '/group/');
 export const isCancel = (request: Txn): boolean => puts(request, '/cancel/');
 /** Matches the request that cancels a waiting job. */
 export const isCancelled = (request: Txn): boolean =>
-  removes(request, '/ready/') && removes(request, '/job/') && !isClaim(request);
+  removes(request, '/job/') &&
+  (isFormat2() ? !isOfWorker(request) : removes(request, '/ready/') && !isClaim(request));
 export const isPause = (request: Txn): boolean => puts(request, '/workers/paused');
-/** Matches the request with which a worker joins the wait queue for jobs. */
-export const isWorkerTicketCreation = (request: Txn): boolean => puts(request, '/workers/t/');
+/** Matches the request with which a worker starts to wait for jobs. */
+export const isWorkerTicketCreation = (request: Txn): boolean =>
+  puts(request, isFormat2() ? '/live/worker/' : '/workers/t/');
 export const isWakeUp = ({ then }: Txn): boolean =>
   flat(then).some((op) => op.kind === 'put' && op.ignoreValue);
 export const isFloorMove = (request: Txn): boolean => puts(request, '/floor/') && !isEnqueue(request);
@@ -65,3 +79,33 @@ function hasToken({ then }: Txn): boolean {
   return keysOf('remove', then).some((key) => /\/active\/[^/]+\//.test(key));
 }
 export const isPermitRelease = (request: Txn): boolean => removes(request, '/permits/t/');
+
+// Format 2
+
+function comparisonsOf(request: Txn): readonly Compare[] {
+  return [...request.if, ...request.then.flatMap((op) => (op.kind === 'txn' ? comparisonsOf(op) : []))];
+}
+
+function runComparisons(request: Txn): readonly Compare[] {
+  return comparisonsOf(request).filter(
+    ({ target, range }) => target === 'modRevision' && text(range.key).includes('/run/'),
+  );
+}
+
+function changesRun(request: Txn): boolean {
+  return runComparisons(request).some(({ operand }) => operand !== 0n);
+}
+
+/** Checks whether the transaction requires that a worker's key is the one that it registered. */
+function isOfWorker(request: Txn): boolean {
+  return comparisonsOf(request).some(
+    ({ target, range }) => target === 'createRevision' && text(range.key).includes('/live/worker/'),
+  );
+}
+
+/** Checks whether the transaction cancels or force-releases a running job. */
+function marksJob(request: Txn): boolean {
+  const isFence = (op: Op): boolean =>
+    op.kind === 'put' && op.value.length === 0 && text(op.key).includes('/place/');
+  return isCancel(request) || flat(request.then).some(isFence);
+}

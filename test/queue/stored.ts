@@ -1,0 +1,52 @@
+/* The stored state of the queue "q", for tests that inspect or damage it on either format. */
+import { toText } from '../../src/base/bytes.js';
+import { encodeName } from '../../src/base/keys.js';
+import { type KeyValue, prefix } from '../../src/index.js';
+import { idOf, namesOf } from '../../src/queue/lists/stretch.js';
+import { listIn } from '../../src/queue/lists/values.js';
+import type { World } from '../../src/testing/index.js';
+import { isFormat2 } from '../support/queue-format.js';
+
+const queuePrefix = 'conclave/queue/q/';
+
+/** Returns the key of the body of a job with a chosen id. */
+export function bodyKeyOf(id: string): string {
+  return `${queuePrefix}job/${encodeName(id)}`;
+}
+
+/** Overwrites fields of the body of a job with a chosen id, as another application could. */
+export async function patchBody(world: World, id: string, fields: object): Promise<void> {
+  const [kv] = (await world.store.get(bodyKeyOf(id))).kvs;
+  await world.store.put(
+    bodyKeyOf(id),
+    JSON.stringify({ ...(JSON.parse(toText(kv!.value)) as object), ...fields }),
+  );
+}
+
+/** Returns the ids of the jobs that are stored as running, even if their worker is gone. */
+export async function runningIds(world: World): Promise<string[]> {
+  if (isFormat2())
+    return (await kvsBelow(world, 'live/assigned/'))
+      .filter(({ key }) => toText(key).includes('/run/'))
+      .flatMap((kv) => listIn(kv)!.stretches.flatMap((stretch) => namesOf(stretch).map(idOf)));
+  const names = (await keysBelow(world, 'active/')).map((key) => key.split('/')[1]!);
+  return [...new Set(names)].map(idOf);
+}
+
+/** Returns the keys that remain of jobs, without the queue's prefix. Outcomes and dead letters do not count. */
+export async function leftoverKeys(world: World): Promise<string[]> {
+  const ofJobs = isFormat2()
+    ? /^(live\/(ready|group|delayed|assigned\/[^/]+\/run)|record|progress)\//
+    : /^(ready|group|delayed|active|slot)\//;
+  return (await keysBelow(world, '')).filter(
+    (key) => ofJobs.test(key) || /^(job|place|held|cancel)\//.test(key),
+  );
+}
+
+async function kvsBelow(world: World, start: string): Promise<readonly KeyValue[]> {
+  return (await world.store.get(prefix(queuePrefix + start))).kvs;
+}
+
+async function keysBelow(world: World, start: string): Promise<string[]> {
+  return (await kvsBelow(world, start)).map(({ key }) => toText(key).slice(queuePrefix.length));
+}
