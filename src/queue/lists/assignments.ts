@@ -323,6 +323,7 @@ class SettlementBatch implements Settling {
     if (this.isFull && this.settlements.length > 0) return false;
     this.isAlone = this.isFull;
     this.settlements.push(settlement);
+    change.isSettlement = true;
     if (!own) return true;
     change.include(own);
     this.#written++;

@@ -9,6 +9,8 @@ import { encodeValue, type Offer, type Run } from './values.js';
 /** The most comparisons of a change. With the nested operations of `toMove`, it stays within etcd's limit of 128. */
 export const maxCompares = 96;
 const minPackedLength = 16;
+/** Precedes the number in `ListKeys.moves` if the deleted jobs were running, so that readers need not scan the runs. */
+export const settlementMark = '+';
 
 /** One job of a list. */
 export interface ListedJob {
@@ -54,6 +56,8 @@ export class ListChange {
   #count = 0;
   /** The size of the values that it writes. */
   bytes = 0;
+  /** It settles jobs, and so must delete no waiting job. See `settlementMark`. */
+  isSettlement = false;
 
   constructor(keys: ListKeys) {
     this.keys = keys;
@@ -149,7 +153,8 @@ export class ListChange {
   toMove(reads: readonly Op[] = []): Move {
     const ops = [...this.#ops, ...reads];
     const length = Math.max(minPackedLength, Math.ceil(ops.length / maxCompares));
-    return { if: this.if, then: [put(this.keys.moves, String(this.#count)), ...packed(ops, length)] };
+    const moves = `${this.isSettlement ? settlementMark : ''}${this.#count}`;
+    return { if: this.if, then: [put(this.keys.moves, moves), ...packed(ops, length)] };
   }
 }
 

@@ -121,8 +121,8 @@ export class RunClaim implements JobClaim, SettledClaim {
   async writeProgress(report: string): Promise<void> {
     const { session, ticket } = this;
     const { keys, token } = this.run;
-    const { signal, leaseId: lease } = session;
-    const write = { if: this.guards(), then: [put(keys.progressOf(this.name, token), report, { lease })] };
+    const { signal } = session;
+    const write = { if: this.guards(), then: [put(keys.progressOf(this.name, token), report)] };
     const lostError = (cause?: unknown): Error =>
       new HoldLostError(
         `${ticket.title} is no longer held`,

@@ -11,7 +11,10 @@ export class ListKeys {
   readonly layout: QueueLayout;
   /** The parent of all keys that a mirror copies. */
   readonly live: string;
-  /** A key that every transaction writes if it creates a job. Its version numbers those transactions. */
+  /**
+   * A key that every transaction writes if it creates a job. Its version numbers those transactions. Whatever deletes
+   * a waiting job's body without a `ListChange` deletes it too, so no job born since its creation has a stale entry.
+   */
   readonly arrivals: string;
   /** A key that every other change in `live` writes, with the number of keys that it changes. */
   readonly moves: string;
@@ -101,7 +104,10 @@ export class ListKeys {
     return `${this.records}${name}/${hex(born, revisionDigits)}`;
   }
 
-  /** Returns the key of the latest progress report of one delivery, which is on the worker's lease. */
+  /**
+   * Returns the key of the latest progress report of one delivery. It has no lease, so that the revision before the
+   * job leaves its run shows a reader whether it has seen every report.
+   */
   progressOf(name: string, fencingToken: bigint): string {
     return `${this.progress}${name}/${hex(fencingToken, revisionDigits)}`;
   }

@@ -13,6 +13,7 @@ import { sleep } from '../../base/runtime.js';
 import { commitExactlyOnce } from '../../core/commit/exactly-once.js';
 import { backgroundClient } from '../../core/context/background-client.js';
 import type { Session } from '../../core/session/session.js';
+import { remove } from '../../store/model/operations.js';
 import { readInBatches } from '../../store/read/read-together.js';
 import { restartDelayMs } from '../../store/request/retry.js';
 import { lossOf, planRecoveries, type Recovery as Loss, reportLoss } from '../maintenance/lost-jobs.js';
@@ -125,6 +126,7 @@ export class RunRecovery implements Recovery {
       if (!job.body) change.add(...forgetOps(keys, job.job));
       else if (loss) afterwards.push(await this.#addJob(change, job, { loss, run }));
       else rest.push(job.job.stretch);
+      if (!job.body || loss) change.add(remove(keys.progressOf(job.job.name, run.createRevision)));
     }
     if (afterwards.length === 0 && jobs.every(({ body }) => body)) return false;
     change.expect(run.key, run.modRevision);
