@@ -1,16 +1,75 @@
+import type { Wait } from '../../base/wait.js';
 import type { ClientContext } from '../../core/context/client-context.js';
+import type { ReleaseMessage } from '../../core/session/release-message.js';
+import type { Move } from './batch.js';
 import type { JobTypes } from './job-types.js';
 import type { QueueLayout } from './keys.js';
+import type {
+  AtRevision,
+  DeadLocation,
+  Located,
+  LocateOptions,
+  RunningLocation,
+  WaitingLocation,
+} from './location.js';
+import type { QueueState } from './queue-state.js';
+import type { RecentStamp } from './recent-list.js';
 import type { RecentWriter } from './recent-writer.js';
+import type { Dependency } from './records.js';
 import type { QueueRetention } from './retention.js';
 
 /** The dependencies that all components of one queue share. */
 export interface QueueContext {
   readonly client: ClientContext;
   readonly layout: QueueLayout;
+  readonly form: StoredForm;
   readonly retention: QueueRetention;
   readonly keepDeadMs: number;
   /** Set if the queue has `keepRecent`. */
   readonly recent?: RecentWriter | undefined;
   readonly types?: JobTypes | undefined;
+}
+
+/** The reads and edits that depend on how jobs are stored. A location must come from the same form's `locate`. */
+export interface StoredForm {
+  /** Returns the keys at which the body of a job can be. At most one of them exists. */
+  bodyKeys(layout: QueueLayout, id: string): readonly string[];
+  /**
+   * Finds a job at one revision, with its body and its pending next run.
+   *
+   * @throws TypeError or RangeError for an invalid id, before any I/O
+   * @throws ConflictError if a newer version of Conclave wrote the job
+   */
+  locate(context: QueueContext, id: string, options?: LocateOptions): Promise<Located>;
+  /** Returns a function that reads the state of the queue or of one group, and that may be called repeatedly. */
+  inspector(context: QueueContext, group: string | undefined): (signal?: AbortSignal) => Promise<QueueState>;
+  /** Returns the move that cancels a waiting job. @param end undefined if the move must only delete */
+  cancelWaiting(context: QueueContext, from: WaitingLocation, end: CancelledEnd | undefined): Move;
+  afterCancel?(context: QueueContext, from: WaitingLocation): void;
+  /** Marks a running job as canceled, and notifies its worker. @returns false if the job has changed */
+  requestStop(
+    context: QueueContext,
+    found: AtRevision<RunningLocation>,
+    signal: AbortSignal,
+  ): Promise<boolean>;
+  /** Takes a job from its worker. @returns false if no worker is running it */
+  forceRelease(
+    context: QueueContext,
+    job: { id: string; message: ReleaseMessage },
+    wait: Wait,
+  ): Promise<boolean>;
+  /** Returns dead letters to the queue atomically. @returns false if something has changed since it was read */
+  retryDead(context: QueueContext, jobs: readonly RetriedJob[], signal: AbortSignal): Promise<boolean>;
+}
+
+/** What is retained of a job that is canceled while it waits. */
+export interface CancelledEnd {
+  readonly lease: bigint | undefined;
+  readonly recent: RecentStamp | undefined;
+}
+
+export interface RetriedJob {
+  readonly from: DeadLocation;
+  /** The dependencies that it has to wait for. */
+  readonly after: readonly Dependency[];
 }

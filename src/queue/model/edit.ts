@@ -7,8 +7,8 @@ import { readTogether } from '../../store/read/read-together.js';
 import { backoffMs, conflictBackoff } from '../../store/request/retry.js';
 import type { QueueContext } from './context.js';
 import type { QueueLayout } from './keys.js';
-import { type AtRevision, locate, type LocateContext } from './locate.js';
-import type { JobLocation } from './location.js';
+import type { LocateContext } from './locate.js';
+import type { AtRevision, JobLocation } from './location.js';
 
 /** The result of an attempt whose comparisons failed. */
 export const conflict: unique symbol = Symbol('conflict');
@@ -31,15 +31,15 @@ export async function editJob<T>(
   wait: Wait,
   attempt: (found: AtRevision<JobLocation>, isRetry: boolean) => Promise<T | typeof conflict>,
 ): Promise<T> {
-  const { client, layout } = context;
+  const { client, layout, form } = context;
   const { runtime, store } = client;
   const { signal } = wait;
   let ownTurn: string | undefined;
   try {
     for (let attempts = 1; ; attempts++) {
-      let found = await locate(context, id, { signal, also: firstTurn(layout, id) });
+      let found = await form.locate(context, id, { signal, also: firstTurn(layout, id) });
       const hasWaited = await waitForTurns(context, { id, first: found.also, ownTurn }, wait);
-      if (hasWaited) found = await locate(context, id, { signal });
+      if (hasWaited) found = await form.locate(context, id, { signal });
       const result = await attempt(found, hasWaited || attempts > 1);
       if (result !== conflict) return result;
       wait.conflicts++;

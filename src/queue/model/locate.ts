@@ -9,9 +9,11 @@ import type { QueueContext } from './context.js';
 import type { QueueLayout } from './keys.js';
 import {
   type AbsentLocation,
+  type AtRevision,
   deadAt,
   type FinishedLocation,
-  type JobLocation,
+  type Located,
+  type LocateOptions,
   nextRunIn,
   outcomeAt,
   runningAt,
@@ -20,11 +22,7 @@ import {
 } from './location.js';
 import { bodyIn } from './records.js';
 
-/** The result of a read, and the revision at which it was true. */
-export interface AtRevision<Location> {
-  readonly revision: bigint;
-  readonly location: Location;
-}
+export type { AtRevision };
 
 /** The part of a `QueueContext` that `locate` needs. */
 export interface LocateContext extends Pick<QueueContext, 'layout'> {
@@ -32,14 +30,6 @@ export interface LocateContext extends Pick<QueueContext, 'layout'> {
   /** Combines the reads for the jobs of one call. Calls do not share it, because another's values may be large. */
   readonly batcher?: ReadBatcher | undefined;
 }
-
-interface LocateOptions {
-  readonly signal?: AbortSignal;
-  /** A further read for the same request, of which the result has the first key. */
-  readonly also?: GetOp;
-}
-
-type Located = AtRevision<JobLocation> & { readonly also: KeyValue | undefined };
 
 /**
  * Finds a job at one revision, with its body and its pending next run. Costs one read, or two for a job that
@@ -126,7 +116,8 @@ export async function locateFinished(
   return { revision, body, since, location: finishedIn(id, results.slice(1)) };
 }
 
-function finishedReads(layout: QueueLayout, id: string): readonly GetOp[] {
+/** Returns the reads for `finishedIn`. */
+export function finishedReads(layout: QueueLayout, id: string): readonly GetOp[] {
   return [
     get(layout.heldOf(id)),
     get(layout.deadOf(id)),
@@ -136,7 +127,7 @@ function finishedReads(layout: QueueLayout, id: string): readonly GetOp[] {
   ];
 }
 
-function finishedIn(id: string, results: readonly GetResult[]): FinishedLocation | AbsentLocation {
+export function finishedIn(id: string, results: readonly GetResult[]): FinishedLocation | AbsentLocation {
   const [held, dead, retained, cancelled, kept] = results.map(({ kvs }) => kvs[0]);
   const nextRun = nextRunIn(held);
   if (dead) return { ...deadAt(dead), nextRun };

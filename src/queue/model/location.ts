@@ -1,5 +1,6 @@
 import { toText } from '../../base/bytes.js';
 import { without } from '../../base/collections.js';
+import type { GetOp } from '../../store/model/operations.js';
 import type { KeyValue } from '../../store/model/results.js';
 import type { QueueLayout } from './keys.js';
 import { idIn } from './lane.js';
@@ -34,7 +35,21 @@ import { type WaitingState, waitingStates } from './state.js';
 export type JobLocation = WaitingLocation | RunningLocation | FinishedLocation | AbsentLocation;
 export type FinishedLocation = DeadLocation | OutcomeLocation;
 
-interface Located {
+/** The result of a read, and the revision at which it was true. */
+export interface AtRevision<Location> {
+  readonly revision: bigint;
+  readonly location: Location;
+}
+
+export interface LocateOptions {
+  readonly signal?: AbortSignal | undefined;
+  /** A further read for the same request, of which the result has the first key. */
+  readonly also?: GetOp;
+}
+
+export type Located = AtRevision<JobLocation> & { readonly also: KeyValue | undefined };
+
+interface Identified {
   readonly id: string;
   /** The pending next run, if there is one and it was read. */
   readonly nextRun?: NextRun | undefined;
@@ -48,7 +63,7 @@ export interface NextRun {
   readonly modRevision: bigint;
 }
 
-interface Unfinished extends Located {
+interface Unfinished extends Identified {
   /** The key of the record. */
   readonly key: string;
   /** The mod revision of `key`, which is 0 if another application deleted it. */
@@ -83,21 +98,21 @@ export interface RunningLocation extends Unfinished {
   readonly hasNoPointer?: boolean;
 }
 
-export interface DeadLocation extends Located {
+export interface DeadLocation extends Identified {
   readonly state: 'dead';
   readonly modRevision: bigint;
   /** Undefined if another application overwrote the dead letter. */
   readonly letter: DeadRecord | undefined;
 }
 
-export interface OutcomeLocation extends Located, JobSummary, StoredResult {
+export interface OutcomeLocation extends Identified, JobSummary, StoredResult {
   readonly state: 'completed' | 'cancelled';
   /** Undefined if no outcome was stored. */
   readonly finishedAt?: number | undefined;
 }
 
 /** Also the source of an enqueue that has read nothing: the transition then compares that the id is free. */
-export interface AbsentLocation extends Located {
+export interface AbsentLocation extends Identified {
   readonly state: 'absent';
 }
 

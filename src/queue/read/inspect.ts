@@ -10,29 +10,13 @@ import { slicesById } from '../model/id-slices.js';
 import type { QueueLayout } from '../model/keys.js';
 import { idIn } from '../model/lane.js';
 import { runningAt } from '../model/location.js';
+import type { QueueState, RunningJob } from '../model/queue-state.js';
 import { countReads, countsIn } from './counts.js';
 import { GroupReader } from './group-reader.js';
-import { type RunningJob, runningJobOf } from './job-info.js';
+import { runningJobOf } from './job-info.js';
 import { readQueues, Slicer } from './slicer.js';
 
-/** A snapshot of a queue, or of one of its groups, at one etcd revision. */
-export interface QueueState {
-  readonly revision: bigint;
-  /** Whether the queue is paused. For a group, whether the group or its queue is paused. */
-  readonly isPaused: boolean;
-  /** The number of jobs that workers can claim. */
-  readonly ready: number;
-  /** The number of jobs waiting for their due time. */
-  readonly delayed: number;
-  /** The number of jobs waiting for a free slot in their group. */
-  readonly grouped: number;
-  /** The number of jobs waiting for their dependencies, plus pending next runs (`replace`). */
-  readonly held: number;
-  readonly dead: number;
-  readonly running: readonly RunningJob[];
-  /** The number of idle worker processes, which wait for a job of any group. It is 0 if all workers are busy. */
-  readonly workers: number;
-}
+export type { QueueState };
 
 /**
  * Only a job that was canceled while running leaves a deleted marker. More slices would cost a queue with two

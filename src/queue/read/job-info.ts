@@ -1,11 +1,10 @@
 import type { AbortOptions } from '../../base/abort-options.js';
 import { isoTime, isTime, toDate } from '../../base/runtime.js';
 import { readContent } from '../../core/wait-queue/ticket-value.js';
-import { type Holder, isHolder } from '../../core/session/holder.js';
+import { isHolder } from '../../core/session/holder.js';
 import { type FailedAttempt, failedAttemptsIn } from '../model/attempts.js';
 import { maxAttemptsOf } from '../model/job-settings.js';
 import type { QueueContext } from '../model/context.js';
-import { locate } from '../model/locate.js';
 import {
   type FinishedLocation,
   isUnfinished,
@@ -14,6 +13,7 @@ import {
   type RunningLocation,
   type WaitingLocation,
 } from '../model/location.js';
+import type { RunningJob } from '../model/queue-state.js';
 import {
   attemptOf,
   type DeadReason,
@@ -25,6 +25,8 @@ import {
 import type { JobState } from '../model/state.js';
 import { originOf, type ScheduleOrigin } from '../schedule/schedule.js';
 import { letterAt, type ReadableDeadLetter, type UnreadableDeadLetter } from './dead-letter.js';
+
+export type { RunningJob };
 
 /** Details of an unfinished job. */
 export interface JobInfo<Value = unknown> extends ScheduleOrigin {
@@ -67,21 +69,6 @@ export interface JobInfo<Value = unknown> extends ScheduleOrigin {
   readonly nextRun?:
     | Pick<JobInfo<Value>, 'value' | 'priority' | 'group' | 'enqueuedAt' | 'runAt' | 'expiresAt'>
     | undefined;
-}
-
-/** A job that a worker has claimed. */
-export interface RunningJob {
-  readonly id: string;
-  readonly attempt: number;
-  readonly holder: Holder | undefined;
-  /** The time the job was claimed, by the worker's clock, in ISO 8601 format. */
-  readonly since: string | undefined;
-  /** The latest value that the worker passed to `progress`. */
-  readonly progress: unknown;
-  /** Whether the job's worker was lost and the job has yet to be returned to the queue. */
-  readonly isOrphan: boolean;
-  /** Set if `cancel` was called for the job, which has yet to stop. It is not retried, but may still complete. */
-  readonly isCancelled?: true | undefined;
 }
 
 /** The outcome of a finished job. */
@@ -149,7 +136,7 @@ export async function getJob(
   id: string,
   options: GetJobOptions,
 ): Promise<JobInfo | (FinishedJob & FinishedJobDetails) | undefined> {
-  const { location } = await locate(context, id);
+  const { location } = await context.form.locate(context, id);
   return jobAt(location, options);
 }
 

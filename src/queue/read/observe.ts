@@ -3,9 +3,8 @@ import { sleep } from '../../base/runtime.js';
 import { raceSignal } from '../../base/wait.js';
 import { mayPass } from '../../core/context/long-running.js';
 import type { QueueContext } from '../model/context.js';
+import type { QueueState } from '../model/queue-state.js';
 import { queueEvents } from './events.js';
-import { inspectGroup, inspectQueue, type QueueState } from './inspect.js';
-import { Slicer } from './slicer.js';
 
 /** The state of a queue, and the number of jobs that have finished since observation started. */
 export interface QueueProgress {
@@ -38,7 +37,7 @@ export async function* observeQueue(
   { signal, group, onRetry, untilNeeded }: ObserveQueueOptions,
 ): AsyncGenerator<QueueProgress, void, undefined> {
   const { client } = context;
-  const slicer = new Slicer(context.layout);
+  const inspect = context.form.inspector(context, group);
   const stop = new AbortController();
   const observed = { ended: 0, wake: (): void => {}, error: undefined as unknown };
   const forget = whenAborted(signal, () => observed.wake());
@@ -47,9 +46,7 @@ export async function* observeQueue(
     while (!signal.aborted) {
       const woken = new Cancellation();
       observed.wake = () => woken.abort(undefined);
-      const inspecting =
-        group === undefined ? inspectQueue(context, slicer) : inspectGroup(context, group, signal);
-      const state = await raceSignal(inspecting, signal).catch((error: unknown) => {
+      const state = await raceSignal(inspect(signal), signal).catch((error: unknown) => {
         if (signal.aborted) return;
         if (!mayPass(client, error)) throw error;
         onRetry?.(error);

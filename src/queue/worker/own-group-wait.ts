@@ -13,7 +13,6 @@ import { isUnreachableOrUnknown } from '../../store/request/retry.js';
 import { groupLimitsOf, overridesIn } from '../limits/limits.js';
 import { type AwaitingRecord, awaitingAfterMs, deadlockAdvice, deadlocksIn } from '../model/awaiting.js';
 import type { QueueLayout } from '../model/keys.js';
-import { locate } from '../model/locate.js';
 import { isUnfinished } from '../model/location.js';
 import { encode } from '../model/records.js';
 import { RunningAttempt } from './running-attempt.js';
@@ -58,7 +57,10 @@ async function check(attempt: RunningAttempt, awaits: string, signal: AbortSigna
   const state = stateOf(attempt);
   const isCovered = (): boolean => state.hasTicket;
   if (isCovered()) return false;
-  const { location, also } = await locate(context, awaits, { signal, also: get(layout.overridesOf(group)) });
+  const { location, also } = await context.form.locate(context, awaits, {
+    signal,
+    also: get(layout.overridesOf(group)),
+  });
   if (!isUnfinished(location) || location.routing.group !== group) return true;
   const session = await raceSignal(client.session(), signal);
   if (isCovered()) return false;

@@ -198,8 +198,8 @@ export const queueMutants: readonly Mutant[] = [
   {
     name: 'queue: a cancel does not compare the key of the waiting job',
     file: 'src/queue/manage/cancel.ts',
-    find: '(client, move(lease, recent?.next()), signal)',
-    replace: '(client, { ...move(lease, recent?.next()), if: [] }, signal)',
+    find: '(client, move, signal)',
+    replace: '(client, { ...move, if: [] }, signal)',
     simulation: { workload: 'managed-queue', size: 'micro', rule: 'I5' },
   },
   {

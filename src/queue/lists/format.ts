@@ -1,0 +1,31 @@
+import { QueueMaintenance } from '../maintenance/maintenance.js';
+import { GroupPromotion } from '../maintenance/promote-grouped.js';
+import type { StoredForm } from '../model/context.js';
+import type { QueueFormat } from '../queue-format.js';
+import { ListConsumer } from './consumer.js';
+import { cancelWaiting, forceRelease, requestStop, retryDead } from './edits.js';
+import { listEnqueue } from './enqueue.js';
+import { inspect } from './inspect.js';
+import { locate } from './locate.js';
+import { namesFor } from './stretch.js';
+
+const form: StoredForm = {
+  bodyKeys: (layout, id) => namesFor(id).map((name) => layout.jobs + name),
+  locate,
+  inspector: (context, group) => (signal) => inspect(context, group, signal),
+  cancelWaiting,
+  requestStop,
+  forceRelease,
+  retryDead,
+};
+
+/** Format 2, in which a job's state is the list that names it. */
+export const listFormat: QueueFormat = {
+  form,
+  enqueue: listEnqueue,
+  open(context, options) {
+    const groups = new GroupPromotion(context, options); // only the tasks of format 1 call it
+    const maintenance = new QueueMaintenance(context, { maxCrashes: options.maxCrashes, groups, tasks: [] });
+    return { maintenance, consumer: new ListConsumer(context, options, maintenance) };
+  },
+};

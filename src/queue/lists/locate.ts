@@ -1,0 +1,146 @@
+import { toText } from '../../base/bytes.js';
+import { isConclaveError } from '../../base/errors.js';
+import { get, type GetOp, prefix, range } from '../../store/model/operations.js';
+import { type GetResult, type KeyValue, kvsOf } from '../../store/model/results.js';
+import { readTogether } from '../../store/read/read-together.js';
+import type { QueueContext } from '../model/context.js';
+import { finishedIn, finishedReads } from '../model/locate.js';
+import {
+  type Located,
+  type LocateOptions,
+  nextRunIn,
+  type RunningLocation,
+  type WaitingLocation,
+  withBody,
+} from '../model/location.js';
+import { bodyIn, freshRecord, type JobBody, type JobRecord, recordIn } from '../model/records.js';
+import type { WaitingState } from '../model/state.js';
+import type { ListedJob } from './change.js';
+import { type ListKeys, listKeysOf } from './keys.js';
+import { blockIn, firstPositionOf, idOf, namesFor, offsetOf, slice, type Stretch } from './stretch.js';
+import { type List, listIn, type Run } from './values.js';
+
+/** One job, and the list, offer or run that names it. */
+export interface Entry extends ListedJob {
+  readonly kv: KeyValue;
+  readonly content: List;
+  /** The job's stretch in `content`, and its offset in that. */
+  readonly index: number;
+  readonly offset: number;
+}
+
+/** A location that `locate` has returned for an unfinished job. */
+export type Listed<Location> = Location & { readonly entry: Entry };
+
+/**
+ * See `StoredForm.locate`. Costs one read, and for an unfinished job a second one, of its list and all offers and runs.
+ *
+ * @param options with a `revision`, it finds the job as it was then, or rejects with CompactedError
+ */
+export async function locate(
+  context: QueueContext,
+  id: string,
+  options: LocateOptions & { readonly revision?: bigint } = {},
+): Promise<Located> {
+  const { client, layout } = context;
+  const { signal, also, revision: past = 0n } = options;
+  const keys = listKeysOf(layout);
+  const names = namesFor(id);
+  const ofJob = names.flatMap((name) => [keys.body(name), prefix(`${keys.pointers}${name}/`)]);
+  const reads = [...ofJob.map((each) => get(each)), ...finishedReads(layout, id), ...(also ? [also] : [])];
+  client.closing.throwIfAborted();
+  const first = await readTogether(client.store, at(past, reads), { signal });
+  const read = { revision: past || first.revision, also: also && first.results.at(-1)?.kvs[0] };
+  const stored = byKey(first.results);
+  const name = names.find((each) => stored.has(keys.body(each))) ?? '';
+  const body = stored.get(keys.body(name));
+  if (!body) return { ...read, location: finishedIn(id, first.results.slice(ofJob.length)) };
+
+  const born = Number(body.createRevision);
+  const pointer = stored.get(keys.pointer(name, born));
+  const content = bodyIn(body);
+  const rest = [
+    ...placeReads(keys, name, pointer ? { place: toText(pointer.value) } : content),
+    ...assignedReads(keys),
+    get(keys.record(name, born)),
+    get(prefix(`${keys.progress}${name}/`)),
+  ];
+  try {
+    const kvs = byKey((await readTogether(client.store, at(read.revision, rest), { signal })).results);
+    const lists = kvs.values().filter(({ key }) => toText(key).startsWith(keys.live));
+    const entry = lists.map((kv) => entryIn(kv, name, born)).find((each) => each !== undefined);
+    if (!entry) return { ...read, location: { id, state: 'absent' } }; // another application deleted its list
+    const record = kvs.get(keys.record(name, born));
+    const initial = content?.isRetried ? ({ ...freshRecord, because: 'retried' } as const) : freshRecord;
+    const location = withBody(
+      locationOf(keys, entry, { kvs, record: record ? recordIn(record) : initial }),
+      body,
+    );
+    return { ...read, location: { ...location, nextRun: nextRunIn(stored.get(layout.heldOf(id))) } };
+  } catch (error) {
+    if (past > 0n || !isConclaveError(error, 'COMPACTED')) throw error;
+    return locate(context, id, options);
+  }
+}
+
+/** Returns the reads of all offers and runs, and of the keys that show which of their workers are gone. */
+function assignedReads(keys: ListKeys): readonly GetOp[] {
+  return [get(prefix(keys.assigned)), get(prefix(keys.workers), { keysOnly: true })];
+}
+
+/** Returns the read of the list in which a job waits unless it is in an offer or a run, if there is one. */
+function placeReads(keys: ListKeys, name: string, body: Partial<JobBody> | undefined): readonly GetOp[] {
+  const { place, priority = 0 } = body ?? {};
+  const position = firstPositionOf(name);
+  if (place !== undefined || position === undefined) return place?.startsWith(keys.live) ? [get(place)] : [];
+  const lane = keys.lane(priority);
+  return [get(range(lane + position, `${lane}${blockIn(position)}g`), { limit: 1 })];
+}
+
+function entryIn(kv: KeyValue, name: string, born: number): Entry | undefined {
+  const content = listIn(kv);
+  for (const [index, stretch] of content?.stretches.entries() ?? []) {
+    const offset = offsetOf(stretch, name, born);
+    if (content && offset >= 0)
+      return { name, stretch: slice(stretch, offset, offset + 1), kv, content, index, offset };
+  }
+  return undefined;
+}
+
+/** @param kvs the keys of the workers and the progress reports */
+export function locationOf(
+  keys: ListKeys,
+  entry: Entry,
+  { kvs, record }: { readonly kvs: ReadonlyMap<string, KeyValue>; readonly record: JobRecord },
+): Listed<WaitingLocation | RunningLocation> {
+  const { name, stretch, kv, content } = entry;
+  const key = toText(kv.key);
+  const found = { id: idOf(name), key, modRevision: kv.modRevision, record, routing: { priority: 0 }, entry };
+  const { worker, isRun } = keys.assignmentIn(key);
+  if (!key.startsWith(keys.assigned) || !isRun)
+    return { ...found, state: waitingStateOf(keys, key, stretch), runAt: stretch.dueAt };
+  const { createRevision } = kv;
+  const progress = kvs.get(keys.progressOf(name, createRevision));
+  const isHeld = !stretch.lost && kvs.has(keys.worker(worker));
+  return {
+    ...found,
+    state: 'running',
+    modRevision: createRevision, // it must not change when another job of the run is settled
+    record: { ...record, ...(content as Run).by },
+    claim: isHeld ? { key, createRevision, ...(progress && { kv: progress }) } : undefined,
+    isCancelled: stretch.cancel !== undefined,
+  };
+}
+
+function waitingStateOf(keys: ListKeys, key: string, { dueAt }: Stretch): WaitingState {
+  if (dueAt !== undefined) return 'delayed';
+  return key.startsWith(keys.grouped) ? 'grouped' : 'ready';
+}
+
+export function byKey(results: readonly GetResult[]): ReadonlyMap<string, KeyValue> {
+  return new Map(kvsOf(results).map((kv) => [toText(kv.key), kv]));
+}
+
+function at(revision: bigint, reads: readonly GetOp[]): readonly GetOp[] {
+  return reads.map((read) => ({ ...read, revision }));
+}
