@@ -9,6 +9,8 @@ import type { JobSource } from './worker/run-jobs.js';
 export interface QueueFormat {
   readonly form: StoredForm;
   readonly enqueue: EnqueueFormat;
+  /** Makes the methods of a queue fail that the format lacks. */
+  restrict?(queue: object, title: string): void;
   /** Performs no I/O. @param onGroup called after a write that may let a job of that group start */
   open(
     context: QueueContext,

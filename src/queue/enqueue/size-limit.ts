@@ -3,9 +3,9 @@ import { ResourceExhaustedError } from '../../base/errors.js';
 import { compare, get, type GetOp, put } from '../../store/model/operations.js';
 import type { GetResult } from '../../store/model/results.js';
 import { jobsPerTransaction, type Move } from '../model/batch.js';
+import type { QueueContext, StoredForm } from '../model/context.js';
 import { slicesById } from '../model/id-slices.js';
 import type { QueueLayout } from '../model/keys.js';
-import { idIn } from '../model/lane.js';
 import { type JobBatch, jobsOf, type PreparedJob, withoutDuplicates } from '../model/prepare-job.js';
 
 const countSlices = 8;
@@ -18,7 +18,7 @@ export interface QueueSize {
   readonly free: number;
   /** The number of transactions so far by producers that have a limit. */
   readonly puts: bigint;
-  /** The ids in the batch that are already in the queue. */
+  /** The body keys of the jobs in the batch that are already in the queue. */
   readonly existing: ReadonlySet<string>;
 }
 
@@ -32,8 +32,10 @@ export interface QueueSize {
 export class SizeLimit {
   readonly maxSize: number;
   readonly #layout: QueueLayout;
+  readonly #form: StoredForm;
 
-  constructor(layout: QueueLayout, maxSize: number) {
+  constructor({ layout, form }: Pick<QueueContext, 'layout' | 'form'>, maxSize: number) {
+    this.#form = form;
     this.#layout = layout;
     this.maxSize = maxSize;
   }
@@ -44,7 +46,9 @@ export class SizeLimit {
     return [
       get(layout.puts, { keysOnly: true }),
       ...slicesById(layout.jobs, countSlices).map((slice) => get(slice, { countOnly: true })),
-      ...named.map(({ id }) => get(layout.job(id), { keysOnly: true })),
+      ...named
+        .flatMap(({ id }) => this.#form.bodyKeys(layout, id))
+        .map((key) => get(key, { keysOnly: true })),
     ];
   }
 
@@ -56,7 +60,7 @@ export class SizeLimit {
       jobs,
       free: Math.max(0, this.maxSize - jobs),
       puts: puts?.kvs[0]?.version ?? 0n,
-      existing: new Set(named.flatMap(({ kvs }) => kvs.map(({ key }) => idIn(toText(key))))),
+      existing: new Set(named.flatMap(({ kvs }) => kvs.map(({ key }) => toText(key)))),
     };
   }
 
@@ -70,10 +74,10 @@ export class SizeLimit {
     const existing = new Set(size.existing);
     let free = size.free;
     const admitted = batches.filter((batch) => {
-      const more = newAmong(batch.jobs, existing);
+      const more = this.#newAmong(batch.jobs, existing);
       if (more <= free) {
         free -= more;
-        for (const { id } of batch.jobs) existing.add(id);
+        for (const { id } of batch.jobs) existing.add(this.#layout.job(id));
         return true;
       }
       batch.reject(
@@ -89,16 +93,18 @@ export class SizeLimit {
 
   /** Returns a move that fails if other producers may have used the room for these jobs since the count. */
   guard(size: QueueSize, jobs: readonly PreparedJob[]): Move {
-    const free = size.free - newAmong(jobs, size.existing);
+    const free = size.free - this.#newAmong(jobs, size.existing);
     const others = BigInt(Math.floor(free / jobsPerTransaction));
     return {
       if: [compare.version(this.#layout.puts, '<', size.puts + others + 1n)],
       then: [put(this.#layout.puts, '')],
     };
   }
-}
 
-/** Counts the jobs that are not in the queue yet. */
-function newAmong(jobs: readonly PreparedJob[], existing: ReadonlySet<string>): number {
-  return withoutDuplicates(jobs).filter(({ id }) => !existing.has(id)).length;
+  /** Counts the jobs that are not in the queue yet. */
+  #newAmong(jobs: readonly PreparedJob[], existing: ReadonlySet<string>): number {
+    const exists = (id: string): boolean =>
+      this.#form.bodyKeys(this.#layout, id).some((key) => existing.has(key));
+    return withoutDuplicates(jobs).filter(({ id }) => !exists(id)).length;
+  }
 }

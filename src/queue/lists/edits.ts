@@ -35,6 +35,7 @@ export function cancelWaiting(
   const { keys } = change;
   const to = { kind: 'cancelled', at: context.client.runtime.wallNow(), lease: end?.lease } as const;
   const finish = finishOps(keys, entry, { from: 'ready', body, record, to });
+  if (from.modRevision === 0n) return { if: change.if, then: finish };
   const rest = replacing(entry, []);
   // Without `arrivals`, a reader of the history knows that an older entry may name no job.
   if (!end) return { if: change.if, then: [...finish, remove(rest.length > 0 ? keys.arrivals : key)] };

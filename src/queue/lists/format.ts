@@ -8,9 +8,11 @@ import { listEnqueue } from './enqueue.js';
 import { inspect } from './inspect.js';
 import { locate } from './locate.js';
 import { namesFor } from './stretch.js';
+import { rejectOptions, restrict } from './unsupported.js';
 
 const form: StoredForm = {
   bodyKeys: (layout, id) => namesFor(id).map((name) => layout.jobs + name),
+  rejectOptions,
   locate,
   inspector: (context, group) => (signal) => inspect(context, group, signal),
   cancelWaiting,
@@ -23,7 +25,10 @@ const form: StoredForm = {
 export const listFormat: QueueFormat = {
   form,
   enqueue: listEnqueue,
+  restrict,
   open(context, options) {
+    const { maxRunning, groupRate, keepRecent } = options;
+    rejectOptions(context.layout.title, { maxRunning: maxRunning < Infinity, groupRate, keepRecent });
     const groups = new GroupPromotion(context, options); // only the tasks of format 1 call it
     const maintenance = new QueueMaintenance(context, { maxCrashes: options.maxCrashes, groups, tasks: [] });
     return { maintenance, consumer: new ListConsumer(context, options, maintenance) };

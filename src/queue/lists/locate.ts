@@ -69,7 +69,7 @@ export async function locate(
     const kvs = byKey((await readTogether(client.store, at(read.revision, rest), { signal })).results);
     const lists = kvs.values().filter(({ key }) => toText(key).startsWith(keys.live));
     const entry = lists.map((kv) => entryIn(kv, name, born)).find((each) => each !== undefined);
-    if (!entry) return { ...read, location: { id, state: 'absent' } }; // another application deleted its list
+    if (!entry) return { ...read, location: withBody(unlisted(name, body), body) };
     const record = kvs.get(keys.record(name, born));
     const initial = content?.isRetried ? ({ ...freshRecord, because: 'retried' } as const) : freshRecord;
     const location = withBody(
@@ -95,6 +95,22 @@ function placeReads(keys: ListKeys, name: string, body: Partial<JobBody> | undef
   if (place !== undefined || position === undefined) return place?.startsWith(keys.live) ? [get(place)] : [];
   const lane = keys.lane(priority);
   return [get(range(lane + position, `${lane}${blockIn(position)}g`), { limit: 1 })];
+}
+
+/** Describes a job whose list another application has deleted. It is not reported, but can be canceled. */
+function unlisted(name: string, body: KeyValue): Listed<WaitingLocation> {
+  const born = Number(body.createRevision);
+  const stretch = { position: '', count: 1, priority: 0, born, order: 0, bytes: 0, isMoved: true } as const;
+  const entry = { name, stretch, kv: body, content: { stretches: [] }, index: 0, offset: 0 };
+  return {
+    id: idOf(name),
+    state: 'ready',
+    key: '',
+    modRevision: 0n,
+    record: freshRecord,
+    routing: stretch,
+    entry,
+  };
 }
 
 function entryIn(kv: KeyValue, name: string, born: number): Entry | undefined {

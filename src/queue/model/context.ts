@@ -32,6 +32,8 @@ export interface QueueContext {
 
 /** The reads and edits that depend on how jobs are stored. A location must come from the same form's `locate`. */
 export interface StoredForm {
+  /** Set while a format lacks features. @throws UnsupportedError if one of these options is set */
+  rejectOptions?(what: string, options: Readonly<Record<string, unknown>>): void;
   /** Returns the keys at which the body of a job can be. At most one of them exists. */
   bodyKeys(layout: QueueLayout, id: string): readonly string[];
   /**

@@ -33,7 +33,7 @@ export function beginProcessing(context: QueueContext, job: OwnedJob, hold?: obj
     hold,
     id,
     attempt: attemptOf(record),
-    isRepeated: attemptOf(record) > 1 || record.because !== undefined,
+    isRepeated: attemptOf(record) > 1 || record.because !== undefined || body.isRetried === true,
     trace: stringsOf(body.trace),
   }));
 }
