@@ -33,6 +33,8 @@ export const requestHit = 'request hit';
 export const rejectedAfterLoss = 'rejected after a loss';
 /** The note that etcd delays an event by `forMs`, because its watch started at a past revision. */
 export const lateEvent = 'late event';
+/** The note that etcd was restored from a snapshot of `savedAt`. The history omits the changes that this erased. */
+export const restored = 'restored';
 
 /** These notes delay no request and stop no process that keeps running. */
 const harmless = ['healed', 'crash', 'sudden crash', 'compact', 'password', lateEvent];
@@ -77,6 +79,14 @@ export class InjectedFaults {
   /** A compaction affects every client, even if it is aimed at the watches of one. */
   mayHaveCompacted(period: Period): boolean {
     return this.#during(period).some(({ what }) => what.includes('compact'));
+  }
+
+  /** Returns until when a client's view may lack a change without its knowledge, apart from its periodic resync. */
+  dropsEventsUntil(): number {
+    const ends = this.#faults.map(({ what, at, to }) =>
+      what === 'dropEvents' ? to : what === restored ? at : -Infinity,
+    );
+    return Math.max(...ends);
   }
 
   mayBeOverQuota(period: Period): boolean {

@@ -128,6 +128,13 @@ export class SimulatedClient {
     this.#revokedEarlyAt = this.#parts.world.now();
   }
 
+  /** A restore ends the leases that its snapshot lacks, and may revive the tickets that were gone. */
+  onRestore(): void {
+    this.peer.isDisturbed = true;
+    this.onEarlyRevoke();
+    this.#gone.clear();
+  }
+
   /**
    * Checks two invariants after a change in etcd.
    *
@@ -284,6 +291,8 @@ export class SimulatedClient {
           this.#parts.report('S2', `${name} was granted ${hold.key} in doubt`);
         this.#expectTicket(hold);
         this.#claims.set(hold.key, hold);
+        // The run of a queue in format 2 has no lease, so its jobs are lost with the key of its worker.
+        this.#claims.set(hold.key.replace(/\/live\/assigned\/([^/]+)\/run\/\d+$/, '/live/worker/$1'), hold);
         return writer.claim(on, hold);
       },
     };

@@ -17,6 +17,16 @@ export class Dump {
   constructor(world: World, now: () => number, onChange: OnChange) {
     this.#now = now;
     this.#onChange = onChange;
+    this.#watch(world, 1n);
+  }
+
+  /** Forgets the changes after a revision, which a restore has erased, and continues on the restored etcd. */
+  rewind(world: World, revision: bigint): void {
+    this.changes.length = this.changes.findLastIndex((change) => change.revision <= revision) + 1;
+    this.#watch(world, world.revision + 1n);
+  }
+
+  #watch(world: World, startRevision: bigint): void {
     const stream = world.engine.watchStream({
       message: ({ events, header }) => {
         const term = Number(header.raftTerm);
@@ -25,7 +35,7 @@ export class Dump {
       ended: () => {},
     });
     const range = prefix('');
-    stream.send({ kind: 'create', watchId: 1n, range, startRevision: 1n, prevKv: false, exclude: [] });
+    stream.send({ kind: 'create', watchId: 1n, range, startRevision, prevKv: false, exclude: [] });
   }
 
   #add(changes: readonly Change[]): void {

@@ -54,6 +54,25 @@ export type FrontendFault = Timed &
     | { readonly do: 'reorder'; readonly upToMs: number }
   );
 
+/** A fault of the workloads with `hasQueueFaults`. */
+export type QueueFault = Timed &
+  WithDuration &
+  (
+    | EventLoss
+    /** Stalls the client that wrote the `turn` of a queue in format 2. */
+    | { readonly do: 'stallDispatcher' }
+    /** Takes a snapshot, and restores it after `forMs`. See `restore`. */
+    | { readonly do: 'restore'; readonly compacts: boolean }
+    | (OnClient & { readonly do: 'far'; readonly roundTripMs: number })
+  );
+
+/** Each watch of a queue silently misses a share of the revisions, or only the deletes in them. */
+export interface EventLoss {
+  readonly do: 'dropEvents';
+  readonly share: number;
+  readonly drops: 'all' | 'deletes';
+}
+
 /** A fault, described as data. */
 export type Fault = Timed &
   (
@@ -101,10 +120,11 @@ export type Fault = Timed &
     | { readonly do: 'compact' | 'leaderChange' }
     | Rejection
     | FrontendFault
+    | QueueFault
   );
 
 /** The kinds of faults that apply to every workload. */
-export type Kind = Exclude<Fault, Rejection | FrontendFault>['do'];
+export type Kind = Exclude<Fault, Rejection | FrontendFault | QueueFault>['do'];
 
 const kinds: readonly Kind[] = [
   'pause',

@@ -10,7 +10,7 @@ import {
 import type { Peer } from '../../../src/testing/index.js';
 import type { Random } from '../../../src/testing/random.js';
 import type { Configuration } from './configuration.js';
-import type { FrontendFault } from './faults.js';
+import type { EventLoss, FrontendFault } from './faults.js';
 
 /** The interval of etcd's loop that serves watches from a past revision. */
 const syncLoopMs = 100;
@@ -28,6 +28,9 @@ export class Frontend {
   onDisturbance: (peer: Peer) => void = () => {};
   /** Called when an event for a client is delayed, because its watch started at a past revision. */
   onLateEvent: (peer: Peer, forMs: number) => void = () => {};
+  /** Called when a watch misses events, and when a client watches a queue's lists again after that. */
+  onEventLoss: (what: 'events dropped' | 'mirror reloaded') => void = () => {};
+  readonly eventLosses: Set<EventLoss> = new Set();
   /** The keys that a transaction may have written before etcd denied access to the proxy's duplicate of it. */
   readonly unreportedKeys: Set<string> = new Set();
   readonly #configuration: Configuration;
@@ -74,7 +77,9 @@ export class Frontend {
         if (request === memberProbe || sparedMethods.has(method)) return serve();
         return this.#proxy(peer, request, serve);
       },
-      watchStream: hasLateWatches ? this.#withLateWatches(inner, peer) : inner.watchStream.bind(inner),
+      watchStream: this.#withEventLosses(
+        hasLateWatches ? this.#withLateWatches(inner, peer) : inner.watchStream.bind(inner),
+      ),
       keepAliveStream: (...args) => inner.keepAliveStream(...args),
       reset: (endpoint) => inner.reset(endpoint),
       close: () => inner.close(),
@@ -133,6 +138,44 @@ export class Frontend {
 
   #delay(peer: Peer, upToMs: number): Promise<void> {
     return new Promise((resolve) => later(peer, this.#random.between(0, upToMs), resolve));
+  }
+
+  #withEventLosses(open: Transport['watchStream']): Transport['watchStream'] {
+    return (endpoint, listener) => {
+      const mirrors = new Set<bigint>();
+      let hasStaleMirror = false;
+      const stream = open(endpoint, {
+        message: (message) => {
+          const events = this.eventLosses
+            .values()
+            .reduce((rest, loss) => this.#drop(rest, loss), message.events);
+          if (events.length === message.events.length) return listener.message(message);
+          this.onEventLoss('events dropped');
+          hasStaleMirror ||= mirrors.has(message.watchId);
+          if (events.length > 0) listener.message({ ...message, events });
+        },
+        ended: (error) => listener.ended(error),
+      });
+      return {
+        send: (command) => {
+          if (command.kind === 'create' && toText(command.range.key).endsWith('/live/')) {
+            mirrors.add(command.watchId);
+            if (hasStaleMirror) this.onEventLoss('mirror reloaded');
+            hasStaleMirror = false;
+          }
+          stream.send(command);
+        },
+        close: () => stream.close(),
+      };
+    };
+  }
+
+  #drop(events: WatchMessage['events'], { share, drops }: EventLoss): WatchMessage['events'] {
+    const isHit = new Map<bigint, boolean>();
+    return events.filter(({ type, kv }) => {
+      if (!toText(kv.key).includes('/queue/') || (drops === 'deletes' && type === 'put')) return true;
+      return !isHit.getOrInsertComputed(kv.modRevision, () => this.#random.next() < share);
+    });
   }
 
   /** The other watches of the stream continue while one is behind, but the stream reports no progress. */

@@ -1,6 +1,7 @@
-import { put } from '../../../src/index.js';
+import { get, prefix, put, toText } from '../../../src/index.js';
 import type { Method } from '../../../src/store/transport.js';
 import type { Peer, World } from '../../../src/testing/index.js';
+import { parseFacts, textOf } from '../history/facts.js';
 import { lostRequestMs, rejectedAfterLoss, requestHit } from '../history/injected-faults.js';
 import type { Facts } from '../history/record.js';
 import type { Fault, Rejection, ProbeEffect } from './faults.js';
@@ -23,6 +24,10 @@ export interface FaultContext {
   readonly isComputing: (peer: Peer) => boolean;
   /** Records an injected fault in the history. */
   readonly record: (what: string, facts: Facts) => void;
+  /** Returns the client that has granted a lease. */
+  readonly ownerOf?: (lease: bigint) => Peer | undefined;
+  /** Takes a snapshot. @returns a function that restores it */
+  readonly save?: () => () => void;
   /** Schedules an action after a delay. */
   readonly later: (afterMs: number, undo: () => void) => void;
 }
@@ -47,6 +52,9 @@ export function injectFault(fault: Fault, context: FaultContext): void {
     }
     case 'slow':
       world.latency(peer, { requestMs: [0, fault.upToMs], replyMs: [0, fault.upToMs] });
+      return later(fault.forMs, () => world.latency(peer, {}));
+    case 'far':
+      world.latency(peer, { requestMs: fault.roundTripMs / 2, replyMs: fault.roundTripMs / 2 });
       return later(fault.forMs, () => world.latency(peer, {}));
     case 'lagWatches':
       world.lagWatches(peer, [0, fault.upToMs]);
@@ -81,11 +89,21 @@ export function injectFault(fault: Fault, context: FaultContext): void {
   }
 }
 
-function injectStoreFault(
-  fault: Exclude<Fault, { readonly by: number }>,
-  { world, frontend, later }: FaultContext,
-): void {
+function injectStoreFault(fault: Exclude<Fault, { readonly by: number }>, context: FaultContext): void {
+  const { world, frontend, later } = context;
   switch (fault.do) {
+    case 'dropEvents':
+      frontend.eventLosses.add(fault);
+      return later(fault.forMs, () => frontend.eventLosses.delete(fault));
+    case 'stallDispatcher':
+      return stallDispatcher(fault.forMs, context);
+    case 'restore': {
+      const restore = context.save?.();
+      return later(fault.forMs, () => {
+        restore?.();
+        if (fault.compacts) compact(world);
+      });
+    }
     case 'resend':
     case 'etcdErrors':
     case 'reorder':
@@ -109,6 +127,15 @@ function injectStoreFault(
     case 'leaderChange':
       return world.leaderChange();
   }
+}
+
+function stallDispatcher(forMs: number, context: FaultContext): void {
+  const { kvs } = context.world.engine.execute('get', get(prefix('conclave/queue/')));
+  const turn = kvs.find(({ key }) => toText(key).endsWith('/live/turn'));
+  // The name of a worker starts with its lease.
+  const [lease] = turn ? textOf(parseFacts(toText(turn.value)), 'worker').split('-') : [];
+  const peer = lease === undefined ? undefined : context.ownerOf?.(BigInt(`0x${lease}`));
+  if (peer) stop('stall', peer, forMs, context);
 }
 
 function endpointOf({ endpoints }: World, member: number): string {

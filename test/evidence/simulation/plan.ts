@@ -150,7 +150,43 @@ export function drawUnconfigured(workload: SimulatedWorkload, size: Size['name']
   if (hasOutages) plan = withOutage(plan);
   if (workload.skewedShare) plan = withClockSkew(plan, workload.skewedShare);
   if (workload.usesKeepRecent) plan = withKeepRecent(plan);
+  if (workload.hasQueueFaults && !plan.isHarmless) plan = withQueueFaults(plan);
   return plan;
+}
+
+/** Adds some kinds of `QueueFault`, and short periods over quota, after which lists outlive their jobs. */
+function withQueueFaults(plan: Plan): Plan {
+  const random = new Random(plan.seed ^ hashOf(`${plan.workload} queue faults`));
+  const below = (end: number): number => Math.floor(random.between(0, end));
+  const pick = <T>(...values: readonly T[]): T => values[below(values.length)]!;
+  const lengthMs = Math.max(plan.lengthMs, 3_000);
+  const period = (maxMs: number): { at: number; forMs: number } => ({
+    at: below(lengthMs),
+    forMs: below(maxMs),
+  });
+  const some = (share: number, drawOne: () => Fault | Fault[]): Fault[] =>
+    random.next() < share ? Array.from({ length: Math.ceil(lengthMs / 4_000) }, drawOne).flat() : [];
+  const added = [
+    ...some(0.4, () => ({
+      ...period(3_000),
+      do: 'dropEvents',
+      share: pick(0.05, 0.3, 1),
+      drops: pick('all', 'deletes'),
+    })),
+    ...some(0.3, () => ({ ...period(1_000), do: 'noSpace' })),
+    ...some(0.4, () => {
+      const stall = { ...period(pick(600, 5_000)), do: 'stallDispatcher' } as const;
+      // The second stall hits the standby that has taken over.
+      return random.next() < 0.3 ? [stall, { ...stall, at: stall.at + 300 + below(300) }] : stall;
+    }),
+  ];
+  if (random.next() < 0.2)
+    added.push({ at: 0, forMs: lengthMs, by: below(plan.clockRates.length), do: 'far', roundTripMs: 300 });
+  const restores = random.next() < 0.15;
+  if (restores) added.push({ ...period(pick(300, 3_000)), do: 'restore', compacts: pick(true, false) });
+  // A lagging member of a World knows only the revisions of its first engine.
+  const faults = plan.faults.filter((fault) => !restores || fault.do !== 'lagMember');
+  return { ...plan, lengthMs, faults: [...faults, ...added].sort((a, b) => a.at - b.at) };
 }
 
 /** Gives the clients a `keepRecent` in half of the plans. The values are small, so that short runs trim. */

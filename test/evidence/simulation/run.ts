@@ -5,7 +5,7 @@ import type { Timer } from '../../../src/base/runtime.js';
 import { credits } from '../../../src/store/request/throttle.js';
 import { World, type WorldOptions } from '../../../src/testing/index.js';
 import { Random } from '../../../src/testing/random.js';
-import { lateEvent, lostRequestMs, nemesis, stepMs } from '../history/injected-faults.js';
+import { lateEvent, lostRequestMs, nemesis, restored, stepMs } from '../history/injected-faults.js';
 import type { Change, Entry, Facts, Violation } from '../history/record.js';
 import { checkReplay } from '../history/replay.js';
 import { forbiddenPath, type Workload } from '../workload/workload.js';
@@ -14,6 +14,7 @@ import { Dump } from './dump.js';
 import { Frontend } from './frontend.js';
 import { LeaseExcuses } from './lease-excuses.js';
 import type { Plan } from './plan.js';
+import { restore } from './restore.js';
 import type { SimulatedWorkload } from './simulated-workload.js';
 import { abandonedTickets, sweptTickets } from './abandoned-tickets.js';
 import { checkHarmless } from './check-stalls.js';
@@ -133,6 +134,8 @@ class Run {
     this.#plan = plan;
     this.#workload = workload;
     frontend.onLateEvent = (peer, forMs) => this.#note(lateEvent, { client: peer.name, forMs });
+    frontend.onEventLoss = (what) =>
+      this.#entries.push({ kind: 'note', at: this.#moment(), client: 'etcd', what, on: 'run', facts: {} });
     this.#random = new Random(plan.seed).split(3);
     this.#dump = new Dump(
       world,
@@ -149,6 +152,8 @@ class Run {
       replace: (slot, afterMs) => this.#later(afterMs, () => this.#startClient(slot)),
       onEarlyRevoke: (peer) => this.#all.find((client) => client.peer === peer)?.onEarlyRevoke(),
       isComputing: (peer) => this.#slots.some((client) => client.peer === peer && client.isComputing),
+      ownerOf: (lease) => this.#slots.find(({ peer }) => peer.transport.leases.has(lease))?.peer,
+      save: () => this.#save(),
       record: (what, facts) => this.#note(what, facts),
       later: (afterMs, undo) => this.#later(afterMs, undo),
     };
@@ -301,10 +306,23 @@ class Run {
       await world.advance(5 * stepMs);
     for (const key of abandonedTickets(world, namespace))
       this.#report('available', `${key} still exists ${availableLimitMs} ms after all calls have returned`);
+    if (this.#plan.faults.some((fault) => fault.do === 'restore')) return;
     const swept = this.#all.flatMap(({ peer }) => sweptTickets(world, peer));
     // failures.md leaves a ticket to the sweep if access was denied between a proxy's two requests.
     for (const key of swept.filter((each) => !this.#context.frontend.unreportedKeys.has(each)))
       this.#report('liveness', `${key} was forgotten until the sweep for revived tickets found it`);
+  }
+
+  /** Takes a snapshot. @returns a function that restores it */
+  #save(): () => void {
+    const world = this.#world;
+    const [snapshot, revision, savedAt] = [world.engine.image(), world.revision, this.#moment()];
+    return () => {
+      restore(world, snapshot);
+      this.#dump.rewind(world, revision);
+      this.#note(restored, { savedAt, forMs: 0 });
+      for (const client of this.#all) client.onRestore();
+    };
   }
 
   /** Clears the faults, but not the permission that the clients never have. */

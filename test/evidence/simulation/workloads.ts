@@ -23,6 +23,7 @@ import { handOver } from '../workload/hand-over.js';
 import { ids } from '../workload/ids.js';
 import { latch } from '../workload/latch.js';
 import { limitedQueue } from '../workload/limited-queue.js';
+import { listWorkloads } from '../workload/lists.js';
 import { managedQueue } from '../workload/managed-queue.js';
 import { mixedQueue } from '../workload/mixed-queue.js';
 import { mixedSemaphore } from '../workload/mixed-semaphore.js';
@@ -49,6 +50,7 @@ import { tryLock } from '../workload/try-lock.js';
 import { validatedConfig } from '../workload/validated-config.js';
 import { validatedGroup } from '../workload/validated-group.js';
 import { typedQueue } from '../workload/typed-queue.js';
+import { strictWorkQueue, workQueue } from '../workload/work-queue.js';
 import type { Workload } from '../workload/workload.js';
 import { progressWorkloads } from './progress.js';
 import { shares } from './shares.js';
@@ -115,6 +117,9 @@ export const workloads: readonly Workload[] = [
   ids,
   transactions,
   mixedSemaphore,
+  workQueue,
+  strictWorkQueue,
+  ...listWorkloads,
 ];
 
 export const simulatedWorkloads: readonly SimulatedWorkload[] = [...workloads, ...progressWorkloads, shares];

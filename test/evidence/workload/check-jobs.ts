@@ -1,13 +1,15 @@
 import { QueueLayout } from '../../../src/queue/model/keys.js';
 import { numberOf, parseFacts, textOf } from '../history/facts.js';
-import { InjectedFaults } from '../history/injected-faults.js';
+import { InjectedFaults, restored } from '../history/injected-faults.js';
 import { checkDelivery } from '../history/invariants/delivery.js';
 import { checkUnexpectedErrors } from '../history/invariants/reasons.js';
 import { existsAt, type Lifetime, lifetimesOf } from '../history/lifetimes.js';
 import { permitLossesIn } from '../history/lost-permits.js';
-import { notesOf, operationsOf, type Operation, type Violation } from '../history/record.js';
+import { type Note, notesOf, operationsOf, type Operation, type Violation } from '../history/record.js';
+import { checkHandlers } from './check-handlers.js';
+import { leakedKeys } from './check-lists.js';
 import { grouped } from './grouped.js';
-import { checkOrder } from './jobs-order.js';
+import { checkGroups, checkOrder } from './jobs-order.js';
 import { byTag, type StoredJob, storedJobs } from './stored-jobs.js';
 import type { Evidence } from './workload.js';
 
@@ -18,6 +20,8 @@ export interface JobsOptions {
   readonly attempts?: number;
   readonly maxCrashes?: number;
   readonly maxRunning?: number;
+  readonly groupConcurrency?: number;
+  readonly strictGroupOrder?: boolean;
 }
 
 /** The input of the queue checkers. */
@@ -35,7 +39,7 @@ export function checkJobs(
   { attempts = 3, maxCrashes = 3, maxRunning = Infinity, ...options }: JobsOptions,
 ): Violation[] {
   const { entries, changes, namespace } = evidence;
-  const { queue } = options;
+  const { queue, groupConcurrency = 1, strictGroupOrder = false } = options;
   const jobs = storedJobs(changes, namespace, queue);
   const tags = byTag(jobs);
   const operations = operationsOf(entries)
@@ -44,9 +48,19 @@ export function checkJobs(
   const lifetimes = lifetimesOf(changes);
   const { paused } = new QueueLayout(namespace, queue);
   const pauses = lifetimes.filter(({ key }) => key === paused);
-  const limits = { attempts, maxCrashes, maxRunning };
+  const limits = { attempts, maxCrashes, maxRunning, groupConcurrency, strictGroupOrder };
   const faults = new InjectedFaults(entries);
   const all: JobsEvidence = { ...evidence, ...options, ...limits, operations, jobs, pauses, faults };
+  const leaks = [...leakedKeys(all)].map((what) => ({ rule: 'leak', what }));
+  const restore = notesOf(entries).find(({ what }) => what === restored);
+  if (restore) {
+    // The calls have seen changes that the history lacks, so most checks cannot compare the two.
+    const problems = [...phases(all), ...survivors(all, restore), ...leftOver(all)];
+    return [...problems.map((what) => ({ rule: 'I5', what })), ...checkGroups(all), ...leaks];
+  }
+  const listedClaims = jobs.flatMap(({ id, claims }) =>
+    claims.flatMap(({ lifetime }) => (lifetime.key.includes('/live/') ? [[id, lifetime] as const] : [])),
+  );
   const problems = [
     phases,
     enqueues,
@@ -59,9 +73,11 @@ export function checkJobs(
     leftOver,
   ].flatMap((check) => [...check(all)]);
   return [
-    ...checkDelivery({ namespace, queue, operations, lifetimes }),
+    ...checkDelivery({ namespace, queue, operations, lifetimes, listedClaims }),
     ...problems.map((what) => ({ rule: 'I5', what })),
     ...checkOrder(all),
+    ...checkHandlers(all),
+    ...leaks,
     ...checkUnexpectedErrors(operations),
   ];
 }
@@ -134,6 +150,23 @@ function* enqueues({ jobs, operations, faults, keepMs, lagMs = 0 }: JobsEvidence
       if (body.createdAt < before + keepMs - lagMs)
         yield `${tag} was stored again ${body.createdAt - before} ms after it finished`;
     }
+  }
+}
+
+/** Checks that a restore loses only the jobs that its snapshot lacks, and that no job vanishes afterwards. */
+function* survivors({ jobs, operations }: JobsEvidence, { at, facts }: Note): Generator<string> {
+  const stored = byTag(jobs);
+  const calls = grouped(operations, ({ input }) => textOf(input, 'id'));
+  for (const { call, outcome, input, invokedAt, returnedAt } of operations) {
+    const isKept = returnedAt < numberOf(facts, 'savedAt') || invokedAt > at;
+    if (call === 'enqueue' && outcome === 'ok' && isKept && !stored.has(textOf(input, 'tag')))
+      yield `${textOf(input, 'tag')} was confirmed, but is not stored`;
+  }
+  for (const { id, tag, ended, claims } of jobs) {
+    const own = calls.get(id) ?? [];
+    const isAcked = own.some(({ call, input }) => call === 'ack' && input['token'] === claims.at(-1)?.token);
+    if (ended && ended !== 'dead' && !isAcked && !own.some(({ call }) => call === 'cancel'))
+      yield `${tag} was deleted without an ack`;
   }
 }
 
@@ -294,7 +327,7 @@ function* waits({ operations }: JobsEvidence): Generator<string> {
  * Checks that `waitFor` and the event stream report correctly how each job finished, and that each event
  * occurs once.
  */
-function* reportedOutcomes({ jobs, operations, entries, queue }: JobsEvidence): Generator<string> {
+function* reportedOutcomes({ jobs, operations, entries, queue, faults }: JobsEvidence): Generator<string> {
   for (const { call, outcome, input, output, returnedAt } of operations) {
     if (call !== 'waitFor' || outcome !== 'ok') continue;
     const { id: own, state } = { ...input, ...output };
@@ -315,7 +348,10 @@ function* reportedOutcomes({ jobs, operations, entries, queue }: JobsEvidence): 
       };
     });
     const reported = all.filter(({ what }) => /^(?:completed|cancelled|dead) /.test(what));
-    const both = [...reported, ...ended]
+    // A stream omits the events that etcd drops.
+    const isDue = (end: (typeof ended)[number]): boolean =>
+      faults.dropsEventsUntil() < 0 || reported.some(({ at, what }) => at === end.at && what === end.what);
+    const both = [...reported, ...ended.filter(isDue)]
       .filter(({ at }) => at > (all[0]?.at ?? 0) && at < (all.at(-1)?.at ?? 0))
       .map(({ at, what }) => `${what} at revision ${at}`);
     const mismatch = both.find((each) => both.filter((other) => other === each).length !== 2);

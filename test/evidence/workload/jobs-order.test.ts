@@ -34,6 +34,8 @@ function delayedFor(ms: number, clockDrift?: number): JobsEvidence {
       attempts: 3,
       maxCrashes: 3,
       maxRunning: Infinity,
+      groupConcurrency: 1,
+      strictGroupOrder: false,
       pauses: [],
       faults: new InjectedFaults([]),
       ...(clockDrift !== undefined && { clockDrift }),

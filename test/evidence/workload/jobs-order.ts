@@ -6,11 +6,14 @@ import { queuePatterns } from '../history/queue-patterns.js';
 import type { Entry, Operation, Violation } from '../history/record.js';
 import type { Timed } from '../history/wgl.js';
 import type { JobsEvidence } from './check-jobs.js';
-import { byTag, type Phase, type StoredJob } from './stored-jobs.js';
+import { byTag, type Phase, type StoredClaim, type StoredJob } from './stored-jobs.js';
 import { grouped } from './grouped.js';
 
 /** Once the faults have stopped, a ready job must reach a waiting worker within this time. */
 const wakeUpMs = 2_000;
+
+/** A periodic resync follows within 25 s, and a mirror then waits for a second before it reloads. */
+const resyncMs = 26_000;
 
 /** In a simulation, one clock runs at most 25% faster than another, counted from the start of the run. */
 const usualDrift = 0.25;
@@ -22,9 +25,19 @@ export function checkOrder(evidence: JobsEvidence): Violation[] {
   return [
     ...[overtaken, shuffled, lessUrgent, notEmpty].flatMap((check) => check(evidence)).map(rule('I5 order')),
     ...tooEarly(evidence).map(rule('I5 delay')),
-    ...groupsAtOnce(evidence).map(rule('I5 group')),
+    ...checkGroups(evidence),
     ...[...notWoken(evidence), ...tooLate(evidence)].map(rule('I9')),
   ];
+}
+
+export function checkGroups(evidence: JobsEvidence): Violation[] {
+  return [...groupsAtOnce(evidence), ...interleaved(evidence)].map(rule('I5 group'));
+}
+
+/** Returns the period that a job's first offer or claim starts. Format 2 keeps the order only up to the offers. */
+function firstDispatch({ offers = [], claims }: StoredJob): Lifetime | undefined {
+  const [offer, claim] = [offers[0], claims[0]?.lifetime];
+  return offer && offer.createRevision < (claim?.createRevision ?? Infinity) ? offer : claim;
 }
 
 function rule(name: string): (what: string) => Violation {
@@ -33,7 +46,7 @@ function rule(name: string): (what: string) => Violation {
 
 /**
  * Checks that each lane is a FIFO queue. If one enqueue resolved before another with the same priority
- * started, its job gets its first claim earlier.
+ * started, its job is dispatched earlier.
  */
 function overtaken({ jobs, operations }: JobsEvidence): string[] {
   const created = new Map<string, Operation>();
@@ -53,7 +66,7 @@ function overtaken({ jobs, operations }: JobsEvidence): string[] {
       if (!enqueueCall || isDelayed || ids.get(job.id)?.length !== 1) return [];
       const { client, invokedAt: from, returnedAt: to } = enqueueCall;
       const enqueue: Timed<QueueCall> = { client, from, to, call: { kind: 'enqueue', id: job.tag } };
-      const at = job.claims[0]?.lifetime.createdAt;
+      const at = firstDispatch(job)?.createdAt;
       if (at === undefined) return job.cancelledAt === undefined ? [enqueue] : [];
       return [enqueue, { client: '', from: at, to: at, call: { kind: 'dequeue', id: job.tag } }];
     });
@@ -67,7 +80,7 @@ function shuffled({ jobs, operations }: JobsEvidence): string[] {
   const batched = operations.filter(({ input }) => input['batch'] !== undefined);
   return [...grouped(batched, ({ input }) => textOf(input, 'batch'))].flatMap(([batch, calls]) => {
     const own = calls.map(({ input }) => tags.get(textOf(input, 'tag'))?.[0]);
-    const claimed = own.flatMap((job) => job?.claims[0]?.token ?? []);
+    const claimed = own.flatMap((job) => (job && firstDispatch(job)?.createRevision) ?? []);
     const isAtomic = new Set(own.map((job) => job?.body.createRevision)).size === 1;
     if (isAtomic && claimed.every((token, i) => token >= (claimed[i - 1] ?? 0))) return [];
     return [`${batch} was enqueued ${isAtomic ? 'atomically, but claimed out of order' : 'in parts'}`];
@@ -94,25 +107,27 @@ function notEmpty({ jobs, operations, pauses, faults, lagMs = 0 }: JobsEvidence)
  * still waiting.
  */
 function lessUrgent({ jobs, operations, faults }: JobsEvidence): string[] {
-  const claimants = new Map<number, { readonly job: StoredJob; readonly at: number }>();
+  const claimants = new Map<string, { readonly job: StoredJob; readonly at: number }>();
   const found: string[] = [];
   for (const job of jobs)
-    for (const { token, lifetime } of job.claims) claimants.set(token, { job, at: lifetime.createdAt });
+    for (const { token, lifetime } of job.claims)
+      claimants.set(`${job.id} ${token}`, { job, at: lifetime.createdAt });
   const previous = new Map<string, Operation>();
   for (const operation of operations) {
-    if (operation.call !== 'receive') continue;
+    if (operation.call !== 'receive' || operation.input['isHandler']) continue;
     const before = previous.get(operation.client);
     previous.set(operation.client, operation);
     // A claim that was in flight for an earlier, abandoned call may be delivered to this call.
     if (before && before.output['id'] === undefined) continue;
     const token = numberOf(operation.output, 'token');
-    const claimed = claimants.get(token);
+    const claimed = claimants.get(`${textOf(operation.output, 'id')} ${token}`);
     if (!claimed) continue;
     const priority = numberOf(claimed.job.content, 'priority');
     const { invokedAt } = faults.backdate(operation);
     const waited = jobs.find(
-      ({ content, phases }) =>
+      ({ content, phases, offers = [] }) =>
         numberOf(content, 'priority') > priority &&
+        !offers.some(({ createRevision, deletedAt }) => createRevision <= token && deletedAt > invokedAt) &&
         phases.some(
           ({ kind, lifetime }) =>
             kind === 'ready' && lifetime.createdAt < invokedAt && lifetime.deleteRevision > token,
@@ -160,8 +175,8 @@ function tooEarly({ jobs, operations, entries, faults, clockDrift = usualDrift }
   );
 }
 
-/** Checks that at most one job of a group is running or ready at a time. */
-function groupsAtOnce({ jobs }: JobsEvidence): string[] {
+/** Checks that at most `groupConcurrency` jobs of a group are running or ready at a time. */
+function groupsAtOnce({ jobs, groupConcurrency }: JobsEvidence): string[] {
   const found: string[] = [];
   const own = jobs.filter(({ content }) => content['group'] !== undefined);
   for (const group of grouped(own, ({ content }) => textOf(content, 'group')).values()) {
@@ -170,8 +185,11 @@ function groupsAtOnce({ jobs }: JobsEvidence): string[] {
       .filter(({ kind }) => kind === 'ready' || kind === 'active')
       .sort((a, b) => a.lifetime.createRevision - b.lifetime.createRevision);
     busy.forEach(({ tag, lifetime }, i) => {
-      const before = busy[i - 1];
-      if (before && before.lifetime.deleteRevision > lifetime.createRevision && before.tag !== tag)
+      const others = busy
+        .slice(0, i)
+        .filter((each) => each.lifetime.deleteRevision > lifetime.createRevision && each.tag !== tag);
+      const before = others[groupConcurrency - 1];
+      if (before)
         found.push(
           `${tag} was admitted at revision ${lifetime.createRevision} before ${before.tag} finished`,
         );
@@ -180,12 +198,26 @@ function groupsAtOnce({ jobs }: JobsEvidence): string[] {
   return found;
 }
 
+/** With `strictGroupOrder`, checks that no job of a group is claimed between another's first claim and its end. */
+function interleaved({ jobs, strictGroupOrder }: JobsEvidence): string[] {
+  const own = strictGroupOrder ? jobs.filter(({ content }) => content['group'] !== undefined) : [];
+  return own.flatMap(({ tag, content, body, claims: [first] }) => {
+    const isDuring = ({ token }: StoredClaim): boolean =>
+      token >= (first?.token ?? Infinity) && token < body.deleteRevision;
+    const other = own.find(
+      (each) =>
+        each.body !== body && each.content['group'] === content['group'] && each.claims.some(isDuring),
+    );
+    return other ? [`${other.tag} was claimed before ${tag}, which had started, finished`] : [];
+  });
+}
+
 /**
  * Checks that no worker waits while a job is ready, once the faults have stopped. A worker that crashed or
  * lost its session does not count as waiting.
  */
-function notWoken({ jobs, operations, entries, ttlMs, pauses, maxRunning }: JobsEvidence): string[] {
-  const recoveredAt = recoveryOf(entries, ttlMs);
+function notWoken({ jobs, operations, entries, ttlMs, pauses, maxRunning, faults }: JobsEvidence): string[] {
+  const recoveredAt = recoveryOf(entries, ttlMs, faults);
   const claims =
     maxRunning < Infinity ? jobs.flatMap((job) => job.claims.map(({ lifetime }) => lifetime)) : [];
   const blockers = [...pauses, ...claims];
@@ -221,15 +253,15 @@ function tooLate({
   lagMs = 0,
 }: JobsEvidence): string[] {
   const startedAt = entries[0]?.at ?? 0;
-  const recoveredAt = recoveryOf(entries, ttlMs);
+  const recoveredAt = recoveryOf(entries, ttlMs, faults);
   // Without a worker, no process promotes a job.
   const stoppedAt = operations.findLast(({ call }) => call === 'receive')?.invokedAt ?? Infinity;
   return jobs.flatMap(({ tag, content, phases, body }) => {
     // `enqueuedAt` is no later than the write, so the job is really due at the computed time or sooner.
     const wallAhead = numberOf(content, 'enqueuedAt') - body.createdAt;
-    return phases.flatMap(({ kind, lifetime }) => {
+    return phases.flatMap(({ kind, lifetime, dueAt = dueIn(lifetime.key) }) => {
       if (kind !== 'delayed') return [];
-      const due = dueIn(lifetime.key) - wallAhead;
+      const due = dueAt - wallAhead;
       const end = lifetime.deletedAt < Infinity ? lifetime.deletedAt : stoppedAt;
       const skewed = due + skewMs(faults, end);
       if (skewed === Infinity) return []; // a real cluster does not record the size of a jump
@@ -241,8 +273,12 @@ function tooLate({
 }
 
 /** Returns when the faults have no more effects. The lease of a lost worker expires within its TTL plus 1.5 s. */
-function recoveryOf(entries: readonly Entry[], ttlMs: number): number {
-  return healedAt(entries) + Math.max(aftereffectsMs, ttlMs + 1_500);
+function recoveryOf(entries: readonly Entry[], ttlMs: number, faults: InjectedFaults): number {
+  const healed = healedAt(entries);
+  return Math.max(
+    healed + Math.max(aftereffectsMs, ttlMs + 1_500),
+    Math.min(healed, faults.dropsEventsUntil()) + resyncMs,
+  );
 }
 
 /** Returns how far jumps may have moved two wall clocks apart. Any process may run maintenance, so all jumps count. */

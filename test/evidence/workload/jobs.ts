@@ -6,6 +6,7 @@ import {
   type Queue,
   type QueueOptions,
 } from '../../../src/index.js';
+import { formatSwitch } from '../../../src/queue/format.js';
 import type { EnqueueOptions } from '../../../src/queue/model/options.js';
 import type { WorkloadContext } from './workload.js';
 
@@ -24,10 +25,14 @@ export class Jobs {
     this.#options = options;
   }
 
-  queue({ conclave }: WorkloadContext): Queue {
-    const queue = this.#queues.get(conclave) ?? conclave.queue(this.name, this.#options);
-    this.#queues.set(conclave, queue);
-    return queue;
+  queue({ conclave, queueFormat }: WorkloadContext): Queue {
+    return this.#queues.getOrInsertComputed(conclave, () => {
+      const selected: unknown = Reflect.get(globalThis, formatSwitch);
+      Reflect.set(globalThis, formatSwitch, queueFormat ?? selected);
+      const queue = conclave.queue(this.name, this.#options);
+      Reflect.set(globalThis, formatSwitch, selected);
+      return queue;
+    });
   }
 
   /**
@@ -123,10 +128,44 @@ export class Jobs {
     const all = [...ids, ...running.map(({ id }) => id)];
     const id = all[Math.floor(context.random.between(0, all.length))];
     if (id === undefined) return undefined;
-    const cancelling = (): Promise<string | undefined> => this.queue(context).cancel(id);
-    const previous = await context.call('cancel', this.name, { id }, cancelling, (state) => ({ state }));
+    const previous = await this.#cancel(context, id);
     if (previous === 'running') context.note('cancelled while it ran', this.name);
     return id;
+  }
+
+  /** Reuses the id of a canceled job. If etcd was over quota during the cancel, the first job's entry may remain. */
+  async cancelAndEnqueueAgain(context: WorkloadContext): Promise<void> {
+    const { name, random } = context;
+    const id = `${name}:${random.uint32().toString(36)}`;
+    const enqueue = (delayMs: number): Promise<{ created: boolean }> =>
+      context.call(
+        'enqueue',
+        this.name,
+        { id, idempotent: true, isReused: true },
+        () => this.queue(context).enqueue(id, { id, delayMs }),
+        ({ created }) => ({ id, created }),
+      );
+    await enqueue(random.between(0, 2_500));
+    await context.pause(random.between(0, 500));
+    await this.#cancel(context, id);
+    await context.pause(random.between(0, 1_000));
+    const { created } = await enqueue(random.between(0, 1_500));
+    if (created) context.note('enqueued again', this.name);
+  }
+
+  #cancel(context: WorkloadContext, id: string): Promise<string | undefined> {
+    const cancelling = (): Promise<string | undefined> => this.queue(context).cancel(id);
+    return context.call('cancel', this.name, { id }, cancelling, (state) => ({ state }));
+  }
+
+  /** Force-releases one of the running jobs. */
+  async forceReleaseOne(context: WorkloadContext): Promise<void> {
+    const queue = this.queue(context);
+    const { running } = await queue.inspect();
+    const id = running[Math.floor(context.random.between(0, running.length))]?.id;
+    if (id === undefined) return;
+    if (await context.call('forceRelease', this.name, { id }, () => queue.forceRelease(id)))
+      context.note('force-released', this.name);
   }
 
   /** Retries the first dead-letter job. The checkers treat this as another enqueue. */
@@ -241,6 +280,6 @@ export class Jobs {
   }
 }
 
-function factsOf({ id, fencingToken }: Delivery): { id: string; token: number } {
+export function factsOf({ id, fencingToken }: Delivery): { id: string; token: number } {
   return { id, token: Number(fencingToken) };
 }

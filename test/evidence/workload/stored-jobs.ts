@@ -1,14 +1,17 @@
 import { idIn } from '../../../src/queue/model/lane.js';
 import { QueueLayout } from '../../../src/queue/model/keys.js';
 import { parseFacts } from '../history/facts.js';
-import { type Lifetime, lifetimesOf } from '../history/lifetimes.js';
+import { existsAt, type Lifetime, lifetimesOf } from '../history/lifetimes.js';
 import type { Change, Facts } from '../history/record.js';
 import { grouped } from './grouped.js';
+import { listedName, listEntries, type ListEntry } from './listed-jobs.js';
 
-/** A period that a job spends in one waiting or running state. */
+/** A period that a job spends in one waiting or running state. In format 2, a job in an offer is `ready`. */
 export interface Phase {
   readonly kind: 'held' | 'ready' | 'group' | 'delayed' | 'active';
   readonly lifetime: Lifetime;
+  /** The first due time of a delayed job, unless its key has it. */
+  readonly dueAt?: number | undefined;
 }
 
 /** A worker's claim on a job. */
@@ -32,6 +35,8 @@ export interface StoredJob {
   /** Oldest first. */
   readonly phases: readonly Phase[];
   readonly claims: readonly StoredClaim[];
+  /** The periods during which the job was set aside for a worker. @default none, as in format 1 */
+  readonly offers?: readonly Lifetime[];
   /** The job's dead-letter entry or result, if one was kept. */
   readonly remembered: Lifetime | undefined;
   /** Whether the job was canceled while waiting, so that its id can be reused immediately. */
@@ -57,7 +62,7 @@ export function storedJobs(changes: readonly Change[], namespace: string, queue:
   const layout = new QueueLayout(namespace, queue);
   const parts = new Map<string, Parts>();
   const partsOf = (key: string): Parts => {
-    const id = idIn(key);
+    const id = key.startsWith(`${layout.jobs}=`) ? key.slice(layout.jobs.length + 1) : idIn(key);
     const own = parts.get(id) ?? { bodies: [], phases: [], claims: [], ends: [], cancels: [] };
     parts.set(id, own);
     return own;
@@ -78,20 +83,68 @@ export function storedJobs(changes: readonly Change[], namespace: string, queue:
       partsOf(key).phases.push({ kind: 'active', lifetime });
     else if (isBelow(layout.active)) partsOf(key.slice(0, key.lastIndexOf('/'))).claims.push(lifetime);
   }
+  const entries = listEntries(below, layout.prefix);
+  const historyOf = (body: Lifetime, own: Parts): JobHistory => {
+    if (entries.size === 0) return keyedHistory(body, own);
+    const name = listedName(body.key.slice(layout.jobs.length), body.createRevision);
+    return listedHistory(body, entries.get(name) ?? [], own);
+  };
   return [...parts]
-    .flatMap(([id, own]) => own.bodies.map((body) => jobOf(id, body, own)))
+    .flatMap(([id, own]) => own.bodies.map((body) => jobOf(id, body, { ...own, ...historyOf(body, own) })))
     .sort((a, b) => a.body.createRevision - b.body.createRevision);
 }
 
-function jobOf(id: string, body: Lifetime, { phases, claims, ends, cancels }: Parts): StoredJob {
+/** What the formats store differently about one job. */
+interface JobHistory extends Pick<StoredJob, 'phases' | 'offers' | 'isRetriedDeadLetter'> {
+  readonly claims: readonly Lifetime[];
+}
+
+function keyedHistory(body: Lifetime, { phases, claims }: Parts): JobHistory {
+  const own = phases.filter(({ lifetime }) => existsAt(body, lifetime.createRevision));
+  return {
+    phases: own,
+    claims: claims.filter(({ createRevision }) => existsAt(body, createRevision)),
+    isRetriedDeadLetter: parseFacts(own[0]?.lifetime.versions[0]?.value ?? '')['because'] === 'retried',
+  };
+}
+
+/** Each entry is a phase while it is valid, so a job with two entries or none has two phases or none. */
+function listedHistory(body: Lifetime, all: readonly ListEntry[], { ends }: Parts): JobHistory {
+  const { deleteRevision, deletedAt } = body;
+  const whileValid = (lifetime: Lifetime): Lifetime =>
+    lifetime.deleteRevision < deleteRevision ? lifetime : { ...lifetime, deleteRevision, deletedAt };
+  const entries = all.filter(({ lifetime }) => existsAt(body, lifetime.createRevision));
+  const phases: Phase[] = [];
+  for (const entry of entries) {
+    const kind = entry.kind === 'offer' ? 'ready' : entry.kind === 'run' ? 'active' : entry.kind;
+    const lifetime = whileValid(entry.lifetime);
+    const last = phases.at(-1);
+    if (
+      last?.kind === kind &&
+      kind !== 'active' &&
+      last.lifetime.deleteRevision === lifetime.createRevision
+    ) {
+      const { createRevision, createdAt } = last.lifetime;
+      phases[phases.length - 1] = { ...last, lifetime: { ...lifetime, createRevision, createdAt } };
+    } else phases.push({ kind, lifetime, dueAt: entry.dueAt });
+  }
+  return {
+    phases,
+    claims: entries.flatMap(({ claim }) => (claim ? whileValid(claim) : [])),
+    offers: entries.flatMap(({ kind, lifetime }) => (kind === 'offer' ? whileValid(lifetime) : [])),
+    isRetriedDeadLetter: ends.some(
+      (end) => end.key.includes('/dead/') && end.deleteRevision === body.createRevision,
+    ),
+  };
+}
+
+function jobOf(id: string, body: Lifetime, parts: JobHistory & Pick<Parts, 'ends' | 'cancels'>): StoredJob {
+  const { phases: own, claims, offers = [], isRetriedDeadLetter, ends, cancels } = parts;
   const content = parseFacts(body.versions[0]?.value ?? '');
   const { value } = content;
-  const isOwn = ({ createRevision }: Lifetime): boolean =>
-    body.createRevision <= createRevision && createRevision < body.deleteRevision;
-  const own = phases.filter(({ lifetime }) => isOwn(lifetime));
   const remembered = ends.find(({ createRevision }) => createRevision === body.deleteRevision);
   const isDead = remembered?.key.includes('/dead/');
-  const mark = cancels.find(isOwn);
+  const mark = cancels.find(({ createRevision }) => existsAt(body, createRevision));
   // If no result was kept, the cancellation marker decides. No result can be kept while etcd is over quota,
   // but only a cancellation deletes a waiting job.
   const hasEnded = body.deleteRevision < Infinity;
@@ -113,13 +166,12 @@ function jobOf(id: string, body: Lifetime, { phases, claims, ends, cancels }: Pa
     body,
     content,
     phases: own,
-    claims: claims
-      .filter(isOwn)
-      .map((lifetime) => ({ token: lifetime.createRevision, lifetime, end: endOf(lifetime) })),
+    offers,
+    claims: claims.map((lifetime) => ({ token: lifetime.createRevision, lifetime, end: endOf(lifetime) })),
     remembered,
     hasFreeId,
     ended: hasEnded ? how : undefined,
-    isRetriedDeadLetter: parseFacts(own[0]?.lifetime.versions[0]?.value ?? '')['because'] === 'retried',
+    isRetriedDeadLetter,
     cancelledAt: mark?.createRevision ?? (isCancelled ? body.deleteRevision : undefined),
   };
 }

@@ -16,6 +16,8 @@ export interface WorkloadContext {
   readonly seed?: number;
   /** The client's value of that queue option, in a simulated run whose clients use it. */
   readonly keepRecent?: number | undefined;
+  /** The stored form of the client's queues. @default 1 */
+  readonly queueFormat?: 2;
   /** Aborts when the client must stop. It should then acquire nothing more and release its holds. */
   readonly signal: AbortSignal;
   /**
@@ -133,6 +135,12 @@ export interface Workload {
    * @default false
    */
   readonly hasOutages?: boolean;
+  /**
+   * Whether simulated faults include dropped watch events, a restore, a stalled dispatcher and a distant client.
+   *
+   * @default false
+   */
+  readonly hasQueueFaults?: boolean;
   /**
    * The share of simulated runs whose wall clocks differ by seconds from the start.
    *

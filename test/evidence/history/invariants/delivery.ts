@@ -1,7 +1,7 @@
 import { numberOf, textOf } from '../facts.js';
 import type { Lifetime } from '../lifetimes.js';
 import type { Operation, Violation } from '../record.js';
-import { type Claim, type Job, jobsOf } from './jobs.js';
+import { type Claim, type Job, jobsOf, type ListedClaims } from './jobs.js';
 
 export interface QueueEvidence {
   readonly namespace: string;
@@ -10,6 +10,7 @@ export interface QueueEvidence {
   /** The operations on this queue only. */
   readonly operations: readonly Operation[];
   readonly lifetimes: readonly Lifetime[];
+  readonly listedClaims?: ListedClaims;
   /** Whether the queue must be empty at the end. */
   readonly isDrained?: boolean;
 }
@@ -21,8 +22,8 @@ export interface QueueEvidence {
  *   dead-lettered.
  * - Only enqueued jobs are delivered. Each delivery matches a claim in etcd and goes to one worker.
  * - A job is acknowledged once, and a confirmed acknowledgment is the one that finished the job.
- * - A job has one claim at a time. It is claimed again only if the previous claim was returned, its session
- *   was lost, its acknowledgment was not confirmed, or no worker received the delivery.
+ * - A job has one claim at a time. It is claimed again only if the previous claim was returned, force-released or
+ *   lost with its session, its acknowledgment was not confirmed, or no worker received the delivery.
  */
 export function checkDelivery({
   namespace,
@@ -31,7 +32,7 @@ export function checkDelivery({
   lifetimes,
   ...how
 }: QueueEvidence): Violation[] {
-  const jobs = jobsOf(lifetimes, namespace, queue);
+  const jobs = jobsOf(lifetimes, namespace, queue, how.listedClaims);
   const callsById = group(operations);
   const problems: string[] = [];
   for (const id of new Set([...jobs.keys(), ...callsById.keys()])) {
@@ -54,7 +55,7 @@ interface Calls {
   readonly enqueues: readonly Operation[];
   readonly receives: readonly Operation[];
   readonly acks: readonly Operation[];
-  /** The calls of `nack` and `cancel`. */
+  /** The calls of `nack`, `cancel` and `forceRelease`. */
   readonly others: readonly Operation[];
 }
 
@@ -137,7 +138,7 @@ function hadReason(claim: Claim, next: Claim, { receives, acks, others }: Calls)
   return (
     claim.sessionEnd <= next.token ||
     !receives.some(({ output }) => numberOf(output, 'token') === claim.token) ||
-    others.some((each) => each.outcome !== 'no' && hasToken(each)) ||
+    others.some((each) => each.outcome !== 'no' && (hasToken(each) || each.call === 'forceRelease')) ||
     acks.some((each) => each.outcome !== 'ok' && hasToken(each))
   );
 }

@@ -22,8 +22,16 @@ export interface Claim {
   readonly sessionEnd: number;
 }
 
+/** The claims of a queue in format 2, which have no keys of their own, by id. Each has the key of its worker. */
+export type ListedClaims = readonly (readonly [id: string, claim: Lifetime])[];
+
 /** Returns the jobs that etcd recorded for a queue, by id. */
-export function jobsOf(lifetimes: readonly Lifetime[], namespace: string, queue: string): Map<string, Job> {
+export function jobsOf(
+  lifetimes: readonly Lifetime[],
+  namespace: string,
+  queue: string,
+  listed: ListedClaims = [],
+): Map<string, Job> {
   const { jobs, active, deadOf } = layoutOf(namespace, queue);
   const sessions = new Map<string, number>();
   const found = new Map<string, { bodies: Lifetime[]; claims: Lifetime[]; dead: Lifetime[] }>();
@@ -34,13 +42,15 @@ export function jobsOf(lifetimes: readonly Lifetime[], namespace: string, queue:
   };
   for (const lifetime of lifetimes) {
     const { key } = lifetime;
-    if (key.startsWith(jobs)) jobOf(idIn(key)).bodies.push(lifetime);
+    if (key.startsWith(`${jobs}=`)) jobOf(key.slice(jobs.length + 1)).bodies.push(lifetime);
+    else if (key.startsWith(jobs)) jobOf(idIn(key)).bodies.push(lifetime);
     else if (key.startsWith(deadOf)) jobOf(idIn(key)).dead.push(lifetime);
     else if (key.startsWith(active)) {
       const end = key.indexOf('/', active.length);
       if (end > 0) jobOf(idIn(key.slice(0, end))).claims.push(lifetime);
     } else if (key.startsWith(`${namespace}/session/`)) sessions.set(key, lifetime.deleteRevision);
   }
+  for (const [id, claim] of listed) jobOf(id).claims.push(claim);
   return new Map(
     [...found].map(([id, { bodies, claims, dead }]) => {
       const ends = new Set(bodies.map(({ deleteRevision }) => deleteRevision));
