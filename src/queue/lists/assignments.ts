@@ -1,4 +1,5 @@
 import { toText } from '../../base/bytes.js';
+import type { Timer } from '../../base/runtime.js';
 import type { TicketEntry, TicketRequest } from '../../core/wait-queue/ticket.js';
 import { unread } from '../../core/wait-queue/wait-queue.js';
 import { type Compare, remove } from '../../store/model/operations.js';
@@ -19,6 +20,8 @@ import type { Stored } from './view.js';
 const maxWrittenJobs = 200;
 /** Leaves room in the request for the rest. The first settlement may be larger, and then goes alone. */
 const maxSettledBytes = 256 * 1024;
+/** The longest that a run is left unchanged for an edit, whose client may have crashed. */
+const maxYieldMs = 1_000;
 
 /** The worker that the assignments belong to. */
 export interface Assignee {
@@ -97,7 +100,7 @@ export class Assignments {
     const runs = [...this.#runs.values()];
     this.#runs.clear();
     this.#due.clear();
-    for (const { claims } of runs) for (const claim of claims) claim.lose();
+    for (const run of runs) run.lose();
   }
 
   /** Starts a transaction with the runs that have to be rewritten. One comparison fences all jobs of a run. */
@@ -106,6 +109,7 @@ export class Assignments {
     const batch = new SettlementBatch(change, block);
     for (const run of this.#due) {
       if (change.if.length >= maxRuns || batch.isFull) break;
+      if (run.yielding) continue;
       const rest = batch.takeFrom(run.claims);
       if (rest.length === run.claims.length && !run.isStale) {
         if (!batch.isFull) this.#due.delete(run);
@@ -197,7 +201,7 @@ export class Assignments {
     if (known && !isSame) {
       this.#runs.delete(key);
       this.#due.delete(known);
-      for (const claim of known.claims) claim.lose();
+      known.lose();
     }
     if (!kv || !stored) return;
     const run = (isSame && known) || this.#open(key, { token: kv.createRevision, by: stored.by });
@@ -221,6 +225,8 @@ class OwnRun implements ClaimedRun {
   /** The jobs that wait for recovery. */
   orphans: readonly Stretch[] = [];
   hasUnmarkedOrphans = false;
+  /** Set while the worker leaves the run unchanged for an edit. See `marks.ts`. */
+  yielding: Timer | undefined;
 
   constructor(
     worker: Assignee,
@@ -249,8 +255,20 @@ class OwnRun implements ClaimedRun {
     return this.hasUnmarkedOrphans || this.claims.some(({ state }) => state === 'abandoned');
   }
 
-  /** Adopts what another process has stored. */
+  lose(): void {
+    this.yielding?.cancel();
+    for (const claim of this.claims) claim.lose();
+  }
+
+  /** Adopts what another process has stored. A write that changed nothing announces an edit. */
   follow({ stretches }: Run, modRevision: bigint, revision: bigint): void {
+    const resume = (): void => {
+      this.yielding = void this.yielding?.cancel();
+      this.markDue();
+    };
+    if (this.yielding) resume();
+    if (summaryOf(stretches) === summaryOf([...stretchesOf(this.claims), ...this.orphans]))
+      this.yielding = this.ticketRequest.session.options.runtime.setTimer(maxYieldMs, resume);
     const found = this.claims.map((claim) => {
       const offsets = stretches.map((each) => offsetOf(each, claim.name, claim.stretch.born));
       const index = offsets.findIndex((offset) => offset >= 0);
@@ -334,6 +352,13 @@ class SettlementBatch implements Settling {
 
 function isDue({ state, settlement }: RunClaim): boolean {
   return state !== 'held' || settlement?.isReady === true;
+}
+
+/** Returns what every edit or recovery of a run changes. */
+function summaryOf(stretches: readonly Stretch[]): string {
+  return [stretches, stretches.filter(({ cancel }) => cancel), stretches.filter(({ lost }) => lost)]
+    .map(countOf)
+    .join();
 }
 
 function byFirstJob({ content: a }: Stored<Offer>, { content: b }: Stored<Offer>): number {
