@@ -18,6 +18,7 @@ import type { JobTarget } from './model/target.js';
 import { transition } from './model/transition.js';
 import type { QueueFormat } from './queue-format.js';
 import { inspectGroup, inspectQueue } from './read/inspect.js';
+import { changesIn, lastState, untilMoved } from './read/keyed-events.js';
 import { Slicer } from './read/slicer.js';
 import { Consumer } from './worker/worker-loop.js';
 
@@ -40,6 +41,12 @@ const form: StoredForm = {
     return kvs[0] !== undefined && revokeTicket(client, kvs[0], { message }, wait);
   },
   retryDead,
+  changeDecoder:
+    ({ layout }) =>
+    (_, events) =>
+      changesIn(layout, events),
+  lastState,
+  untilMoved,
 };
 
 /** Format 1, in which each job has keys of its own. */

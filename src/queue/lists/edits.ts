@@ -35,10 +35,13 @@ export function cancelWaiting(
   const { keys } = change;
   const to = { kind: 'cancelled', at: context.client.runtime.wallNow(), lease: end?.lease } as const;
   const finish = finishOps(keys, entry, { from: 'ready', body, record, to });
-  if (from.modRevision === 0n) return { if: change.if, then: finish };
   const rest = replacing(entry, []);
-  // Without `arrivals`, a reader of the history knows that an older entry may name no job.
-  if (!end) return { if: change.if, then: [...finish, remove(rest.length > 0 ? keys.arrivals : key)] };
+  const isListed = from.modRevision > 0n;
+  if (!end || !isListed) {
+    // Without `arrivals`, a reader of the history checks the entries and the runs. See `events.ts`.
+    const deleted = [keys.arrivals, ...(isListed && rest.length === 0 ? [key] : [])];
+    return { if: change.if, then: [...finish, ...deleted.map((each) => remove(each))] };
+  }
   change.add(...finish);
   if (key.startsWith(keys.assigned)) {
     change.rewrite(key, { ...entry.content, stretches: rest });

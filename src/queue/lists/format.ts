@@ -5,10 +5,12 @@ import type { QueueFormat } from '../queue-format.js';
 import { ListConsumer } from './consumer.js';
 import { cancelWaiting, forceRelease, requestStop, retryDead } from './edits.js';
 import { listEnqueue } from './enqueue.js';
+import { changeDecoder, lastState } from './events.js';
 import { inspect } from './inspect.js';
 import { locate } from './locate.js';
 import { namesFor } from './stretch.js';
 import { rejectOptions, restrict } from './unsupported.js';
+import { untilMoved } from './watch-job.js';
 
 const form: StoredForm = {
   bodyKeys: (layout, id) => namesFor(id).map((name) => layout.jobs + name),
@@ -19,6 +21,9 @@ const form: StoredForm = {
   requestStop,
   forceRelease,
   retryDead,
+  changeDecoder,
+  lastState,
+  untilMoved,
 };
 
 /** Format 2, in which a job's state is the list that names it. */

@@ -1,8 +1,12 @@
 import { toText } from '../../base/bytes.js';
+import { weakMemo } from '../../base/collections.js';
 import { isConclaveError } from '../../base/errors.js';
+import { raceSignal } from '../../base/wait.js';
 import { get, type GetOp, prefix, range } from '../../store/model/operations.js';
 import { type GetResult, type KeyValue, kvsOf } from '../../store/model/results.js';
 import { readTogether } from '../../store/read/read-together.js';
+import type { CallOptions } from '../../store/request/caller.js';
+import type { Store } from '../../store/store.js';
 import type { QueueContext } from '../model/context.js';
 import { finishedIn, finishedReads } from '../model/locate.js';
 import {
@@ -32,25 +36,32 @@ export interface Entry extends ListedJob {
 /** A location that `locate` has returned for an unfinished job. */
 export type Listed<Location> = Location & { readonly entry: Entry };
 
-/**
- * See `StoredForm.locate`. Costs one read, and for an unfinished job a second one, of its list and all offers and runs.
- *
- * @param options with a `revision`, it finds the job as it was then, or rejects with CompactedError
- */
+/** When to read the offers and runs. */
+export interface AssignedScope {
+  readonly revision: bigint;
+  readonly signal: AbortSignal | undefined;
+  /** Limits the read to the keys with this prefix that the revision wrote. Workers then seem to be gone. */
+  readonly movedWithin?: string;
+}
+
+/** The reads of offers and runs in flight, by their scope. */
+const assignedReadsOf = weakMemo<Store, Map<string, Promise<readonly GetResult[]>>>(() => new Map());
+
+/** See `StoredForm.locate`. Costs one read, and for an unfinished job a second one, of its list and all offers and runs. */
 export async function locate(
   context: QueueContext,
   id: string,
-  options: LocateOptions & { readonly revision?: bigint } = {},
+  options: LocateOptions = {},
 ): Promise<Located> {
   const { client, layout } = context;
-  const { signal, also, revision: past = 0n } = options;
+  const { signal, also } = options;
   const keys = listKeysOf(layout);
   const names = namesFor(id);
   const ofJob = names.flatMap((name) => [keys.body(name), prefix(`${keys.pointers}${name}/`)]);
   const reads = [...ofJob.map((each) => get(each)), ...finishedReads(layout, id), ...(also ? [also] : [])];
   client.closing.throwIfAborted();
-  const first = await readTogether(client.store, at(past, reads), { signal });
-  const read = { revision: past || first.revision, also: also && first.results.at(-1)?.kvs[0] };
+  const first = await readTogether(client.store, reads, { signal });
+  const read = { revision: first.revision, also: also && first.results.at(-1)?.kvs[0] };
   const stored = byKey(first.results);
   const name = names.find((each) => stored.has(keys.body(each))) ?? '';
   const body = stored.get(keys.body(name));
@@ -58,34 +69,76 @@ export async function locate(
 
   const born = Number(body.createRevision);
   const pointer = stored.get(keys.pointer(name, born));
-  const content = bodyIn(body);
-  const rest = [
-    ...placeReads(keys, name, pointer ? { place: toText(pointer.value) } : content),
-    ...assignedReads(keys),
-    get(keys.record(name, born)),
-    get(prefix(`${keys.progress}${name}/`)),
-  ];
   try {
-    const kvs = byKey((await readTogether(client.store, at(read.revision, rest), { signal })).results);
-    const lists = kvs.values().filter(({ key }) => toText(key).startsWith(keys.live));
-    const entry = lists.map((kv) => entryIn(kv, name, born)).find((each) => each !== undefined);
-    if (!entry) return { ...read, location: withBody(unlisted(name, body), body) };
-    const record = kvs.get(keys.record(name, born));
-    const initial = content?.isRetried ? ({ ...freshRecord, because: 'retried' } as const) : freshRecord;
-    const location = withBody(
-      locationOf(keys, entry, { kvs, record: record ? recordIn(record) : initial }),
-      body,
-    );
-    return { ...read, location: { ...location, nextRun: nextRunIn(stored.get(layout.heldOf(id))) } };
+    const job = { name, born, pointer, body: bodyIn(body) };
+    const found = await locateEntry(context, job, { revision: read.revision, signal });
+    if (!found) return { ...read, location: withBody(unlisted(name, body), body) };
+    return {
+      ...read,
+      location: { ...withBody(found, body), nextRun: nextRunIn(stored.get(layout.heldOf(id))) },
+    };
   } catch (error) {
-    if (past > 0n || !isConclaveError(error, 'COMPACTED')) throw error;
+    if (!isConclaveError(error, 'COMPACTED')) throw error;
     return locate(context, id, options);
   }
 }
 
-/** Returns the reads of all offers and runs, and of the keys that show which of their workers are gone. */
-function assignedReads(keys: ListKeys): readonly GetOp[] {
-  return [get(prefix(keys.assigned)), get(prefix(keys.workers), { keysOnly: true })];
+/** Finds the list, offer or run of an unfinished job. The result lacks the body. */
+export async function locateEntry(
+  context: QueueContext,
+  {
+    name,
+    born,
+    pointer,
+    body,
+  }: { name: string; born: number; pointer: KeyValue | undefined; body: JobBody | undefined },
+  scope: AssignedScope,
+): Promise<Listed<WaitingLocation | RunningLocation> | undefined> {
+  const keys = listKeysOf(context.layout);
+  const reads = [
+    ...placeReads(keys, name, pointer ? { place: toText(pointer.value) } : body),
+    get(keys.record(name, born)),
+    get(prefix(`${keys.progress}${name}/`)),
+  ];
+  const kvs = await readWithAssigned(context, reads, scope);
+  const lists = kvs.entries().filter(([key]) => key.startsWith(keys.live));
+  const entry = lists.map(([, kv]) => entryIn(kv, name, born)).find((each) => each !== undefined);
+  const record = kvs.get(keys.record(name, born));
+  const initial = body?.isRetried ? ({ ...freshRecord, because: 'retried' } as const) : freshRecord;
+  return entry && locationOf(keys, entry, { kvs, record: record ? recordIn(record) : initial });
+}
+
+/**
+ * Runs reads together with those of the offers and runs, and of the keys that show which of their workers are gone.
+ * One revision moves many jobs, so the concurrent callers of a client share that part.
+ */
+export async function readWithAssigned(
+  { client: { store }, layout }: QueueContext,
+  reads: readonly GetOp[],
+  { revision, signal, movedWithin }: AssignedScope,
+): Promise<ReadonlyMap<string, KeyValue>> {
+  const keys = listKeysOf(layout);
+  const read = async (ops: readonly GetOp[], options?: CallOptions): Promise<readonly GetResult[]> =>
+    ops.length > 0
+      ? (
+          await readTogether(
+            store,
+            ops.map((op) => ({ ...op, revision })),
+            options,
+          )
+        ).results
+      : [];
+  const inFlight = assignedReadsOf(store);
+  const scope = `${revision} ${movedWithin ?? layout.prefix}`;
+  const shared = inFlight.get(scope);
+  if (shared) return byKey((await Promise.all([raceSignal(shared, signal), read(reads, { signal })])).flat());
+  const assigned =
+    movedWithin === undefined
+      ? [get(prefix(keys.assigned)), get(prefix(keys.workers), { keysOnly: true })]
+      : [get(prefix(movedWithin), { minModRevision: revision })];
+  const reading = read([...assigned, ...reads]).finally(() => inFlight.delete(scope));
+  inFlight.set(scope, reading);
+  return byKey(await raceSignal(reading, signal));
 }
 
 /** Returns the read of the list in which a job waits unless it is in an offer or a run, if there is one. */
@@ -113,7 +166,7 @@ function unlisted(name: string, body: KeyValue): Listed<WaitingLocation> {
   };
 }
 
-function entryIn(kv: KeyValue, name: string, born: number): Entry | undefined {
+export function entryIn(kv: KeyValue, name: string, born: number): Entry | undefined {
   const content = listIn(kv);
   for (const [index, stretch] of content?.stretches.entries() ?? []) {
     const offset = offsetOf(stretch, name, born);
@@ -155,8 +208,4 @@ function waitingStateOf(keys: ListKeys, key: string, { dueAt }: Stretch): Waitin
 
 export function byKey(results: readonly GetResult[]): ReadonlyMap<string, KeyValue> {
   return new Map(kvsOf(results).map((kv) => [toText(kv.key), kv]));
-}
-
-function at(revision: bigint, reads: readonly GetOp[]): readonly GetOp[] {
-  return reads.map((read) => ({ ...read, revision }));
 }

@@ -1,12 +1,16 @@
 import type { Wait } from '../../base/wait.js';
 import type { ClientContext } from '../../core/context/client-context.js';
 import type { ReleaseMessage } from '../../core/session/release-message.js';
+import type { GetOp } from '../../store/model/operations.js';
+import type { KeyValue } from '../../store/model/results.js';
 import type { Move } from './batch.js';
+import type { ChangeDecoder, JobChanges, MovedTo } from './job-changes.js';
 import type { JobTypes } from './job-types.js';
 import type { QueueLayout } from './keys.js';
 import type {
   AtRevision,
   DeadLocation,
+  JobLocation,
   Located,
   LocateOptions,
   RunningLocation,
@@ -62,6 +66,28 @@ export interface StoredForm {
   ): Promise<boolean>;
   /** Returns dead letters to the queue atomically. @returns false if something has changed since it was read */
   retryDead(context: QueueContext, jobs: readonly RetriedJob[], signal: AbortSignal): Promise<boolean>;
+  changeDecoder(context: QueueContext, signal: AbortSignal): ChangeDecoder;
+  /** Returns how to find out whether a job was running until a revision deleted its body. */
+  lastState(context: QueueContext, id: string, revision: bigint): LastState;
+  /**
+   * Yields a job's progress reports until it moves, and then where it went. It omits that if a change can no longer be
+   * read. A job that has finished must have a pending next run.
+   */
+  untilMoved(
+    context: QueueContext,
+    from: AtRevision<JobLocation>,
+    signal: AbortSignal,
+  ): AsyncGenerator<KeyValue | AtRevision<MovedTo>, void, undefined>;
+}
+
+export interface LastState {
+  readonly reads: readonly GetOp[];
+  /** @param found the first key of each read @returns undefined if it is unknown */
+  decide(
+    body: KeyValue,
+    found: readonly (KeyValue | undefined)[],
+    signal: AbortSignal,
+  ): Promise<JobChanges['left']> | JobChanges['left'];
 }
 
 /** What is retained of a job that is canceled while it waits. */

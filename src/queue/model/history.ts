@@ -1,7 +1,7 @@
-import type { Bytes } from '../../base/bytes.js';
+import { type Bytes, toText } from '../../base/bytes.js';
 import { isConclaveError } from '../../base/errors.js';
 import { get, type GetOp } from '../../store/model/operations.js';
-import type { GetResult, KeyValue } from '../../store/model/results.js';
+import { type GetResult, type KeyValue, kvsOf } from '../../store/model/results.js';
 import { bisectDeletion, type RevisionRange } from '../../store/read/bisect-deletion.js';
 import { readTogether } from '../../store/read/read-together.js';
 import { isUnreachable, retry } from '../../store/request/retry.js';
@@ -36,12 +36,17 @@ export async function finishedWithin(
   span: RevisionRange,
   signal: AbortSignal,
 ): Promise<PastRun | undefined> {
-  const jobKey = context.layout.job(id);
-  const resultKey = context.layout.result(id);
+  const { layout, form } = context;
+  const resultKey = layout.result(id);
   const revision = span.from;
-  const reads = [get(jobKey, { revision, keysOnly: true }), get(resultKey, { revision })];
-  const [body, result] = (await readHistory(context, reads, signal))?.map(({ kvs }) => kvs[0]) ?? [];
-  if (body) return finishedAt(context, id, await deletionOf(context, jobKey, span, signal), signal);
+  const bodies = form.bodyKeys(layout, id).map((key) => get(key, { revision, keysOnly: true }));
+  const found = await readHistory(context, [get(resultKey, { revision }), ...bodies], signal);
+  const result = found?.[0].kvs[0];
+  const [body] = kvsOf(found?.slice(1) ?? []);
+  if (body) {
+    const key = toText(body.key);
+    return finishedAt(context, { id, key, revision: await deletionOf(context, key, span, signal) }, signal);
+  }
   if (!result) return undefined;
   const deleteRevision = await deletionOf(context, resultKey, span, signal);
   // A compaction during the search can make that revision too late.
@@ -51,38 +56,36 @@ export async function finishedWithin(
 }
 
 /**
- * Returns how a job finished, given the revision at which its body was deleted. If no outcome was stored, the
+ * Returns how a job finished, given the key of its body and the revision at which that was deleted. If no outcome was stored, the
  * previous revision decides: the job completed if it was running and not marked as canceled.
  *
- * @returns undefined if the history is compacted, if a restore has undone the deletion, or if another application
- *   deleted the body of a running job
+ * @returns undefined if the history is compacted, if a restore has undone the deletion, or if it is known that another
+ *   application deleted the body of a running job
  */
 export async function finishedAt(
   context: QueueContext,
-  id: string,
-  revision: bigint,
+  { id, key, revision }: { readonly id: string; readonly key: string; readonly revision: bigint },
   signal: AbortSignal,
 ): Promise<PastRun | undefined> {
-  const { layout } = context;
-  const before = revision - 1n;
+  const { layout, form } = context;
+  const last = form.lastState(context, id, revision);
   const reads = [
-    ...deletionReads(layout.job(id), revision),
+    ...deletionReads(key, revision),
     get(layout.result(id), { revision }),
     get(layout.deadOf(id), { revision }),
     get(layout.heldOf(id), { revision }),
-    get(layout.activeOf(id), { revision, keysOnly: true }),
-    get(layout.activeOf(id), { revision: before, keysOnly: true }),
-    get(layout.cancelOf(id), { revision: before, keysOnly: true }),
+    get(layout.cancelOf(id), { revision: revision - 1n, keysOnly: true }),
+    ...last.reads,
   ];
   const past = await readHistory(context, reads, signal);
   const body = past && deletedIn(past);
   if (!body) return undefined;
-  const [result, dead, held, stillActive, wasActive, wasCancelled] = past.slice(2).map(({ kvs }) => kvs[0]);
+  const [result, dead, held, wasCancelled, ...others] = past.slice(2).map(({ kvs }) => kvs[0]);
   const run = { nextRun: nextRunIn(held), createRevision: body.createRevision, deleteRevision: revision };
   if (result) return { ...outcomeAt(result), ...run };
   if (dead) return { ...deadAt(dead), ...run };
-  if (stillActive) return undefined;
-  return { id, state: wasActive && !wasCancelled ? 'completed' : 'cancelled', ...run };
+  const state = await last.decide(body, others, signal);
+  return state && { id, state: state === 'running' && !wasCancelled ? 'completed' : 'cancelled', ...run };
 }
 
 /** Returns the two reads that prove a deletion. A missing key proves nothing, because a restore erases keys too. */
@@ -95,30 +98,40 @@ export function deletedIn([before, after]: readonly GetResult[]): KeyValue | und
   return after?.count === 0 ? before?.kvs[0] : undefined;
 }
 
-/**
- * Reads old revisions, and retries while etcd is unavailable.
- *
- * @returns undefined if a revision is compacted, or was lost because etcd was restored
- */
-export async function readHistory<const Ops extends readonly GetOp[]>(
-  { client }: QueueContext,
+/** Runs reads of old revisions in one transaction. See `fromHistory`. */
+export function readHistory<const Ops extends readonly GetOp[]>(
+  context: QueueContext,
   reads: Ops,
   signal: AbortSignal,
 ): Promise<{ readonly [I in keyof Ops]: GetResult } | undefined> {
-  const { runtime, store } = client;
+  const revision = reads.reduce((max, read) => (read.revision > max ? read.revision : max), 0n);
+  const read = async (): Promise<{ readonly [I in keyof Ops]: GetResult }> =>
+    (await readTogether(context.client.store, reads, { signal })).results;
+  return fromHistory(context, { revision, signal }, read);
+}
+
+/**
+ * Reads old revisions up to `revision`, and retries while etcd is unavailable.
+ *
+ * @returns undefined if a revision is compacted, or was lost because etcd was restored
+ */
+export async function fromHistory<T>(
+  { client: { runtime, store } }: QueueContext,
+  { revision, signal }: { readonly revision: bigint; readonly signal: AbortSignal },
+  read: () => Promise<T>,
+): Promise<T | undefined> {
   const { highWater } = store.context;
   // Another endpoint may not have this revision yet. A restore, before or during this call, lowers the known revision.
   const isLagging = (error: unknown): boolean => {
     if (!isConclaveError(error, 'FUTURE_REVISION')) return false;
     highWater.onStaleResponse(); // this client may send no other request that would detect the restore
-    return reads.every(({ revision }) => revision <= highWater.latest.revision);
+    return revision <= highWater.latest.revision;
   };
   try {
-    const { results } = await retry(runtime, () => readTogether(store, reads, { signal }), {
+    return await retry(runtime, read, {
       signal,
       shouldRetry: (error) => !signal.aborted && (isUnreachable(error) || isLagging(error)),
     });
-    return results;
   } catch (error) {
     if (signal.aborted) throw signal.reason;
     if (isConclaveError(error, 'COMPACTED', 'FUTURE_REVISION')) return undefined;

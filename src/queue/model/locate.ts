@@ -2,7 +2,7 @@ import { toText } from '../../base/bytes.js';
 import { isConclaveError } from '../../base/errors.js';
 import { raceSignal } from '../../base/wait.js';
 import { get, type GetOp, prefix } from '../../store/model/operations.js';
-import type { GetResult, KeyValue } from '../../store/model/results.js';
+import { type GetResult, type KeyValue, kvsOf } from '../../store/model/results.js';
 import type { ReadBatcher } from '../../store/read/read-batcher.js';
 import { readTogether } from '../../store/read/read-together.js';
 import type { QueueContext } from './context.js';
@@ -105,15 +105,18 @@ export interface FinishedLookup extends AtRevision<FinishedLocation | AbsentLoca
 
 /** Finds out whether a job has finished, and how, in one read that does not transfer its body. */
 export async function locateFinished(
-  { client, layout }: QueueContext,
+  { client, layout, form }: QueueContext,
   id: string,
   signal: AbortSignal,
 ): Promise<FinishedLookup> {
-  const reads = [get(layout.job(id), { keysOnly: true }), ...finishedReads(layout, id)];
+  const bodies = form.bodyKeys(layout, id).map((key) => get(key, { keysOnly: true }));
+  const reads = [...bodies, ...finishedReads(layout, id)];
   const { revision, results } = await readTogether(client.store, reads, { signal });
-  const [body, , dead, result, cancelled, kept] = results.map(({ kvs }) => kvs[0]);
+  const [body] = kvsOf(results.slice(0, bodies.length));
+  const finished = results.slice(bodies.length);
+  const [, dead, result, cancelled, kept] = finished.map(({ kvs }) => kvs[0]);
   const since = body?.createRevision ?? (dead ?? result ?? cancelled ?? kept)?.modRevision ?? 0n;
-  return { revision, body, since, location: finishedIn(id, results.slice(1)) };
+  return { revision, body, since, location: finishedIn(id, finished) };
 }
 
 /** Returns the reads for `finishedIn`. */

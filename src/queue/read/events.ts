@@ -59,17 +59,21 @@ async function* untilAborted<Event>(
   }
 }
 
-async function* watchQueue({ client, layout }: QueueContext, signal: AbortSignal): Stream<QueueEvent> {
+async function* watchQueue(context: QueueContext, signal: AbortSignal): Stream<QueueEvent> {
+  const { client, layout, form } = context;
   let startRevision = 0n;
   while (true) {
     signal.throwIfAborted();
+    const decode = form.changeDecoder(context, signal);
     try {
       for await (const notice of client.store.watch(prefix(layout.prefix), { startRevision, signal })) {
         const { kind, revision } = notice;
         if (kind === 'progress') continue;
         if (kind === 'events') {
           startRevision = revision + 1n;
-          for (const change of eventsIn(layout, notice.events)) yield serializable({ revision, ...change });
+          const jobs = await decode(revision, notice.events);
+          const changes = jobs ? eventsIn(layout, notice.events, jobs) : [{ kind: 'missed' } as const];
+          for (const change of changes) yield serializable({ revision, ...change });
         } else if (startRevision === 0n) {
           startRevision = revision + 1n;
           yield serializable({ revision, kind: 'watching' });

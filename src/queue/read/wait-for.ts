@@ -1,9 +1,9 @@
-import { toBytes } from '../../base/bytes.js';
+import { toBytes, toText } from '../../base/bytes.js';
 import { NotFoundError } from '../../base/errors.js';
 import type { Wait, WaitOptions } from '../../base/wait.js';
 import { withWait } from '../../core/context/with-wait.js';
 import { get } from '../../store/model/operations.js';
-import type { KeyValue } from '../../store/model/results.js';
+import { type KeyValue, kvsOf } from '../../store/model/results.js';
 import { mirror } from '../../store/read/mirror.js';
 import { isUnavailable, retry } from '../../store/request/retry.js';
 import type { QueueContext } from '../model/context.js';
@@ -35,7 +35,7 @@ interface Seen {
  */
 export async function waitFor(context: QueueContext, id: string, options: WaitOptions): Promise<JobEnd> {
   const { client, layout } = context;
-  const key = layout.job(id); // rejects an invalid id before any I/O
+  layout.job(id); // rejects an invalid id before any I/O
   const title = `${layout.title}: waitFor ${JSON.stringify(id)}`;
   return withWait(client, options, title, async (wait) => {
     const { signal } = wait;
@@ -61,8 +61,10 @@ export async function waitFor(context: QueueContext, id: string, options: WaitOp
       found = next;
     }
     while (found.body) {
+      const key = toText(found.body.key);
       const run = { key, revision: found.revision, kv: found.body };
-      const finished = await finishedAt(context, id, await waitForDeletion(context, run, signal), signal);
+      const revision = await waitForDeletion(context, run, signal);
+      const finished = await finishedAt(context, { id, key, revision }, signal);
       if (finished?.createRevision === run.kv.createRevision) return jobEndOf(finished);
       found = await find(context, id, wait); // the history is gone, but the outcome may be retained
       // After a restore, an earlier or a later job with this id can take the place of this one.
@@ -119,16 +121,14 @@ async function mayHaveDroppedResult(
   { id, state, deleteRevision }: PastRun,
   signal: AbortSignal,
 ): Promise<boolean> {
-  const { layout } = context;
-  const revision = deleteRevision - 1n;
-  const reads = [
-    get(layout.activeOf(id), { revision, keysOnly: true }),
-    get(layout.job(id), { revision }),
-  ] as const;
+  const { layout, form } = context;
+  const keys = state === 'cancelled' ? [layout.cancelOf(id)] : form.bodyKeys(layout, id);
+  const reads = keys.map((key) => get(key, { revision: deleteRevision - 1n }));
   const past = await readHistory(context, reads, signal);
-  if (past?.[0].count === 0) return false; // it was canceled while it was waiting
-  const body = bodyIn(past?.[1].kvs[0]);
-  return !body || state === 'cancelled' || body.isNamed === true || body.keepMs === 0;
+  const [kv] = kvsOf(past ?? []);
+  if (state === 'cancelled') return !past || kv !== undefined; // without a marker, it was waiting
+  const body = bodyIn(kv);
+  return !body || body.isNamed === true || body.keepMs === 0;
 }
 
 /** Checks whether etcd's history lacks the creation of a key, which only a restore can cause. False if it is unreadable. */

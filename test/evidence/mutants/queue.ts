@@ -457,8 +457,8 @@ export const queueMutants: readonly Mutant[] = [
   {
     name: 'simulated options: the stream of a job ends before its next run',
     file: 'src/queue/read/watch-job.ts',
-    find: 'nextRun && withoutValue(layout.heldOf(id), nextRun.modRevision)',
-    replace: 'undefined',
+    find: 'location.modRevision > 0n : location.nextRun',
+    replace: 'location.modRevision > 0n : false',
     simulation: { workload: 'typed-queue', size: 'micro', rule: 'job-events' },
   },
   {

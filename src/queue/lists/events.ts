@@ -1,0 +1,167 @@
+/*
+ * How the keys of one revision show what happened to jobs:
+ *
+ *     started     a new run names the job, and its entry is valid
+ *     requeued    its record is written
+ *     finished    its body is deleted. Without a stored outcome, it has completed if a run named it until then.
+ *
+ * Nothing is derived from an earlier value of a list, so it does not matter when a reader starts, or how often a run is
+ * rewritten. Two facts spare it the reads of bodies and runs. An entry that is no older than `arrivals` is valid, and
+ * while that key exists, a revision with the `settlementMark` has deleted only running jobs.
+ */
+import { toText } from '../../base/bytes.js';
+import { get } from '../../store/model/operations.js';
+import type { KeyValue, StoreEvent } from '../../store/model/results.js';
+import { readInBatches } from '../../store/read/read-together.js';
+import type { LastState, QueueContext } from '../model/context.js';
+import { fromHistory, readHistory } from '../model/history.js';
+import type { ChangeDecoder, JobChanges } from '../model/job-changes.js';
+import { freshRecord, recordIn } from '../model/records.js';
+import { bodyReads, withBodies } from './bodies.js';
+import { settlementMark } from './change.js';
+import { type ListKeys, listKeysOf } from './keys.js';
+import { readWithAssigned } from './locate.js';
+import { idOf, namesOf, offsetOf, type Stretch } from './stretch.js';
+import { listIn, type Run } from './values.js';
+
+interface Past {
+  readonly revision: bigint;
+  readonly signal: AbortSignal;
+}
+
+/** See `StoredForm`. */
+export function changeDecoder(context: QueueContext, signal: AbortSignal): ChangeDecoder {
+  const keys = listKeysOf(context.layout);
+  /** The create revision of `arrivals`, or Infinity while there is none. */
+  let validSince: number | undefined;
+  const createdAt = (kv: KeyValue | undefined): number => Number(kv?.createRevision ?? Infinity);
+  return async (revision, events) => {
+    const { jobs, runs, counters } = sort(keys, events);
+    const [arrivals, moves] = [counters.get(keys.arrivals), counters.get(keys.moves)];
+    if (arrivals) validSince = createdAt(arrivals.type === 'put' ? arrivals.kv : undefined);
+    const finished = jobs.values().filter(lacksOutcome).toArray();
+    if (runs.length + finished.length === 0) return jobs;
+    if (validSince === undefined) {
+      const past = await readHistory(context, [get(keys.arrivals, { revision })], signal);
+      if (!past) return undefined;
+      validSince = createdAt(past[0].kvs[0]);
+    }
+
+    if (finished.length > 0 && !(validSince < Infinity && isSettlement(moves?.kv))) {
+      const before = { revision: revision - 1n, signal };
+      const all = await runningStretches(context, before);
+      const named = all?.filter((stretch) => namesOf(stretch).some((name) => jobs.has(idOf(name))));
+      const running = named && (await validIds(context, named, before));
+      if (!running) return undefined;
+      for (const [id, changes] of jobs)
+        if (lacksOutcome(changes) && !running.has(id)) changes.left = 'waiting';
+    }
+
+    const isDoubtful = ({ born }: Stretch): boolean => born < (validSince ?? Infinity);
+    for (const { stretches, by } of runs) {
+      const valid = await validIds(context, stretches.filter(isDoubtful), { revision, signal });
+      if (!valid) return undefined;
+      for (const stretch of stretches) {
+        const record = { ...freshRecord, failures: stretch.attemptsMade ?? 0, ...by };
+        for (const id of namesOf(stretch).map(idOf))
+          if (!isDoubtful(stretch) || valid.has(id))
+            jobs.set(id, { started: { id, record, modRevision: revision } });
+      }
+    }
+    return jobs;
+  };
+}
+
+/** See `StoredForm`. */
+export function lastState(context: QueueContext, _: string, revision: bigint): LastState {
+  const keys = listKeysOf(context.layout);
+  return {
+    reads: [keys.moves, keys.arrivals].map((key) => get(key, { revision })),
+    async decide(body, [moves, arrivals], signal) {
+      if (arrivals && moves?.modRevision === revision && isSettlement(moves)) return 'running';
+      const name = toText(body.key).slice(keys.layout.jobs.length);
+      const stretches = await runningStretches(context, { revision: revision - 1n, signal });
+      const isNamed = stretches?.some((each) => offsetOf(each, name, Number(body.createRevision)) >= 0);
+      return stretches && (isNamed ? 'running' : 'waiting');
+    },
+  };
+}
+
+/** Sorts the events of a revision by job, on the assumption that each job whose body is deleted was running. */
+function sort(
+  keys: ListKeys,
+  events: readonly StoreEvent[],
+): { jobs: Map<string, JobChanges>; runs: Run[]; counters: Map<string, StoreEvent> } {
+  const jobs = new Map<string, JobChanges>();
+  const runs: Run[] = [];
+  const counters = new Map<string, StoreEvent>();
+  const dueTimes = new Map<string, number>();
+  for (const event of events) {
+    const key = toText(event.kv.key);
+    const kv = event.type === 'put' ? event.kv : undefined;
+    const [area, name = ''] = key.slice(keys.layout.prefix.length).split('/', 2);
+    const changes = (): JobChanges => jobs.getOrInsertComputed(idOf(name), () => ({}));
+    if (area === 'job') Object.assign(changes(), { body: event }, !kv && { left: 'running' });
+    else if (area === 'dead' || area === 'result' || area === 'cancel') changes()[area] = event;
+    else if (key === keys.moves || key === keys.arrivals) counters.set(key, event);
+    else if (!kv) continue;
+    else if (area === 'cancelled') changes().cancelled = event;
+    else if (area === 'progress') changes().progress = kv;
+    else if (area === 'record')
+      Object.assign(changes(), {
+        left: 'running',
+        entered: { id: idOf(name), state: 'ready', record: recordIn(kv) },
+      });
+    else if (key.startsWith(keys.delayed) || key.startsWith(keys.grouped)) {
+      const [stretch] = listIn(kv)?.stretches ?? [];
+      if (stretch?.dueAt !== undefined) dueTimes.set(idOf(namesOf(stretch)[0] ?? ''), stretch.dueAt);
+    } else if (kv.version === 1n && isRun(keys, key)) {
+      const run = listIn<Run>(kv);
+      if (run) runs.push(run);
+    }
+  }
+  for (const [id, changes] of jobs) {
+    const runAt = dueTimes.get(id);
+    if (runAt !== undefined)
+      changes.entered = { id, record: freshRecord, ...changes.entered, state: 'delayed', runAt };
+    if (changes.cancelled) changes.left = 'waiting';
+  }
+  return { jobs, runs, counters };
+}
+
+function lacksOutcome({ body, result, dead, cancel, cancelled }: JobChanges): boolean {
+  return body?.type === 'delete' && (result ?? dead ?? cancel ?? cancelled) === undefined;
+}
+
+function isSettlement(moves: KeyValue | undefined): boolean {
+  return moves !== undefined && toText(moves.value).startsWith(settlementMark);
+}
+
+function isRun(keys: ListKeys, key: string): boolean {
+  return key.startsWith(keys.assigned) && keys.assignmentIn(key).isRun;
+}
+
+/** Returns the stretches of all runs, except the jobs that their workers can no longer settle. */
+async function runningStretches(context: QueueContext, past: Past): Promise<readonly Stretch[] | undefined> {
+  const keys = listKeysOf(context.layout);
+  const kvs = await fromHistory(context, past, () => readWithAssigned(context, [], past));
+  const runs = kvs?.entries().filter(([key]) => isRun(keys, key));
+  return runs?.flatMap(([, kv]) => listIn(kv)?.stretches.filter(({ lost }) => !lost) ?? []).toArray();
+}
+
+/** Returns the ids of the jobs whose entries were valid at a revision. */
+async function validIds(
+  context: QueueContext,
+  stretches: readonly Stretch[],
+  past: Past,
+): Promise<ReadonlySet<string> | undefined> {
+  const { revision, signal } = past;
+  const keys = listKeysOf(context.layout);
+  const jobs = stretches.flatMap((stretch) => namesOf(stretch).map((name) => ({ name, stretch })));
+  const reads = bodyReads(keys, stretches).map((read) => ({ ...read, revision, keysOnly: true }));
+  const results = await fromHistory(context, past, () => readInBatches(context.client.store, reads, signal));
+  return (
+    results &&
+    new Set(withBodies(keys, jobs, results).flatMap(({ job, body }) => (body ? idOf(job.name) : [])))
+  );
+}

@@ -1,0 +1,186 @@
+/*
+ * A job's next move changes one of two keys: its body, and its list while it waits or its pointer while it runs. etcd
+ * does not order the events of two watches, so an event only shows that the job has moved by then. A read of the
+ * previous revision shows whether it had moved before, and which progress report was its last.
+ */
+import { toBytes } from '../../base/bytes.js';
+import { abortOn } from '../../base/cancellation.js';
+import { get } from '../../store/model/operations.js';
+import type { KeyValue } from '../../store/model/results.js';
+import { bisectDeletion } from '../../store/read/bisect-deletion.js';
+import { mirror } from '../../store/read/mirror.js';
+import type { QueueContext } from '../model/context.js';
+import { finishedAt, fromHistory, readHistory } from '../model/history.js';
+import type { MovedTo } from '../model/job-changes.js';
+import type { AtRevision, RunningLocation, WaitingLocation } from '../model/location.js';
+import { listKeysOf } from './keys.js';
+import { entryIn, type Listed, locateEntry } from './locate.js';
+
+type Unfinished = AtRevision<Listed<WaitingLocation | RunningLocation>>;
+
+/** A condition on one key that holds until the job moves, and never again. */
+interface Condition {
+  readonly key: string;
+  /** The key at the start, if it is known. */
+  readonly known: KeyValue | undefined;
+  readonly keysOnly: boolean;
+  holds(kv: KeyValue | undefined): boolean;
+}
+
+/** See `StoredForm`. */
+export async function* untilMoved(
+  context: QueueContext,
+  from: Unfinished,
+  signal: AbortSignal,
+): AsyncGenerator<KeyValue | AtRevision<MovedTo>, void, undefined> {
+  const { location, revision } = from;
+  const stop = new AbortController();
+  const forget = abortOn(stop, [signal]);
+  const moving = nextMove(context, from, stop.signal);
+  /** The revision of the last report, once the job has moved. */
+  let last: bigint | undefined;
+  let seen = revision;
+  const onMoved = (lastReport = 0n): void => {
+    last = lastReport;
+    if (seen >= last) stop.abort();
+  };
+  moving.then(
+    (move) => onMoved(move?.lastReport),
+    () => onMoved(),
+  );
+  try {
+    if (location.state === 'running') {
+      const report = location.claim?.kv;
+      const known = { revision, kvs: report ? [report] : [] };
+      // If the job has moved and the key is as last seen, etcd has dropped both a report and its deletion.
+      const onConfirmed = (): void => (last === undefined ? undefined : stop.abort());
+      const options = { signal: stop.signal, known, onConfirmed };
+      for await (const {
+        kvs: [kv],
+        readAt,
+      } of mirror(context.client.store, progressKey(context, from), options)) {
+        const isNew = kv !== undefined && kv.modRevision > seen;
+        if (readAt !== undefined && (isNew || last !== undefined)) return;
+        if (!isNew) continue;
+        seen = kv.modRevision;
+        yield kv;
+        if (seen >= (last ?? Infinity)) break;
+      }
+    }
+    await moving;
+  } catch (error) {
+    if (signal.aborted || error !== stop.signal.reason) throw error;
+  } finally {
+    forget();
+    stop.abort();
+  }
+  const move = await moving;
+  if (move && seen >= move.lastReport) yield move;
+}
+
+/** @returns undefined if the history does not show the move */
+async function nextMove(
+  context: QueueContext,
+  from: Unfinished,
+  signal: AbortSignal,
+): Promise<(AtRevision<MovedTo> & { readonly lastReport: bigint }) | undefined> {
+  const { store } = context.client;
+  const { generation } = store;
+  const keys = listKeysOf(context.layout);
+  const { id, key: list, entry, body } = from.location;
+  const { name, stretch } = entry;
+  const [bodyKey, pointerKey] = [keys.body(name), keys.pointer(name, stretch.born)];
+  const conditions = conditionsOf(context, from);
+  const hasStayed = (kvs: readonly (KeyValue | undefined)[]): boolean =>
+    conditions.every((each, i) => each.holds(kvs[i]));
+  /** Reads the conditions and the last report before a revision, and the body and the pointer after it. */
+  const readAround = async (revision: bigint): Promise<readonly (KeyValue | undefined)[] | undefined> => {
+    const before = [...conditions, { key: progressKey(context, from), keysOnly: true }];
+    const reads = [
+      ...before.map(({ key, keysOnly }) => get(key, { revision: revision - 1n, keysOnly })),
+      get(bodyKey, { revision, keysOnly: true }),
+      get(pointerKey, { revision }),
+    ];
+    return (await readHistory(context, reads, signal))?.map(({ kvs }) => kvs[0]);
+  };
+
+  const changes = conditions.map((each) => untilBroken(context, each, { revision: from.revision, signal }));
+  let revision = await Promise.race(changes);
+  if (store.generation !== generation) return undefined;
+  let kvs = await readAround(revision);
+  while (kvs && !hasStayed(kvs)) {
+    if (revision - 1n <= from.revision) return undefined;
+    const reported = await Promise.race(changes); // the other watch has usually caught up
+    const span = { from: from.revision, to: revision - 1n };
+    const stayedAt = async (at: bigint): Promise<boolean | undefined> => {
+      const past = await readAround(at + 1n);
+      return past && hasStayed(past);
+    };
+    revision = reported < revision ? reported : (await bisectDeletion(span, stayedAt)).to;
+    kvs = await readAround(revision);
+  }
+  if (!kvs) return undefined;
+
+  const [report, stillExists, pointer] = kvs.slice(conditions.length);
+  const move = { revision, lastReport: report?.modRevision ?? 0n };
+  if (!stillExists) {
+    const location = await finishedAt(context, { id, key: bodyKey, revision }, signal);
+    return location && { ...move, location };
+  }
+  // A job leaves an offer or a run only for a list, or for a run of the same worker.
+  const movedWithin = list.startsWith(keys.assigned)
+    ? keys.assignedTo(keys.assignmentIn(list).worker)
+    : keys.assigned;
+  const location = await fromHistory(context, { revision, signal }, () =>
+    locateEntry(context, { name, born: stretch.born, pointer, body }, { revision, signal, movedWithin }),
+  );
+  return location && { ...move, location: { ...location, body, bodyRevision: stillExists.modRevision } };
+}
+
+function conditionsOf({ layout }: QueueContext, { location, revision }: Unfinished): readonly Condition[] {
+  const keys = listKeysOf(layout);
+  const { name, stretch, kv: list } = location.entry;
+  const born = BigInt(stretch.born);
+  const pointer: Condition = {
+    key: keys.pointer(name, stretch.born),
+    known: undefined,
+    keysOnly: true,
+    holds: (kv) => (kv?.modRevision ?? 0n) <= revision,
+  };
+  const entry: Condition = {
+    key: location.key,
+    known: list,
+    keysOnly: false,
+    holds: (kv) =>
+      kv?.createRevision === list.createRevision && entryIn(kv, name, stretch.born) !== undefined,
+  };
+  const key = keys.body(name);
+  const known = {
+    ...list,
+    key: toBytes(key),
+    createRevision: born,
+    modRevision: location.bodyRevision ?? born,
+  };
+  return [
+    location.state === 'running' ? pointer : entry,
+    { key, known, keysOnly: true, holds: (kv) => kv?.createRevision === born },
+  ];
+}
+
+/** Returns a revision at which a condition no longer holds, or at which etcd was found to be restored. */
+async function untilBroken(
+  { client: { store } }: QueueContext,
+  condition: Condition,
+  { revision, signal }: { readonly revision: bigint; readonly signal: AbortSignal },
+): Promise<bigint> {
+  const { generation } = store;
+  const { key, known, keysOnly } = condition;
+  const options = { signal, known: { revision, kvs: known ? [known] : [] }, keysOnly, latestOnly: true };
+  for await (const state of mirror(store, key, options))
+    if (!condition.holds(state.kvs[0]) || store.generation !== generation) return state.revision;
+  throw signal.reason;
+}
+
+function progressKey({ layout }: QueueContext, { location: { entry } }: Unfinished): string {
+  return listKeysOf(layout).progressOf(entry.name, entry.kv.createRevision);
+}
