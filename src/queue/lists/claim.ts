@@ -109,6 +109,7 @@ export class RunClaim implements JobClaim, SettledClaim {
   settle(job: OwnedJob, verdict: JobVerdict, onEnd?: (end: SettlementEnd) => void): Promise<boolean> {
     const settlement = new Settlement(this, job, verdict, onEnd);
     this.settlement = settlement;
+    this.onLost = undefined; // a claim may be in the old generation, and would keep the delivery alive
     if (this.state === 'held') settlement.prepare();
     else settlement.onLost();
     return settlement.result;
