@@ -18,6 +18,12 @@ export const peers = {
   conclave: { title: 'Conclave', server: 'etcd', isCurrent: true, command: () => commandOf('conclave') },
   'conclave-prefetch': { title: 'Conclave, prefetch', variantOf: 'conclave' },
   'conclave-batches': { title: 'Conclave, batch handler', variantOf: 'conclave' },
+  'conclave-format-2': {
+    title: 'Conclave, format 2',
+    server: 'etcd',
+    isCurrent: true,
+    command: () => commandOf('conclave-format-2'),
+  },
   ...checkoutPeer({ server: 'etcd', command: () => commandOf('checkout') }),
   bullmq: {
     title: 'BullMQ',

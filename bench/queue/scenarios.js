@@ -27,7 +27,7 @@ export const sizes = {
 /** The concurrency or batch size in the scenarios that handle many jobs at a time. */
 const many = 50;
 
-const versions = { conclave: {}, checkout: {} };
+const versions = { conclave: {}, 'conclave-format-2': {}, checkout: {} };
 const withResults = { ...versions, bullmq: {}, 'pg-boss': {} };
 const unbatched = { ...withResults, 'graphile-worker': {} };
 const batched = {
@@ -80,6 +80,7 @@ function byConcurrency({ processes }) {
     peers: { ...unbatched, ...batched },
     goals: [
       noRegression,
+      { ...noRegression, of: 'conclave-format-2', atLeast: 2.5 },
       { over: 'pg-boss', atLeast: 2 },
       { over: 'bullmq', atLeast: 1 },
       { figure: 'requests', atMost: 0.1 },
@@ -93,6 +94,7 @@ function byConcurrency({ processes }) {
     peers: { ...unbatched, 'conclave-prefetch': { prefetch: 8 } },
     goals: [
       noRegression,
+      { ...noRegression, of: 'conclave-format-2' },
       { of: 'conclave-prefetch', over: 'pg-boss', atLeast: 1 },
       { figure: 'requests', atMost: 3 },
     ],
