@@ -10,11 +10,10 @@ import { backgroundStore } from '../../store/traffic-classes.js';
 import type { ResyncRead } from '../../store/watch/resync.js';
 import { ifReadable } from '../model/if-readable.js';
 import type { ListKeys } from './keys.js';
-import { turnIn } from './values.js';
+import { seniors } from './planner.js';
+import { isPending, type Turn, turnIn } from './values.js';
 
-/** The number of workers that always keep a mirror. */
-const seniors = 2;
-/** About how many of the other workers watch for jobs that no turn follows. */
+/** About how many of the starving workers watch for an enqueue that no turn follows. */
 const watchers = 8;
 
 /** The worker that a backup runs in. */
@@ -22,8 +21,8 @@ export interface BackupHost {
   readonly patienceMs: number;
   /** Whether it has room for a job, and no mirror. */
   readonly isStarving: boolean;
-  /** The number of offers that it has seen. */
-  readonly offerCount: number;
+  /** Whether its latest offer had a job of a group, whose end may let the next one start. */
+  readonly hadGroup: boolean;
   /** Requests an offer, and opens a mirror unless it gets one. */
   ask(): void;
   /** Called once, when fewer than `seniors` older workers are left. */
@@ -31,26 +30,37 @@ export interface BackupHost {
   onError(error: unknown): void;
 }
 
+/** What `turn` and `arrivals` show. */
+interface Heads {
+  readonly turn: { readonly modRevision: bigint; readonly content: Turn | undefined };
+  readonly isTurnPending: boolean;
+  readonly isWatcher: boolean;
+}
+
 /**
  * Finds out when a worker without a mirror has to open one. No guarantee but progress depends on it.
  *
  * - The oldest workers keep mirrors. Every other worker watches as many of its predecessors, so that an exit wakes few.
- * - If all mirrors stall or crash, their keys remain for a while. A starving worker then notices that no turn follows
- *   its own last request, if that left a backlog, or the next enqueue.
+ * - If all mirrors stall or crash, their keys remain for a while. A starving worker then notices that a turn is pending,
+ *   although its own last write or the next enqueue was a while ago.
  */
 export class Backup {
   readonly #client: ClientContext;
   readonly #keys: ListKeys;
   readonly #host: BackupHost;
   readonly #stop = new Cancellation();
-  /** The read of the worker's predecessors, whose count is that of all workers. */
   readonly #predecessors: GetOp;
-  #seen: GetResult | undefined;
-  /** Ends the wait for a predecessor's exit. */
-  #recount = new Cancellation();
+  /** The reads of `turn` and `arrivals`. */
+  readonly #heads: readonly GetOp[];
+  /** Decides whether this worker is among the watchers. */
+  readonly #lot: number;
+  /** The predecessors whose exit it waits for, and the signal that ends the wait. */
+  #watched = { revisions: '', ended: new Cancellation() };
+  /** The revision that a pending turn has to follow, and when that turn is overdue. */
+  #deadline = { revision: 0n, at: 0 };
   /** Ends the wait for an enqueue. It is undefined unless the worker is checking for turns. */
-  #suspicion: Cancellation | undefined;
-  #isWatcher = true;
+  #checking: Cancellation | undefined;
+  #writtenAt = 0n;
 
   constructor(
     { client, keys }: { readonly client: ClientContext; readonly keys: ListKeys },
@@ -62,12 +72,12 @@ export class Backup {
     this.#host = host;
     const older = { maxCreateRevision: registeredAt - 1n, limit: seniors, keysOnly: true };
     this.#predecessors = get(prefix(keys.workers), { ...older, sort: ['create', 'descend'] });
+    this.#heads = [get(keys.turn), get(keys.arrivals, { keysOnly: true })];
+    this.#lot = client.runtime.random();
   }
 
   stop(): void {
     this.#stop.abort(undefined);
-    this.#recount.abort(undefined);
-    this.#suspicion?.abort(undefined);
   }
 
   /** Runs until the worker is a senior, or stops. Never rejects. */
@@ -75,84 +85,94 @@ export class Backup {
     const { runtime } = this.#client;
     for (let failures = 0; !this.#stop.aborted;) {
       try {
-        const { revision, results } = await this.#read([this.#predecessors]);
-        const [seen] = results;
-        if (this.#stop.aborted) return;
-        if (!seen || seen.kvs.length < seniors) return this.#host.becomeSenior();
-        this.#onCount(seen);
-        this.#recount = new Cancellation();
-        await this.#untilEvent(seen.kvs, { revision, type: 'delete' }, this.#recount);
+        await this.#checkPredecessors();
         failures = 0;
       } catch (error) {
-        if (this.#stop.aborted) return;
-        this.#host.onError(error);
         const options = { signal: this.#stop, background: true };
+        if (!options.signal.aborted) this.#host.onError(error);
         await sleep(runtime, restartDelayMs(runtime, failures, error), options).catch(() => {});
         failures++;
       }
     }
   }
 
-  /** Called whenever the worker is starving. @param since a revision that a turn must follow, or 0n */
-  onStarving(since: bigint): void {
-    if (since > 0n) this.#suspicion?.abort(since);
-    if (!this.#suspicion && (since > 0n || this.#isWatcher)) void this.#checkTurns(since);
+  /** Called whenever the worker is starving, with the revision of its latest write. */
+  onStarving(writtenAt: bigint): void {
+    if (writtenAt === this.#writtenAt) return;
+    this.#writtenAt = writtenAt;
+    this.#expectTurn(writtenAt);
   }
 
   resyncRead(): ResyncRead {
-    const { turn: turnKey, arrivals: arrivalsKey } = this.#keys;
-    const reads = [this.#predecessors, get(turnKey), get(arrivalsKey, { keysOnly: true })];
+    const reads = [this.#predecessors, ...this.#heads];
     const onResult = (revision: bigint, [seen, ...heads]: readonly GetResult[]): void => {
-      const [turn, arrivals] = heads.map(({ kvs }) => kvs[0]);
-      const revisions = (result?: GetResult): string => String(result?.kvs.map((kv) => kv.createRevision));
-      if (revisions(seen) !== revisions(this.#seen)) this.#recount.abort(undefined);
-      if (seen) this.#onCount(seen);
-      const dueAt = (turn && ifReadable(() => turnIn(turn))?.dueAt) ?? Infinity;
-      const isOverdue = dueAt < this.#client.runtime.wallNow();
-      if (this.#host.isStarving) this.onStarving(isOverdue ? revision : unanswered(turn, arrivals));
+      if (revisionsOf(seen?.kvs ?? []) !== this.#watched.revisions) this.#watched.ended.abort(0n);
+      const { turn, isTurnPending, isWatcher } = this.#headsIn(heads);
+      if (!this.#host.isStarving || !isWatcher) return;
+      if ((turn.content?.dueAt ?? Infinity) < this.#client.runtime.wallNow()) this.#host.ask();
+      else if (isTurnPending || !this.#checking) this.#expectTurn(revision + 1n);
     };
     return { reads, keyCount: reads.length + seniors, onResult };
   }
 
-  #onCount(seen: GetResult): void {
-    this.#seen = seen;
-    this.#isWatcher = this.#client.runtime.random() * (seen.count - seniors) < watchers;
+  /** Makes the worker a senior, or waits until a predecessor has exited. */
+  async #checkPredecessors(): Promise<void> {
+    const { revision, results } = await this.#read([this.#predecessors]);
+    const kvs = results[0]?.kvs ?? [];
+    if (this.#stop.aborted) return;
+    this.#watched = { revisions: revisionsOf(kvs), ended: new Cancellation() };
+    if (kvs.length < seniors) this.#host.becomeSenior();
+    else await this.#untilEvent(kvs, { revision, type: 'delete' }, this.#watched.ended);
   }
 
-  /** Runs until the worker gets an offer or asks for one. Never rejects: the periodic resync starts it again. */
-  async #checkTurns(first: bigint): Promise<void> {
+  #expectTurn(revision: bigint, withinMs: number = this.#host.patienceMs): void {
+    this.#deadline = { revision, at: this.#client.runtime.now() + withinMs };
+    // It fails if the worker has stopped or etcd is unavailable. The periodic resync starts it again.
+    if (this.#checking) this.#checking.abort(0n);
+    else void this.#checkTurns().catch(() => {});
+  }
+
+  /** Runs until the worker asks, is no longer starving, or leaves the watch to others. */
+  async #checkTurns(): Promise<void> {
+    const { runtime } = this.#client;
     const host = this.#host;
-    const { turn: turnKey, arrivals: arrivalsKey } = this.#keys;
-    let since = first;
-    let { offerCount } = host;
     try {
       for (;;) {
-        const suspicion = new Cancellation();
-        this.#suspicion = suspicion;
-        await sleep(this.#client.runtime, host.patienceMs, { signal: this.#stop, background: true });
+        const deadline = this.#deadline;
+        const checking = new Cancellation();
+        this.#checking = checking;
+        const waitMs = Math.max(0, deadline.at - runtime.now());
+        await sleep(runtime, waitMs, { signal: this.#stop, background: true });
         if (!host.isStarving) return;
-        if (offerCount !== host.offerCount) {
-          ({ offerCount } = host);
-          since = (suspicion.reason as bigint | undefined) ?? 0n;
-          continue;
-        }
-        const { revision, results } = await this.#read(
-          [turnKey, arrivalsKey].map((key) => get(key, { keysOnly: true })),
-        );
-        const [turn, arrivals] = results.map(({ kvs }) => kvs[0]);
-        if ((turn?.modRevision ?? 0n) < since) return host.ask();
-        since = unanswered(turn, arrivals);
-        if (since > 0n) continue;
-        if (!this.#isWatcher) return;
-        this.#suspicion = new Cancellation();
-        since = await this.#untilEvent([{ key: arrivalsKey }], { revision, type: 'put' }, this.#suspicion);
-        ({ offerCount } = host);
+        if (!checking.aborted) await this.#checkTurn(deadline.revision, checking);
+        if (this.#deadline === deadline) return;
       }
-    } catch {
-      // The worker has stopped, or etcd is unavailable.
     } finally {
-      this.#suspicion = undefined;
+      this.#checking = undefined;
     }
+  }
+
+  /** Asks if no turn has followed a revision although one is pending, or else expects the next turn. */
+  async #checkTurn(since: bigint, checking: Cancellation): Promise<void> {
+    const { revision, results } = await this.#read(this.#heads);
+    const { turn, isTurnPending, isWatcher } = this.#headsIn(results);
+    const isUnblocked = this.#host.hadGroup && turn.content?.waiting === 'blocked';
+    if (checking.aborted) return;
+    if ((isTurnPending || isUnblocked) && turn.modRevision < since) this.#host.ask();
+    else if (isTurnPending) this.#expectTurn(turn.modRevision + 1n, this.#host.patienceMs / 2);
+    else if (isWatcher) {
+      const arrivals = [{ key: this.#keys.arrivals }];
+      const deadline = this.#deadline;
+      const at = await this.#untilEvent(arrivals, { revision, type: 'put' }, checking);
+      if (this.#deadline === deadline) this.#expectTurn(at);
+    }
+  }
+
+  #headsIn(results: readonly GetResult[]): Heads {
+    const [kv, arrivals] = results.map(({ kvs }) => kvs[0]);
+    const turn = { modRevision: kv?.modRevision ?? 0n, content: kv && ifReadable(() => turnIn(kv)) };
+    const isWatcher = this.#lot * ((turn.content?.starving ?? 0) - seniors) < watchers;
+    return { turn, isTurnPending: isPending(turn, arrivals), isWatcher };
   }
 
   /** Waits for an event on one of the keys, or until `ended` aborts. @returns the revision that ended the wait, or 0n */
@@ -184,7 +204,6 @@ export class Backup {
   }
 }
 
-/** Returns the revision of the latest enqueue if no turn has followed it, and otherwise 0n. */
-function unanswered(turn: KeyValue | undefined, arrivals: KeyValue | undefined): bigint {
-  return arrivals && arrivals.modRevision > (turn?.modRevision ?? 0n) ? arrivals.modRevision : 0n;
+function revisionsOf(kvs: readonly KeyValue[]): string {
+  return kvs.map(({ createRevision }) => createRevision).join();
 }

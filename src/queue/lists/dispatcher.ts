@@ -7,9 +7,9 @@ import { Mirror } from './mirror.js';
 import { type Demand, type Plan, plan } from './planner.js';
 import { blockOf } from './stretch.js';
 import type { Turn } from './values.js';
-import type { QueueView, Waiting } from './view.js';
+import type { Member, QueueView, Waiting } from './view.js';
 
-/** The clock skew that is not corrected. */
+/** The skew of a producer's clock that is not corrected. */
 const toleranceMs = 1_000;
 /** The longest that a timer for a due time runs, because the wall clock may jump. */
 const maxIdleMs = 10_000;
@@ -39,9 +39,9 @@ export interface Recovery {
 }
 
 /**
- * Keeps a mirror, and decides when to plan from it. The worker that took the latest turn is *active*. Any other is a
- * *standby*, which takes over if that worker is gone, or has left work undone. Both may plan at once, because only one
- * of two plans for the same turn is applied.
+ * Keeps a mirror, and decides when to plan from it. The worker that took the latest turn is *active*, or the oldest if
+ * that worker is gone. Any other is a *standby*, which takes over if the active worker leaves work undone, or is farther
+ * from etcd. Both may plan at once, because only one of two plans for the same turn is applied.
  */
 export class Dispatcher {
   readonly #client: ClientContext;
@@ -54,11 +54,12 @@ export class Dispatcher {
   #known = 0n;
   #alarm: { readonly at: number; readonly timer: Timer } | undefined;
   /** A standby's next check for work, and whether the previous one found some. */
-  #check: { readonly turn: bigint | undefined; at: number; hadWork: boolean } | undefined;
+  #check: { turn: bigint | undefined; at: number; hadWork: boolean } | undefined;
   #refusals = { revision: 0n, count: 0 };
   /** The clock of the latest turn that the watch has reported, as an offset from the monotonic time. */
   #clock: { readonly worker: string; readonly offsetMs: number } | undefined;
-  #turn: { readonly view: QueueView; readonly modRevision: bigint } | undefined;
+  /** The view and its turn at the previous change. */
+  #seen: { readonly view: QueueView; readonly turn: QueueView['turn'] } | undefined;
 
   constructor(
     { client, keys }: { readonly client: ClientContext; readonly keys: ListKeys },
@@ -78,8 +79,8 @@ export class Dispatcher {
 
   get isActive(): boolean {
     const { view } = this.#mirror;
-    const worker = view?.turn.content?.worker ?? '';
-    return view !== undefined && (worker === this.#host.name || !view.members.get(worker)?.entry);
+    const active = view && activeIn(view);
+    return active?.name === this.#host.name || (active?.entry?.patienceMs ?? 0) > this.#host.patienceMs;
   }
 
   /** Whether it could plan once an event has arrived that is already on its way. */
@@ -88,7 +89,7 @@ export class Dispatcher {
   }
 
   start(): void {
-    this.#mirror.load();
+    this.#mirror.start();
   }
 
   /** Skips a standby's first wait, because the active worker has already failed to respond. */
@@ -118,7 +119,7 @@ export class Dispatcher {
     const count =
       revision === this.#refusals.revision && revision >= this.#known ? this.#refusals.count + 1 : 1;
     this.#refusals = { revision, count };
-    if (count >= maxRefusals) this.#mirror.load();
+    if (count >= maxRefusals) this.#mirror.reload();
   }
 
   /** Returns a plan that has a change, if this worker should dispatch now. */
@@ -142,7 +143,8 @@ export class Dispatcher {
     const turn = view.turn.modRevision;
     if (!this.#check || (this.#check.turn ?? turn) !== turn)
       this.#check = { turn, at: now + firstCheckShare * patienceMs, hadWork: false };
-    const check = (this.#check = { ...this.#check, turn });
+    const check = this.#check;
+    check.turn = turn;
     if (now >= check.at) {
       const planned = this.#plan(view, demand);
       if (planned && check.hadWork) return planned;
@@ -172,26 +174,27 @@ export class Dispatcher {
   }
 
   #onChange(view: QueueView): void {
-    const { modRevision, content } = view.turn;
-    const isNewTurn = this.#turn?.view === view && this.#turn.modRevision !== modRevision;
-    if (isNewTurn && content && content.worker !== this.#host.name && this.#stalls.maxLagMs === 0)
-      this.#clock = {
-        worker: content.clock.worker,
-        offsetMs: content.clock.now - this.#client.runtime.now(),
-      };
-    if (isNewTurn || this.#turn?.view !== view) this.#turn = { view, modRevision };
+    const { turn } = view;
+    const isFresh = this.#seen?.view === view && this.#seen.turn !== turn && this.#stalls.maxLagMs === 0;
+    if (isFresh && turn.content) this.#followClock(turn.content);
+    this.#seen = { view, turn };
     this.#recovery.check(view);
     this.#host.wake();
+  }
+
+  /** The latency makes the offset err towards the past. A copy of a known clock would only add to that. */
+  #followClock({ worker, clock }: Turn): void {
+    if (worker !== clock.worker && clock.worker === this.#clock?.worker) return;
+    this.#clock = { worker: clock.worker, offsetMs: clock.now - this.#client.runtime.now() };
   }
 
   /** A takeover must not change what is due, so the clock of an earlier dispatcher applies while that is registered. */
   #readClock({ members }: QueueView): Turn['clock'] {
     const { runtime } = this.#client;
-    const own = { now: runtime.wallNow(), worker: this.#host.name };
-    const { worker = own.worker, offsetMs = 0 } = this.#clock ?? {};
-    if (worker === own.worker || !members.get(worker)?.entry) return own;
-    const now = Math.floor(runtime.now() + offsetMs);
-    return { now: Math.abs(now - own.now) > toleranceMs ? now : own.now, worker };
+    const { name } = this.#host;
+    const { worker = name, offsetMs = 0 } = this.#clock ?? {};
+    if (worker === name || !members.get(worker)?.entry) return { now: runtime.wallNow(), worker: name };
+    return { now: Math.floor(runtime.now() + offsetMs), worker };
   }
 
   /**
@@ -217,4 +220,13 @@ export class Dispatcher {
     const options = { background: true, isLimit: true };
     this.#alarm = { at, timer: runtime.setTimer(Math.max(1, Math.ceil(at - runtime.now())), ring, options) };
   }
+}
+
+function activeIn({ turn, members }: QueueView): Member | undefined {
+  const latest = members.get(turn.content?.worker ?? '');
+  if (latest?.entry) return latest;
+  let oldest: Member | undefined;
+  for (const each of members.values())
+    if (each.entry && (!oldest || each.registeredAt < oldest.registeredAt)) oldest = each;
+  return oldest;
 }

@@ -3,7 +3,7 @@
  * at which it is applied:
  *
  *     then put `arrivals`, put each body, put a list for each stretch
- *          for each chosen id: if the id is free, put the body and a list
+ *          for each chosen id: if the id is free, put the body and a list, and otherwise a placeholder
  */
 import { toText } from '../../base/bytes.js';
 import { weakMemo } from '../../base/collections.js';
@@ -90,6 +90,7 @@ class ListEnqueue<Batch extends JobBatch> extends EnqueueTransaction<Batch> {
     const now = client.runtime.wallNow();
     const chosen: Op[] = [];
     const generated: Op[] = [];
+    const lists: Op[] = [];
     const stretches: { -readonly [Field in keyof StoredStretch]: StoredStretch[Field] }[] = [];
     for (const { id, body, runAt = now, delayMs, reusesId, origin } of this.jobs) {
       const { position = '', seed, name: generatedName = '' } = origin ?? {};
@@ -116,19 +117,21 @@ class ListEnqueue<Batch extends JobBatch> extends EnqueueTransaction<Batch> {
           ...take.if,
           ...lookalikes.map((each) => compare.createRevision(keys.body(each), '=', 0n)),
         ];
-        chosen.push(txn({ if: isFree, then: [...take.then, write, this.#list(stretch)] }));
+        const otherwise = [put(keys.duplicate(chosen.length), '')];
+        chosen.push(txn({ if: isFree, then: [...take.then, write, this.#list(stretch)], else: otherwise }));
         continue;
       }
       generated.push(write);
-      if (place !== undefined) generated.push(this.#list(stretch));
+      if (place !== undefined) lists.push(this.#list(stretch));
       else if (last?.priority === priority && positionAt(last, last.count) === position) {
         last.count++;
         last.bytes = Math.max(last.bytes, stretch.bytes);
       } else stretches.push(stretch);
     }
-    const lists = stretches.map((each) => this.#list(each));
+    lists.push(...stretches.map((each) => this.#list(each)));
     const rest = packed([...generated, ...lists], packedLength);
-    const then = [...chosen, ...rest, ...this.sizeGuard.then, put(keys.arrivals, '')];
+    const count = put(keys.arrivals, String(chosen.length + lists.length));
+    const then = [...chosen, ...rest, ...this.sizeGuard.then, count];
     return { if: this.sizeGuard.if, then, waitsForBatch: true };
   }
 

@@ -12,8 +12,9 @@ export class ListKeys {
   /** The parent of all keys that a mirror copies. */
   readonly live: string;
   /**
-   * A key that every transaction writes if it creates a job. Its version numbers those transactions. Whatever deletes
-   * a waiting job's body without a `ListChange` deletes it too, so no job born since its creation has a stale entry.
+   * A key that every transaction writes if it creates a job, with the number of other keys that it puts in `live`.
+   * Whatever deletes a waiting job's body without a `ListChange` deletes it too, so no job born since its creation has
+   * a stale entry.
    */
   readonly arrivals: string;
   /** A key that every other change in `live` writes, with the number of keys that it changes. */
@@ -58,6 +59,11 @@ export class ListKeys {
     if (dueAt !== undefined && !isFirst) return `${this.delayed}${dueKeyOf(dueAt)}/${last}`;
     if (group === undefined) return this.lane(priority) + last;
     return `${this.grouped}${encodeName(group)}/${9 - priority}/${last}`;
+  }
+
+  /** Returns the key that an enqueue writes instead of a list if a chosen id is taken, so that its count is right. */
+  duplicate(index: number): string {
+    return `${this.live}duplicate/${index}`;
   }
 
   worker(worker: string): string {

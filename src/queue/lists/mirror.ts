@@ -5,12 +5,12 @@
  *    first keys (window.ts).
  * 2. Apply the events of each revision together, so that the view is always the state at one revision.
  * 3. Check that no event is missing, because some etcd versions drop events. Every transaction writes `arrivals` or
- *    `moves`, so their versions must have no gap, and `moves` says how many other events its revision has.
+ *    `moves`, so their versions must have no gap, and their values say how many other events the revision has.
  * 4. Start again after a gap, a compaction or a reconnect, which may hide a restore.
  *
- * A gap shows only in a later event, so a view can be stale, but it never skips a part of history. The planner's
- * transaction compares `turn`, and nothing else adds to the offers and runs, so a stale view cannot exceed a limit.
- * If no later event comes, the owner's next write or the periodic resync shows the gap (`expect`).
+ * A gap shows only in the next write of the same counter, so a view can lack the latest enqueues or the latest moves,
+ * but never one that a known one follows. The planner's transaction compares `turn`, and nothing else adds to the offers
+ * and runs, so such a view cannot exceed a limit. If no later write comes, the periodic resync shows the gap (`expect`).
  */
 import { toBytes, toText } from '../../base/bytes.js';
 import { isConclaveError } from '../../base/errors.js';
@@ -24,13 +24,15 @@ import { backgroundStore } from '../../store/traffic-classes.js';
 import type { ResyncRead } from '../../store/watch/resync.js';
 import type { Watch } from '../../store/watch/watch.js';
 import type { ListKeys } from './keys.js';
-import { inOrder, type Ordered, revisionDigits } from './stretch.js';
 import { QueueView, type Waiting, waitingIn } from './view.js';
-import { pageSize, Window } from './window.js';
+import { pageSize, type Window, windowsOf } from './window.js';
 
-/** How long an event may take before it counts as dropped. Reloading because of a slow watch would not help. */
+/** How long an event may take before it counts as dropped, beyond twice the time that the load took. */
 const maxLagMs = 1_000;
-const reloadBackoff = { minMs: 20, maxMs: 30_000, jitter: 'half' } as const;
+/** The backoff grows while views fail within this time. It is also the longest backoff after a mere gap. */
+const stableMs = 1_000;
+const reloadBackoff = { minMs: 5, maxMs: 30_000, jitter: 'half' } as const;
+const missedEvents = new Error('the watch may have missed events');
 
 export interface MirrorListener {
   /** Called after the view has changed, or has been loaded. */
@@ -59,12 +61,10 @@ export class Mirror {
 
   /** Undefined while it is being loaded. */
   get view(): QueueView | undefined {
-    return this.#copy?.isLoaded ? this.#copy.view : undefined;
+    return this.#copy?.loadedAt === undefined ? undefined : this.#copy.view;
   }
 
-  /** Starts, or starts again. */
-  load(): void {
-    this.stop();
+  start(): void {
     const copy = new Copy(this.#client, this.#keys, {
       changed: (view) => this.#onChange(view),
       correct: (list) => this.#listener.correct(list),
@@ -81,15 +81,19 @@ export class Mirror {
     this.#isExpected = undefined;
   }
 
+  /** Starts again, because the view is wrong. */
+  reload(): void {
+    if (this.view) this.#onFailure(missedEvents);
+  }
+
   /** Starts again unless the view soon passes a test. It has no effect while an earlier test is pending. */
   expect(test: (view: QueueView) => boolean): void {
-    const { view } = this;
-    if (!view || this.#isExpected || test(view)) return;
+    const copy = this.#copy;
+    if (copy?.loadedAt === undefined || this.#isExpected || test(copy.view)) return;
+    const limitMs = maxLagMs + 2 * (copy.loadedAt - copy.startedAt); // a slow watch also slows the load
+    const options = { background: true, isLimit: true };
     this.#isExpected = test;
-    this.#timer = this.#client.runtime.setTimer(maxLagMs, () => this.load(), {
-      background: true,
-      isLimit: true,
-    });
+    this.#timer = this.#client.runtime.setTimer(limitMs, () => this.reload(), options);
   }
 
   /** Reads what shows a gap that no later event has shown. The expiry of a worker's lease writes no `moves`. */
@@ -98,29 +102,21 @@ export class Mirror {
     const reads = [keys.moves, keys.arrivals, prefix(keys.workers)].map((each) =>
       get(each, { keysOnly: true }),
     );
-    const before =
-      this.view?.members
-        .values()
-        .filter(({ entry }) => entry)
-        .map(({ name }) => name)
-        .toArray() ?? [];
-    const onResult = (_: bigint, [moves, arrivals, workers]: readonly GetResult[]): void => {
-      const present = new Set(workers?.kvs.map(({ key }) => toText(key)));
-      const gone = before.filter((name) => !present.has(keys.worker(name)));
-      const written = [moves, arrivals].map((each) => each?.kvs[0]?.modRevision ?? 0n);
+    const onResult = (revision: bigint, [moves, arrivals, workers]: readonly GetResult[]): void => {
+      const present = new Set(workers?.kvs.map(({ key }) => toText(key).slice(keys.workers.length)));
       this.expect(
-        ({ revision, members }) =>
-          written.every((each) => each <= revision) && !gone.some((name) => members.get(name)?.entry),
+        (view) =>
+          (view.moves?.modRevision ?? 0n) >= (moves?.kvs[0]?.modRevision ?? 0n) &&
+          (view.arrivals?.modRevision ?? 0n) >= (arrivals?.kvs[0]?.modRevision ?? 0n) &&
+          view.members
+            .values()
+            .every((each) => !each.entry || each.registeredAt > revision || present.has(each.name)),
       );
-      const [movesKv, arrivalsKv] = [moves?.kvs[0], arrivals?.kvs[0]];
-      if (this.#copy?.hasSkipped(keys.moves, movesKv) || this.#copy?.hasSkipped(keys.arrivals, arrivalsKv))
-        this.load();
     };
     return { reads, keyCount: reads.length, onResult };
   }
 
   #onChange(view: QueueView): void {
-    this.#failures = 0;
     if (this.#isExpected?.(view)) {
       this.#isExpected = undefined;
       this.#timer?.cancel();
@@ -130,60 +126,36 @@ export class Mirror {
 
   #onFailure(error: unknown): void {
     const { runtime } = this.#client;
-    const isHarmless = error === missedEvents || isConclaveError(error, 'COMPACTED', 'FUTURE_REVISION');
+    const isGap = error === missedEvents || isConclaveError(error, 'COMPACTED', 'FUTURE_REVISION');
+    if (runtime.now() - (this.#copy?.loadedAt ?? Infinity) > stableMs) this.#failures = 0;
+    const backoffMs = restartDelayMs(runtime, this.#failures, error, reloadBackoff);
+    const delayMs = isGap ? Math.min(backoffMs, stableMs) : backoffMs;
     this.#failures++;
-    if (isHarmless && this.#failures === 1) return this.load();
     this.stop();
-    const delayMs = restartDelayMs(runtime, isHarmless ? 0 : this.#failures - 1, error, reloadBackoff);
-    this.#timer = runtime.setTimer(delayMs, () => this.load(), { background: true });
-    if (!isHarmless) this.#listener.failed(error);
+    this.#timer = runtime.setTimer(delayMs, () => this.start(), { background: true });
+    if (!isGap) this.#listener.failed(error);
   }
 }
-
-const missedEvents = new Error('the watch may have missed events');
 
 /** One view, from its first read to its first failure. */
 class Copy {
   readonly view: QueueView;
-  isLoaded = false;
+  readonly startedAt: number;
+  loadedAt: number | undefined;
   readonly #client: ClientContext;
   readonly #listener: MirrorListener;
   readonly #windows: readonly Window[];
-  /** The latest `arrivals` and `moves`, by key. */
-  readonly #counters = new Map<string, KeyValue | undefined>();
   /** The events that arrive during the load. */
   readonly #early: (readonly [bigint, readonly StoreEvent[]])[] = [];
   readonly #stop = new AbortController();
   #watch: Watch | undefined;
 
   constructor(client: ClientContext, keys: ListKeys, listener: MirrorListener) {
-    const view = new QueueView(keys);
-    const set = (key: string, kv: KeyValue | undefined): void => view.set(key, kv, client.runtime.now());
-    this.view = view;
+    this.view = new QueueView(keys);
+    this.startedAt = client.runtime.now();
     this.#client = client;
     this.#listener = listener;
-    this.#windows = [
-      new Window(keys.ready, {
-        set,
-        usableBefore: (end) => {
-          const bound = boundAt(keys, end);
-          return view.ready.countWhile(({ content }) => inOrder(content, bound) < 0);
-        },
-        onEnd: (end) => {
-          view.readyBound = end === undefined ? undefined : boundAt(keys, end);
-        },
-      }),
-      new Window(keys.delayed, {
-        set,
-        usableBefore: (end) => {
-          const dueAt = Number.parseInt(end.slice(keys.delayed.length).slice(0, 16).padEnd(16, '0'), 16);
-          return view.delayed.countWhile(({ content }) => (content.dueAt ?? 0) <= dueAt);
-        },
-        onEnd: (end) => {
-          view.hasAllDelayed = end === undefined;
-        },
-      }),
-    ];
+    this.#windows = windowsOf(this.view);
   }
 
   start(): void {
@@ -194,8 +166,8 @@ class Copy {
         created: (revision) => this.#await(this.#load(revision)),
         resumed: () => this.#fail(missedEvents),
         events: (revision, events) => {
-          if (this.isLoaded) this.#publish(() => this.#apply(revision, events));
-          else this.#early.push([revision, events]);
+          if (this.loadedAt === undefined) this.#early.push([revision, events]);
+          else this.#publish(() => this.#apply(revision, events));
         },
         ended: (error) => this.#fail(error),
       },
@@ -205,14 +177,6 @@ class Copy {
   stop(): void {
     this.#stop.abort();
     this.#watch?.cancel();
-  }
-
-  /** Checks whether the view has passed a write of a counter without seeing it. */
-  hasSkipped(key: string, kv: KeyValue | undefined): boolean {
-    if (!kv || !this.isLoaded) return false;
-    return (
-      (this.#counters.get(key)?.modRevision ?? 0n) < kv.modRevision && kv.modRevision <= this.view.revision
-    );
   }
 
   /** Reads `live/` in one request if it is small. It skips the rest of a window if a page ends in it. */
@@ -227,7 +191,7 @@ class Copy {
       position = window ? { from: prefixEnd(toBytes(window.prefix)) } : next;
     }
     for (const [at, events] of this.#early.splice(0)) this.#apply(at, events);
-    this.isLoaded = true;
+    this.loadedAt = this.#client.runtime.now();
   }
 
   #read(keys: KeyRange, position: ScanPosition): Promise<ScanPage> {
@@ -239,25 +203,20 @@ class Copy {
   #apply(revision: bigint, events: readonly StoreEvent[]): void {
     const { view } = this;
     const { keys } = view;
-    let announced: number | undefined;
-    let moved = 0;
-    let hasMovedJobs = false;
+    let unseen = 0;
     for (const { type, kv } of events) {
       const key = toText(kv.key);
       const value = type === 'put' ? kv : undefined;
       if (key === keys.moves || key === keys.arrivals) {
-        if (kv.version !== (this.#counters.get(key)?.version ?? 0n) + 1n) throw missedEvents;
-        if (key === keys.moves) announced = Number(toText(kv.value));
-      } else if (!value || !isArrival(keys, key, value)) {
-        moved++;
-        hasMovedJobs ||= value !== undefined;
-      }
+        const previous = key === keys.moves ? view.moves : view.arrivals;
+        if (kv.version !== (previous?.version ?? 0n) + 1n) throw missedEvents;
+        unseen += Number(toText(kv.value));
+      } else unseen--;
       this.#set(key, value);
       view.skewed.delete(key);
       if (value && !key.startsWith(keys.ready)) this.#checkDueTime(key, value);
     }
-    // Only deletes come without `moves`: those of an expired lease, and those of an etcd that is over quota.
-    if (announced === undefined ? hasMovedJobs : moved < announced) throw missedEvents;
+    if (unseen !== 0 && !events.every((each) => needsNoCounter(keys, each))) throw missedEvents;
     view.revision = revision;
   }
 
@@ -270,10 +229,8 @@ class Copy {
   }
 
   #set(key: string, kv: KeyValue | undefined): void {
-    const { keys } = this.view;
     const window = this.#windowOf(key);
     if (window) window.set(key, kv);
-    else if (key === keys.moves || key === keys.arrivals) this.#counters.set(key, kv);
     else this.view.set(key, kv, this.#client.runtime.now());
   }
 
@@ -306,20 +263,12 @@ class Copy {
   }
 }
 
-/** Checks whether a put is that of an enqueue. Only that leaves the create revision of the bodies to its key. */
-function isArrival(keys: ListKeys, key: string, { value }: KeyValue): boolean {
-  const isWaiting =
-    key.startsWith(keys.ready) || key.startsWith(keys.grouped) || key.startsWith(keys.delayed);
-  return isWaiting && !Buffer.from(value.buffer, value.byteOffset, value.length).includes('"born":');
-}
-
 /**
- * Returns a bound that no list at or after a key of `ready/` precedes. A list is ordered by a revision that is above
- * the revision in its key.
+ * Checks whether an event can be a whole revision: the expiry of a lease, or the work of an operator or of another
+ * application. The deletion of an offer could be all that is left of a claim, whose jobs would then count nowhere.
  */
-function boundAt(keys: ListKeys, key: string): Ordered {
-  const [lane = '', position = ''] = key.slice(keys.ready.length).split('/');
-  const digits = /^[0-9a-f]*/.exec(position.slice(0, revisionDigits))?.[0] ?? '';
-  const order = Number.parseInt(digits.padEnd(revisionDigits, '0'), 16) + 1;
-  return { priority: 9 - (Number.parseInt(lane.charAt(0), 10) || 0), order, position: '' };
+function needsNoCounter(keys: ListKeys, { type, kv }: StoreEvent): boolean {
+  const key = toText(kv.key);
+  if (key === keys.moves || key === keys.arrivals) return false;
+  return type === 'put' ? !toText(kv.value).startsWith('{"v":') : !key.startsWith(keys.assigned);
 }

@@ -6,6 +6,7 @@
  *          1. Take back the offers that their workers cannot use.
  *          2. Move delayed jobs whose time has come or is wrong, and offer waiting jobs: first for the free slots of
  *             all workers in equal shares, and then ahead to workers whose handlers are short.
+ *          3. If a worker is still starving, take back another's surplus for it, or report that there is no job.
  *
  * Comparing the lists keeps each job in exactly one list, whatever the view has missed. Comparing `turn` shows that no
  * other decision has added to the offers and runs of the view, so the limits that the planner counts from them hold.
@@ -16,9 +17,11 @@ import { dueTimeOf } from '../model/keys.js';
 import { ListChange } from './change.js';
 import { firstUnused } from './keys.js';
 import { inOrder, namesOf, positionIn, slice, type Stretch } from './stretch.js';
-import { encodeValue, type Offer, type Turn, type WorkerEntry } from './values.js';
+import { encodeValue, isPending, type Offer, type Turn, type WorkerEntry } from './values.js';
 import type { Member, QueueView, Stored, Waiting } from './view.js';
 
+/** The number of workers that always keep a mirror. */
+export const seniors = 2;
 /** The most jobs in one offer or run. It bounds the range of bodies that etcd reads or deletes at a time. */
 export const maxJobsPerList = 256;
 /** The most offers that a worker has, and claims from in one transaction. */
@@ -27,6 +30,8 @@ export const maxOffers = 8;
 const aheadFactor = 2;
 /** The share of a worker's patience after which jobs that it has no room for go to a worker that has. */
 const idleShare = 0.1;
+/** The share of its patience that the dispatcher lets pass before it takes a turn only to say that nothing waits. */
+const quietShare = 0.4;
 
 /** What the dispatcher's own worker can take in the same transaction. */
 export interface Demand {
@@ -65,7 +70,7 @@ export function plan(view: QueueView, situation: Situation): Plan {
   return new Planner(view, situation).plan();
 }
 
-/** A registered worker that may get jobs. */
+/** A registered worker that has room for jobs, or waits for an answer. */
 interface Recipient {
   readonly member: Member;
   readonly entry: WorkerEntry;
@@ -74,13 +79,8 @@ interface Recipient {
   readonly free: number;
   /** The most jobs that it may get. */
   readonly room: number;
+  /** What this plan gives it. */
   readonly stretches: Stretch[];
-  count: number;
-}
-
-/** The jobs of a list that may start. */
-interface Candidate {
-  readonly list: Waiting;
   count: number;
 }
 
@@ -88,10 +88,14 @@ class Planner {
   readonly #view: QueueView;
   readonly #situation: Situation;
   readonly #change: ListChange;
+  readonly #recipients: readonly Recipient[];
+  readonly #finishing: ReadonlyMap<string, readonly string[]>;
   /** The number of jobs that this plan takes from each list. */
   readonly #taken = new Map<Waiting, number>();
-  /** How this plan and its transaction change the assigned jobs of each group. */
-  readonly #addedByGroup = new Map<string, number>();
+  /** The groups that it takes jobs from. Each costs a comparison, for the rank of its next job. */
+  readonly #groups = new Set<string>();
+  /** The lists with a due time that it moves. */
+  readonly #moved = new Set<string>();
   /** The comparisons that are left, after that of `turn`. */
   #budget: number;
   #ownBytes = 0;
@@ -103,46 +107,59 @@ class Planner {
     this.#view = view;
     this.#situation = situation;
     this.#change = new ListChange(view.keys);
+    this.#recipients = recipientsIn(view, situation);
+    this.#finishing = Map.groupBy(situation.finishing, (group) => group);
     this.#budget = situation.maxCompares - 1;
-    for (const group of situation.finishing) this.#addToGroup(group, -1);
   }
 
   plan(): Plan {
     const change = this.#change;
-    let own: readonly Stretch[] = [];
+    const { turn, heads, delayed } = this.#view;
+    const { worker, clock } = this.#situation;
     this.#takeBackUnusable();
     // Jobs that were taken back come first, so the next plan has to see them.
-    if (change.isEmpty) {
-      this.#moveDelayed();
-      const isSettled = change.isEmpty;
-      const recipients = this.#recipients();
-      this.#distribute(recipients);
-      this.#writeLists();
-      this.#writeOffers(recipients);
-      own = recipients.find(({ isOwn }) => isOwn)?.stretches ?? [];
-      if (!this.#hasBacklog && isSettled) this.#serveStarving(recipients);
-    }
-    if (change.isEmpty) return { change: undefined, own, idleMs: this.#idleMs };
-    const { turn, delayed } = this.#view;
-    const { worker, clock } = this.#situation;
-    const dueAt = delayed.values().next().value?.content.dueAt;
+    const isDrained = change.isEmpty && this.#dispatch();
+    const own = this.#recipients.find(({ isOwn }) => isOwn)?.stretches ?? [];
+    if (change.isEmpty && !(isDrained && this.#mustReassure()))
+      return { change: undefined, own, idleMs: this.#idleMs };
+    const dueAt = delayed.values().find(({ key }) => !this.#moved.has(key))?.content.dueAt;
+    const waiting = isDrained ? (heads.size > 0 ? 'blocked' : undefined) : 'startable';
+    const starving = this.#recipients.filter(isStarving).length;
     change.expect(turn.key, turn.modRevision);
-    change.change(put(turn.key, encodeValue({ worker, clock, dueAt })));
+    change.change(put(turn.key, encodeValue({ worker, clock, dueAt, waiting, starving })));
     return { change, own, idleMs: this.#idleMs };
+  }
+
+  /** @returns whether the queue is *drained*: no job is left that is due, offered or being recovered */
+  #dispatch(): boolean {
+    const { members, delayedBound } = this.#view;
+    const { clock, isRecovering } = this.#situation;
+    this.#moveDelayed();
+    this.#distribute(({ free, room }) => Math.min(free, room));
+    this.#distribute(({ room }) => room);
+    this.#writeLists();
+    const served = this.#recipients.filter(({ isOwn, count }) => !isOwn && count > 0);
+    for (const { member, stretches } of served) this.#offer(member, { stretches });
+    this.#hasBacklog ||= this.#recipients.every(({ room }) => room <= 0); // no list was looked at
+    const hasMore = this.#hasBacklog || this.#moved.size > 0 || clock.now >= delayedBound || isRecovering;
+    if (!hasMore) this.#takeBackSurplus();
+    // A job in an offer is still waiting, and may be taken back.
+    const isDrained = !hasMore && served.length === 0 && members.values().every(({ offered }) => !offered);
+    for (const each of this.#recipients) if (isDrained || each.free <= 0) this.#answer(each);
+    return isDrained;
   }
 
   // 1. Take back
 
-  /** Takes back the offers of a worker that is gone, has left them unclaimed, or has lowered its capacity. */
+  /** Takes back the offers of a worker that is gone, has lowered its capacity, or has left them unclaimed. */
   #takeBackUnusable(): void {
     for (const member of this.#view.members.values()) {
       const { entry, offers, offered, running } = member;
-      if (offers.size === 0 || this.#isBusy(member)) continue;
+      if (offers.size === 0 || this.#isClaiming(member)) continue;
       if (!entry) this.#takeBack([...offers.values()]);
-      else if (offered === 0) continue;
       else if (offered > Math.max(0, entry.capacity - running) + aheadOf(entry))
         this.#takeBack(withJobs(member));
-      else if (this.#hasElapsed(member.activeAt + entry.patienceMs))
+      else if (offered > 0 && this.#hasElapsed(member.activeAt + entry.patienceMs))
         this.#takeBack(withJobs(member), { stretches: [] });
     }
   }
@@ -151,8 +168,7 @@ class Planner {
   #takeBack(offers: readonly Stored<Offer>[], notice?: Offer): void {
     const change = this.#change;
     for (const [i, { key, modRevision, content }] of offers.entries()) {
-      if (this.#budget <= 0 || change.size > maxJobsPerList) return;
-      this.#budget--;
+      if (change.size > maxJobsPerList || !this.#spend(1)) return;
       change.expect(key, modRevision);
       change.change(notice && i === 0 ? put(key, encodeValue(notice)) : remove(key));
       for (const stretch of content.stretches) change.wait(stretch);
@@ -164,214 +180,178 @@ class Planner {
   /** Uses at most half of the budget, so that a burst of due jobs does not stop the offers. */
   #moveDelayed(): void {
     const { skewed, delayed } = this.#view;
-    const { clock, block } = this.#situation;
-    let left = Math.ceil(this.#budget / 2);
-    const move = ({ key, modRevision, content: stretch }: Waiting, dueAt?: number): void => {
-      const { isFirst } = stretch;
-      const position = isFirst || dueAt !== undefined ? undefined : positionIn(block, this.#change.if.length);
-      this.#change.expect(key, modRevision);
-      const [name = ''] = namesOf(stretch);
-      if (this.#change.move({ stretch, name }, { position, dueAt, isFirst }) !== key)
-        this.#change.change(remove(key));
-      left--;
-      this.#budget--;
-    };
-    for (const { list, dueAt } of skewed.values().take(left)) move(list, dueTimeOf(dueAt));
+    const maxMoves = Math.ceil(this.#budget / 2);
+    for (const { list, dueAt } of skewed.values().take(maxMoves)) this.#move(list, dueTimeOf(dueAt));
     for (const list of delayed.values()) {
-      const waitMs = (list.content.dueAt ?? 0) - clock.now;
-      if (waitMs > 0) this.#idleMs = Math.min(this.#idleMs, waitMs);
-      if (waitMs > 0 || left === 0) return;
-      if (!skewed.has(list.key)) move(list);
-    }
-  }
-
-  /** Returns the workers in the order in which they are served: those that wait for an answer, and then the idlest. */
-  #recipients(): readonly Recipient[] {
-    const { worker, jobs } = this.#situation;
-    const recipients: Recipient[] = [];
-    for (const member of this.#view.members.values()) {
-      const { entry, offers, offered, running } = member;
-      if (!entry) continue;
-      const isOwn = member.name === worker;
-      const free = isOwn ? jobs : entry.capacity - running - offered;
-      const isBlocked = !isOwn && (offers.size >= maxOffers || withJobs(member).length < offers.size);
-      const room = isBlocked ? 0 : Math.min(maxJobsPerList, isOwn ? free : free + aheadOf(entry));
-      if (room > 0 || entry.ask !== undefined)
-        recipients.push({ member, entry, isOwn, free, room, stretches: [], count: 0 });
-    }
-    const loadOf = ({ free, entry }: Recipient): number => 1 - Math.min(1, free / (entry.capacity || 1));
-    return recipients.sort(
-      (a, b) =>
-        Number(b.entry.ask !== undefined) - Number(a.entry.ask !== undefined) ||
-        loadOf(a) - loadOf(b) ||
-        Number(b.isOwn) - Number(a.isOwn) ||
-        a.entry.patienceMs - b.entry.patienceMs ||
-        a.member.activeAt - b.member.activeAt,
-    );
-  }
-
-  /** Workers may disagree on the limit of a group, and each gets only the jobs that its own limit allows. */
-  #distribute(all: readonly Recipient[]): void {
-    // Each offer needs a comparison, and at least one for a list.
-    const served = all.filter(({ room }) => room > 0);
-    for (const [limit, each] of Map.groupBy(served, ({ entry }) => entry.groupConcurrency)) {
-      const recipients = each.slice(0, Math.floor(this.#budget / 3));
-      this.#hasBacklog ||= recipients.length === 0;
-      const wanted = recipients.reduce((sum, { room }) => sum + room, 0);
-      const candidates = this.#candidates({ wanted, limit, budget: this.#budget - recipients.length });
-      let left = candidates.reduce((sum, { count }) => sum + count, 0);
-      const give = (recipient: Recipient, count: number): void => {
-        left -= this.#give(recipient, Math.min(count, recipient.room - recipient.count), candidates);
-      };
-      const hungry = recipients.filter(({ free }) => free > 0);
-      hungry.forEach((one, i) => give(one, Math.min(one.free, Math.ceil(left / (hungry.length - i)))));
-      for (const one of hungry) give(one, one.free - one.count);
-      const fast = recipients.filter(({ room, count }) => room > count);
-      fast.forEach((one, i) => give(one, Math.ceil(left / (fast.length - i))));
-      this.#hasBacklog ||= left > 0;
-    }
-  }
-
-  /** Returns the first jobs that may start, in reverse order. Stops when it has enough, or at the edge of the view. */
-  #candidates({ wanted, limit, budget }: Record<'wanted' | 'limit' | 'budget', number>): Candidate[] {
-    const { ready, heads, readyBound } = this.#view;
-    const candidates: Candidate[] = [];
-    const add = (list: Waiting): void => {
-      const count = list.content.count - (this.#taken.get(list) ?? 0);
-      if (count === 0) return;
-      candidates.push({ list, count });
-      wanted -= count;
-      budget--;
-    };
-    const [plain, grouped] = [ready.values(), heads.values()];
-    let [next, head] = [plain.next().value, grouped.next().value];
-    for (;;) {
-      const list = head && (!next || inOrder(head.content, next.content) < 0) ? head : next;
-      const isKnown = list && (!readyBound || inOrder(list.content, readyBound) < 0);
-      if (!isKnown || wanted <= 0 || budget < 2) {
-        this.#hasBacklog ||= list !== undefined || readyBound !== undefined;
-        return candidates.reverse();
+      if (skewed.has(list.key)) continue;
+      const waitMs = (list.content.dueAt ?? 0) - this.#situation.clock.now;
+      if (!this.#hasElapsed(this.#situation.now + waitMs)) return;
+      if (this.#moved.size >= maxMoves) {
+        this.#hasBacklog = true;
+        return;
       }
-      if (list === next) {
-        add(list);
-        next = plain.next().value;
-        continue;
-      }
-      const lists = this.#startableAfter(list, Math.min(wanted, budget - 1), limit);
-      lists.forEach(add);
-      if (lists.length > 0) budget--; // for the rank of the group's next job
-      head = grouped.next().value;
+      this.#move(list, undefined);
     }
   }
 
-  /** Returns the lists that a group may start now. A lower priority waits for the next plan, which orders it. */
-  #startableAfter({ content: head }: Waiting, maxCount: number, limit: number): readonly Waiting[] {
-    const { group = '', priority } = head;
-    const assigned = (this.#view.assignedByGroup.get(group) ?? 0) + (this.#addedByGroup.get(group) ?? 0);
-    const count = Math.min(maxCount, limit - assigned);
+  /** A job that is due joins the back of its lane, unless it blocks its group. */
+  #move({ key, modRevision, content: stretch }: Waiting, dueAt: number | undefined): void {
+    const change = this.#change;
+    const { isFirst } = stretch;
+    const [name = ''] = namesOf(stretch);
+    const position =
+      isFirst || dueAt !== undefined ? undefined : positionIn(this.#situation.block, this.#moved.size);
+    this.#budget--;
+    this.#moved.add(key);
+    change.expect(key, modRevision);
+    if (change.move({ stretch, name }, { position, dueAt, isFirst }) !== key) change.change(remove(key));
+  }
+
+  /**
+   * Deals the first startable jobs in equal shares. Workers may disagree on the limit of a group, and each gets only
+   * the jobs that its own limit allows.
+   *
+   * @param totalOf how many jobs a recipient may have afterwards
+   */
+  #distribute(totalOf: (recipient: Recipient) => number): void {
+    const wantOf = (recipient: Recipient): number => totalOf(recipient) - recipient.count;
+    const wanting = this.#recipients.filter((each) => wantOf(each) > 0);
+    for (const [limit, recipients] of Map.groupBy(wanting, ({ entry }) => entry.groupConcurrency)) {
+      const wants = recipients.map(wantOf);
+      const lists = this.#firstStartable(sum(wants), limit).reverse();
+      const shares = equalShares(sum(lists.map((list) => this.#leftIn(list))), wants);
+      for (const [i, recipient] of recipients.entries()) this.#give(recipient, shares[i] ?? 0, lists);
+      this.#hasBacklog ||= lists.length > 0;
+    }
+  }
+
+  /** Returns the first lists whose jobs may start. Stops when it has enough, or at the edge of the view. */
+  #firstStartable(wanted: number, limit: number): Waiting[] {
+    const { readyBound } = this.#view;
     const lists: Waiting[] = [];
-    if (count <= 0) return lists;
-    for (const list of this.#view.listsOf(group)) {
-      if (this.#taken.has(list)) continue;
-      if (list.content.dueAt !== undefined || list.content.priority !== priority) break;
-      if (lists.push(list) === count) break;
+    let count = 0;
+    for (const list of this.#view.candidates()) {
+      const isKnown = !readyBound || inOrder(list.content, readyBound) < 0;
+      if (!isKnown || count >= wanted || lists.length >= this.#budget) {
+        this.#hasBacklog = true;
+        return lists;
+      }
+      for (const each of this.#startableFrom(list, limit)) {
+        count += this.#leftIn(each);
+        lists.push(each);
+      }
+    }
+    this.#hasBacklog ||= readyBound !== undefined;
+    return lists;
+  }
+
+  /** Returns what is left of a ready list, or the lists that a group may start. */
+  #startableFrom(head: Waiting, limit: number): readonly Waiting[] {
+    const { group, priority } = head.content;
+    if (group === undefined) return this.#leftIn(head) > 0 ? [head] : [];
+    const finishing = this.#finishing.get(group)?.length ?? 0;
+    const room = limit + finishing - (this.#view.assignedByGroup.get(group) ?? 0);
+    const lists: Waiting[] = [];
+    for (const list of this.#view.listsOf(group).take(Math.max(0, room))) {
+      if (list.content.dueAt !== undefined) break;
+      // The next plan orders another priority among the other groups.
+      if (list.content.priority !== priority || lists.length > this.#budget) {
+        this.#hasBacklog = true;
+        break;
+      }
+      if (!this.#taken.has(list)) lists.push(list);
     }
     return lists;
   }
 
-  /** Moves up to `wanted` jobs from the end of `candidates` to a recipient. @returns how many it got */
-  #give(recipient: Recipient, wanted: number, candidates: Candidate[]): number {
-    const before = recipient.count;
-    for (let next = candidates.at(-1); next && recipient.count < before + wanted; next = candidates.at(-1)) {
-      const { list } = next;
-      const { bytes, group } = list.content;
-      const fitting = recipient.isOwn ? fittingIn(this.#situation.bytes, this.#ownBytes, bytes) : Infinity;
-      const count = Math.min(before + wanted - recipient.count, next.count, fitting);
-      if (count === 0) break;
+  /** Moves up to `share` jobs from the end of `lists` to a recipient. */
+  #give(recipient: Recipient, share: number, lists: Waiting[]): void {
+    const { isOwn } = recipient;
+    const total = recipient.count + share;
+    for (let list = lists.at(-1); list; list = lists.at(-1)) {
+      const { bytes, group, count: length } = list.content;
       const from = this.#taken.get(list) ?? 0;
-      if (from === 0) this.#budget--;
-      if (recipient.count === 0 && !recipient.isOwn) this.#budget--;
-      if (recipient.isOwn) this.#ownBytes += count * bytes;
-      if (group !== undefined) this.#addToGroup(group, count);
+      const fitting = isOwn ? fittingIn(this.#situation.bytes, this.#ownBytes, bytes) : Infinity;
+      const count = Math.min(total - recipient.count, length - from, fitting);
+      const isNewOffer = !isOwn && recipient.count === 0;
+      const isNewGroup = group !== undefined && !this.#groups.has(group);
+      if (count === 0 || !this.#spend(Number(from === 0) + Number(isNewOffer) + Number(isNewGroup))) return;
+      if (isOwn) this.#ownBytes += count * bytes;
+      if (group !== undefined) this.#groups.add(group);
       this.#taken.set(list, from + count);
       recipient.stretches.push(slice(list.content, from, from + count));
       recipient.count += count;
-      next.count -= count;
-      if (next.count === 0) candidates.pop();
+      if (from + count === length) lists.pop();
     }
-    return recipient.count - before;
   }
 
   /** Shortens the lists that jobs were taken from, and sends each of their groups to the back. */
   #writeLists(): void {
     const change = this.#change;
-    const groups = new Set<string>();
     for (const [{ key, modRevision, content }, count] of this.#taken) {
       change.expect(key, modRevision);
       if (count < content.count) change.wait(slice(content, count));
       else change.change(remove(key));
-      if (content.group !== undefined) groups.add(content.group);
     }
-    for (const group of groups) {
+    for (const group of this.#groups) {
       const next = this.#view.listsOf(group).find((list) => !this.#taken.has(list));
-      if (!next || next.content.dueAt !== undefined || this.#budget <= 0) continue;
-      this.#budget--;
+      if (!next || next.content.dueAt !== undefined) continue;
       change.expect(next.key, next.modRevision);
       change.wait({ ...next.content, rank: Number(this.#view.revision) + 1 });
     }
   }
 
-  #writeOffers(recipients: readonly Recipient[]): void {
-    const hasBacklog = this.#hasBacklog || undefined;
-    for (const { member, isOwn, stretches } of recipients)
-      if (!isOwn && stretches.length > 0) this.#offer(member, { stretches, hasBacklog });
-    // The answer of a worker that has no room does not depend on any job.
-    for (const { member, entry, free } of recipients) if (free <= 0) this.#answer(member, entry, recipients);
-  }
-
-  /** Finds jobs for workers that still have room, or tells them that there are none. No waiting job may start. */
-  #serveStarving(recipients: readonly Recipient[]): void {
-    const starving = recipients.filter(({ free, room, count }) => Math.min(free, room) > count);
-    if (starving.length === 0) return;
-    const members = [...this.#view.members.values()].filter(({ offered }) => offered > 0);
-    for (const member of members) {
-      const { entry, offered, running, activeAt } = member;
-      if (
-        !entry ||
-        this.#isBusy(member) ||
-        recipients.some((each) => each.member === member && each.count > 0)
-      )
-        continue;
-      const hasSurplus = offered > entry.capacity - running;
-      if (hasSurplus && this.#hasElapsed(activeAt + idleShare * entry.patienceMs))
-        this.#takeBack(withJobs(member));
-    }
-    // A job in an offer is still waiting, and may be taken back.
-    const isDelayedKnown = this.#view.hasAllDelayed || this.#view.delayed.size > 0;
-    if (members.length > 0 || this.#taken.size > 0 || this.#situation.isRecovering || !isDelayedKnown) return;
-    for (const { member, entry } of starving) this.#answer(member, entry, recipients);
-  }
-
-  #answer(member: Member, { ask }: WorkerEntry, recipients: readonly Recipient[]): void {
-    if (ask === undefined || member.offers.size > 0 || this.#isBusy(member) || this.#budget <= 0) return;
-    if (recipients.some((each) => each.member === member && each.count > 0)) return;
-    this.#budget--;
-    this.#offer(member, { stretches: [], answers: ask });
-  }
-
   #offer({ name, offers }: Member, offer: Offer): void {
-    const key = firstUnused(offers, (index) => this.#view.keys.offer(name, index));
+    const { keys, foreign } = this.#view;
+    const used = { has: (key: string): boolean => offers.has(key) || foreign.has(key) };
+    const key = firstUnused(used, (index) => keys.offer(name, index));
     this.#change.expect(key, 0n);
     this.#change.change(put(key, encodeValue(offer)));
   }
 
+  // 3. Serve the starving
+
+  /** Takes back the offers of workers that have no room for them yet, if a starving worker could start their jobs. */
+  #takeBackSurplus(): void {
+    const limits = this.#recipients.filter(isStarving).map(({ entry }) => entry.groupConcurrency);
+    for (const member of limits.length > 0 ? this.#view.members.values() : []) {
+      const { entry, offered, running, activeAt } = member;
+      if (!entry || offered <= Math.max(0, entry.capacity - running) || this.#isClaiming(member)) continue;
+      if (this.#recipients.some((each) => each.member === member && each.count > 0)) continue;
+      const isUseful = limits.some((limit) => limit >= entry.groupConcurrency);
+      if (isUseful && this.#hasElapsed(activeAt + idleShare * entry.patienceMs))
+        this.#takeBack(withJobs(member));
+    }
+  }
+
+  /** Reports to a worker that has asked that there is no job for it. */
+  #answer({ member, entry: { ask }, count }: Recipient): void {
+    if (ask === undefined || count > 0 || member.offers.size > 0 || this.#isClaiming(member)) return;
+    if (this.#spend(1)) this.#offer(member, { stretches: [], answers: ask });
+  }
+
+  /** Checks whether a starving worker without a mirror would conclude from `turn` that no dispatcher is left. */
+  #mustReassure(): boolean {
+    const { turn, turnAt, arrivals, members } = this.#view;
+    const starving = this.#recipients.find(isStarving);
+    if (!starving || members.size <= seniors || !isPending(turn, arrivals)) return false;
+    return this.#hasElapsed(turnAt + quietShare * starving.entry.patienceMs);
+  }
+
   /** Checks whether the rest of the transaction changes a worker's offers. */
-  #isBusy({ name }: Member): boolean {
+  #isClaiming({ name }: Member): boolean {
     return this.#situation.isClaiming && name === this.#situation.worker;
   }
 
-  #addToGroup(group: string, count: number): void {
-    this.#addedByGroup.set(group, (this.#addedByGroup.get(group) ?? 0) + count);
+  #leftIn(list: Waiting): number {
+    return list.content.count - (this.#taken.get(list) ?? 0);
+  }
+
+  /** Reserves comparisons. @returns false if too few are left */
+  #spend(count: number): boolean {
+    if (count > this.#budget) return false;
+    this.#budget -= count;
+    return true;
   }
 
   /** Checks a monotonic time, and asks for another plan at that time if it is still ahead. */
@@ -380,6 +360,53 @@ class Planner {
     if (waitMs > 0) this.#idleMs = Math.min(this.#idleMs, waitMs);
     return waitMs <= 0;
   }
+}
+
+/** Returns the workers in the order in which they are served: those that wait for an answer, and then the idlest. */
+function recipientsIn({ members }: QueueView, { worker, jobs }: Situation): readonly Recipient[] {
+  const recipients: Recipient[] = [];
+  for (const member of members.values()) {
+    const { entry, offers, offered, running } = member;
+    if (!entry) continue;
+    const isOwn = member.name === worker;
+    const free = isOwn ? jobs : entry.capacity - running - offered;
+    const isBlocked = !isOwn && (offers.size >= maxOffers || withJobs(member).length < offers.size);
+    const room = isBlocked ? 0 : Math.min(maxJobsPerList, isOwn ? free : free + aheadOf(entry));
+    if (room > 0 || entry.ask !== undefined)
+      recipients.push({ member, entry, isOwn, free, room, stretches: [], count: 0 });
+  }
+  const loadOf = ({ free, entry }: Recipient): number => 1 - Math.min(1, free / (entry.capacity || 1));
+  return recipients.sort(
+    (a, b) =>
+      Number(b.entry.ask !== undefined) - Number(a.entry.ask !== undefined) ||
+      loadOf(a) - loadOf(b) ||
+      Number(b.isOwn) - Number(a.isOwn) ||
+      a.entry.patienceMs - b.entry.patienceMs ||
+      a.member.activeAt - b.member.activeAt,
+  );
+}
+
+/** Divides a total as evenly as the wants allow. The first get what cannot be divided. */
+function equalShares(total: number, wants: readonly number[]): readonly number[] {
+  const shares = wants.map(() => 0);
+  let left = Math.min(total, sum(wants));
+  while (left > 0) {
+    const step = Math.floor(left / wants.filter((want, i) => want !== shares[i]).length) || 1;
+    for (const [i, share] of shares.entries()) {
+      const count = Math.min(step, left, (wants[i] ?? 0) - share);
+      shares[i] = share + count;
+      left -= count;
+    }
+  }
+  return shares;
+}
+
+function sum(numbers: readonly number[]): number {
+  return numbers.reduce((total, each) => total + each, 0);
+}
+
+function isStarving({ free, room, count }: Recipient): boolean {
+  return Math.min(free, room) > count;
 }
 
 function aheadOf({ isFast, capacity }: WorkerEntry): number {

@@ -25,14 +25,13 @@ export class Role implements DispatcherHost, BackupHost {
   readonly name: string;
   readonly wake: () => void;
   dispatcher: Dispatcher | undefined;
-  offerCount = 0;
+  hadGroup = false;
   readonly #context: QueueContext;
   readonly #session: Session;
   readonly #host: RoleHost;
   #backup: Backup | undefined;
   /** Waits for an answer, or until a spare mirror is checked. */
   #timer: Timer | undefined;
-  #hasBacklog = false;
   #writtenAt = 0n;
 
   constructor(context: QueueContext, session: Session, host: RoleHost) {
@@ -84,9 +83,8 @@ export class Role implements DispatcherHost, BackupHost {
     this.dispatcher?.awaitRevision(revision);
   }
 
-  onOffer({ hasBacklog }: Offer): void {
-    this.offerCount++;
-    this.#hasBacklog = hasBacklog ?? false;
+  onOffer({ stretches }: Offer): void {
+    this.hadGroup = stretches.some(({ group }) => group !== undefined);
     this.#host.calls.onOffer();
     if (!this.dispatcher) this.#cancelTimer();
   }
@@ -95,8 +93,8 @@ export class Role implements DispatcherHost, BackupHost {
   onIdle(): void {
     const { calls } = this.#host;
     if (!this.#backup || this.dispatcher) return;
-    if (calls.isAsking) this.#timer ??= this.#after(2 * this.patienceMs, () => this.#replaceDispatcher());
-    else if (calls.size > 0) this.#backup.onStarving(this.#hasBacklog ? this.#writtenAt : 0n);
+    if (calls.isAsking) this.#timer ??= this.#after(this.patienceMs, () => this.#replaceDispatcher());
+    else if (calls.size > 0) this.#backup.onStarving(this.#writtenAt);
   }
 
   resyncRead(): ResyncRead | undefined {

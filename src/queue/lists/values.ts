@@ -11,8 +11,6 @@ export interface List<Entry = Stretch> {
 
 /** Jobs that are set aside for a worker. While it has an offer without jobs, the worker gets no other. */
 export interface Offer extends List {
-  /** More jobs could have started when the offer was made. */
-  readonly hasBacklog?: true | undefined;
   /** In an offer without jobs: the `WorkerEntry.ask` for which there is no job. Otherwise, an offer was taken back. */
   readonly answers?: number | undefined;
 }
@@ -46,6 +44,10 @@ export interface Turn {
   readonly clock: { readonly now: number; readonly worker: string };
   /** When the next delayed job is due. */
   readonly dueAt?: number | undefined;
+  /** What it left behind: jobs that may be due or offered, or else jobs that the limits of their groups block. */
+  readonly waiting?: 'startable' | 'blocked' | undefined;
+  /** The number of workers that it left with a free slot. */
+  readonly starving: number;
 }
 
 const format = 2;
@@ -76,6 +78,14 @@ export function workerIn(kv: KeyValue): WorkerEntry | undefined {
 export function turnIn(kv: KeyValue): Turn | undefined {
   const turn: Partial<Turn> | undefined = decode(kv, format);
   return typeof turn?.clock?.now === 'number' ? (turn as Turn) : undefined;
+}
+
+/** Checks whether a live dispatcher takes another turn soon, provided that a worker has a free slot. */
+export function isPending(
+  turn: { readonly modRevision: bigint; readonly content: Turn | undefined },
+  arrivals: KeyValue | undefined,
+): boolean {
+  return turn.content?.waiting === 'startable' || (arrivals?.modRevision ?? 0n) > turn.modRevision;
 }
 
 function isStretch(value: unknown): boolean {

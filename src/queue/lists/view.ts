@@ -21,6 +21,8 @@ export interface Member {
   readonly name: string;
   /** Undefined if the worker is gone. */
   entry: WorkerEntry | undefined;
+  /** The create revision of its key. */
+  registeredAt: bigint;
   readonly offers: Map<string, Stored<Offer>>;
   readonly runs: Map<string, Stored<Run> & { readonly createRevision: bigint }>;
   /** The number of jobs in its offers. */
@@ -36,6 +38,10 @@ export class QueueView {
   readonly keys: ListKeys;
   revision = 0n;
   turn: Stored<Turn | undefined>;
+  /** When the view saw the latest turn. */
+  turnAt = 0;
+  arrivals: KeyValue | undefined;
+  moves: KeyValue | undefined;
   readonly members: Map<string, Member> = new Map();
   readonly ready: SortedList<Waiting> = new SortedList(byOrder);
   /** If set, `ready` lacks lists, and all of those follow this bound. */
@@ -44,14 +50,16 @@ export class QueueView {
   readonly heads: SortedList<Waiting> = new SortedList(byOrder);
   /** The lists that have a due time, including those that block a group. */
   readonly delayed: SortedList<Waiting> = new SortedList(byDueTime);
-  /** False if `delayed` lacks lists. */
-  hasAllDelayed = true;
+  /** The earliest due time of the lists that `delayed` may lack. */
+  delayedBound: number = Infinity;
   /** The lists whose due time is wrong, by key, with the right time. `delayed` need not have them. */
   readonly skewed: Map<string, { readonly list: Waiting; readonly dueAt: number }> = new Map();
   /** The number of jobs of each group that are in offers and runs. */
   readonly assignedByGroup: Map<string, number> = new Map();
   /** The keys of the runs that have a job with the mark `lost`. */
   readonly runsWithLosses: Set<string> = new Set();
+  /** The keys among the offers and runs that another application wrote. */
+  readonly foreign: Set<string> = new Set();
   readonly #grouped = new SortedList(byGroup);
   readonly #waiting = new Map<string, Waiting>();
 
@@ -70,13 +78,28 @@ export class QueueView {
   set(key: string, kv: KeyValue | undefined, now: number): void {
     const { keys } = this;
     if (key.startsWith(keys.assigned)) this.#setAssigned(key, kv, now);
-    else if (key === keys.turn)
+    else if (key === keys.moves) this.moves = kv;
+    else if (key === keys.arrivals) this.arrivals = kv;
+    else if (key === keys.turn) {
       this.turn = { key, modRevision: kv?.modRevision ?? 0n, content: kv && turnIn(kv) };
-    else if (key.startsWith(keys.workers))
+      this.turnAt = now;
+    } else if (key.startsWith(keys.workers))
       this.#update(key.slice(keys.workers.length), (member) => {
         member.entry = kv && workerIn(kv);
+        member.registeredAt = kv?.createRevision ?? 0n;
       });
-    else this.#setWaiting(key, kv && waitingIn(keys, key, kv));
+    else this.setWaiting(key, kv);
+  }
+
+  /** Iterates over the ready lists and the first list of each group, in the order in which they are offered. */
+  *candidates(): Generator<Waiting, undefined, undefined> {
+    const heads = this.heads.values();
+    let head = heads.next().value;
+    for (const list of this.ready.values()) {
+      for (; head && byOrder(head, list) < 0; head = heads.next().value) yield head;
+      yield list;
+    }
+    for (; head; head = heads.next().value) yield head;
   }
 
   /** Iterates over the waiting lists of a group, in the order in which they start. */
@@ -94,7 +117,9 @@ export class QueueView {
     );
   }
 
-  #setWaiting(key: string, list: Waiting | undefined): void {
+  /** Does what `set` does, for a key in `ready/`, `group/` or `delayed/`. */
+  setWaiting(key: string, kv: KeyValue | undefined): void {
+    const list = kv && waitingIn(this.keys, key, kv);
     const old = this.#waiting.get(key);
     const group = key.startsWith(this.keys.grouped) ? (list ?? old)?.content.group : undefined;
     const oldHead = group === undefined ? undefined : this.listsOf(group).next().value;
@@ -131,6 +156,8 @@ export class QueueView {
     });
     if (stretches.some(({ lost }) => lost)) this.runsWithLosses.add(key);
     else this.runsWithLosses.delete(key);
+    if (kv && !content) this.foreign.add(key);
+    else this.foreign.delete(key);
   }
 
   #countGroups(stretches: readonly Stretch[], sign: 1 | -1): void {
@@ -157,7 +184,8 @@ export function waitingIn(keys: ListKeys, key: string, kv: KeyValue): Waiting | 
 }
 
 function newMember(name: string): Member {
-  return { name, entry: undefined, offers: new Map(), runs: new Map(), offered: 0, running: 0, activeAt: 0 };
+  const counts = { offered: 0, running: 0, activeAt: 0 };
+  return { name, entry: undefined, registeredAt: 0n, offers: new Map(), runs: new Map(), ...counts };
 }
 
 function byOrder({ content: a }: Waiting, { content: b }: Waiting): number {

@@ -1,23 +1,62 @@
 import { toBytes, toText } from '../../base/bytes.js';
 import type { KeyValue } from '../../store/model/results.js';
 import type { ScanPage, ScanPosition } from '../../store/read/scan.js';
+import { inOrder, type Ordered, revisionDigits } from './stretch.js';
+import type { QueueView } from './view.js';
 
 /** The lists per read. A window keeps between half a page and a few pages that the planner can use. */
 export const pageSize = 500;
 const keptPages = 2;
 
-export interface WindowRules {
-  /** Passes a key on to the view. */
-  readonly set: (key: string, kv: KeyValue | undefined) => void;
+interface WindowRules {
   /** Counts the lists that the planner could use if the window ended before this key. */
   readonly usableBefore: (end: string) => number;
   /** Called with the first key outside the window, or with undefined if it has the whole prefix. */
   readonly onEnd: (end: string | undefined) => void;
 }
 
+/** Returns the windows of `ready/` and `delayed/`. */
+export function windowsOf(view: QueueView): readonly Window[] {
+  const { ready, delayed } = view.keys;
+  /** A list is ordered by a revision that is above the revision in its key. */
+  const orderAt = (key: string): Ordered => {
+    const [lane = '', position = ''] = key.slice(ready.length).split('/');
+    const priority = 9 - (Number.parseInt(lane.charAt(0), 10) || 0);
+    return { priority, order: leastNumberAt(position, revisionDigits) + 1, position: '' };
+  };
+  const dueTimeAt = (key: string): number => leastNumberAt(key.slice(delayed.length), 16);
+  return [
+    new Window(view, ready, {
+      usableBefore: (end) => {
+        const bound = orderAt(end);
+        return view.ready.countWhile(({ content }) => inOrder(content, bound) < 0);
+      },
+      onEnd: (end) => {
+        view.readyBound = end === undefined ? undefined : orderAt(end);
+      },
+    }),
+    new Window(view, delayed, {
+      usableBefore: (end) => {
+        const bound = dueTimeAt(end);
+        return view.delayed.countWhile(({ content }) => (content.dueAt ?? 0) <= bound);
+      },
+      onEnd: (end) => {
+        view.delayedBound = end === undefined ? Infinity : dueTimeAt(end);
+      },
+    }),
+  ];
+}
+
+/** Returns a lower bound on the hexadecimal numbers that sort at or after a string. A scan can stop at any string. */
+function leastNumberAt(text: string, digits: number): number {
+  const start = /^[0-9a-f]*/.exec(text.slice(0, digits))?.[0] ?? '';
+  return Number.parseInt(start.padEnd(digits, '0'), 16);
+}
+
 /** Keeps only the first keys of a prefix in a view, however many there are. Later keys are read when they are needed. */
 export class Window {
   readonly prefix: string;
+  readonly #view: QueueView;
   readonly #rules: WindowRules;
   readonly #keys = new Set<string>();
   #end: { readonly key: string; readonly position: ScanPosition } | undefined;
@@ -25,7 +64,8 @@ export class Window {
   #late: (readonly [string, KeyValue | undefined])[] | undefined;
   #trimAt = 2 * keptPages * pageSize;
 
-  constructor(prefix: string, rules: WindowRules) {
+  constructor(view: QueueView, prefix: string, rules: WindowRules) {
+    this.#view = view;
     this.prefix = prefix;
     this.#rules = rules;
   }
@@ -37,7 +77,7 @@ export class Window {
     }
     if (kv) this.#keys.add(key);
     else this.#keys.delete(key);
-    this.#rules.set(key, kv);
+    this.#view.setWaiting(key, kv);
   }
 
   endAt(position: ScanPosition | undefined): void {
