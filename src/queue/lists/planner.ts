@@ -123,7 +123,8 @@ class Planner {
     if (change.isEmpty && !(isDrained && this.#mustReassure()))
       return { change: undefined, own, idleMs: this.#idleMs };
     const dueAt = delayed.values().find(({ key }) => !this.#moved.has(key))?.content.dueAt;
-    const waiting = isDrained ? (heads.size > 0 ? 'blocked' : undefined) : 'startable';
+    const blocked = heads.size > 0 ? 'blocked' : undefined;
+    const waiting = isDrained ? blocked : 'startable';
     const starving = this.#recipients.filter(isStarving).length;
     change.expect(turn.key, turn.modRevision);
     change.change(put(turn.key, encodeValue({ worker, clock, dueAt, waiting, starving })));
