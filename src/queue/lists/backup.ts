@@ -18,7 +18,8 @@ const watchers = 8;
 
 /** The worker that a backup runs in. */
 export interface BackupHost {
-  readonly patienceMs: number;
+  /** How long it waits for a turn. */
+  readonly turnMs: number;
   /** Whether it has room for a job, and no mirror. */
   readonly isStarving: boolean;
   /** Whether its latest offer had a job of a group, whose end may let the next one start. */
@@ -125,7 +126,7 @@ export class Backup {
     else await this.#untilEvent(kvs, { revision, type: 'delete' }, this.#watched.ended);
   }
 
-  #expectTurn(revision: bigint, withinMs: number = this.#host.patienceMs): void {
+  #expectTurn(revision: bigint, withinMs: number = this.#host.turnMs): void {
     this.#deadline = { revision, at: this.#client.runtime.now() + withinMs };
     // It fails if the worker has stopped or etcd is unavailable. The periodic resync starts it again.
     if (this.#checking) this.#checking.abort(0n);
@@ -159,7 +160,7 @@ export class Backup {
     const isUnblocked = this.#host.hadGroup && turn.content?.waiting === 'blocked';
     if (checking.aborted) return;
     if ((isTurnPending || isUnblocked) && turn.modRevision < since) this.#host.ask();
-    else if (isTurnPending) this.#expectTurn(turn.modRevision + 1n, this.#host.patienceMs / 2);
+    else if (isTurnPending) this.#expectTurn(turn.modRevision + 1n, this.#host.turnMs / 2);
     else if (isWatcher) {
       const arrivals = [{ key: this.#keys.arrivals }];
       const deadline = this.#deadline;

@@ -13,7 +13,7 @@ import type { Member, QueueView, Waiting } from './view.js';
 const toleranceMs = 1_000;
 /** The longest that a timer for a due time runs, because the wall clock may jump. */
 const maxIdleMs = 10_000;
-/** The share of its patience after which a standby first checks for work, if turns have just stopped. */
+/** The share of `turnMs` after which a standby first checks for work, if turns have just stopped. */
 const firstCheckShare = 0.2;
 /** A plan is refused this often for the same view before the view counts as wrong. */
 const maxRefusals = 3;
@@ -22,6 +22,8 @@ const maxRefusals = 3;
 export interface DispatcherHost {
   readonly name: string;
   readonly patienceMs: number;
+  /** How long it waits for another worker's turn. */
+  readonly turnMs: number;
   /** Makes the worker call `decide` soon. */
   wake(): void;
   /** Requests an offer, so that a live dispatcher takes a turn. */
@@ -133,32 +135,33 @@ export class Dispatcher {
     }
     if (!this.isActive) return this.#standBy(view, demand);
     this.#check = undefined;
-    return this.#plan(view, demand);
+    return this.#plan(view, demand, undefined);
   }
 
   /** Work that a standby sees may be new, so it has to see work twice without a turn in between. */
   #standBy(view: QueueView, demand: Demand): Plan | undefined {
     const now = this.#client.runtime.now();
-    const { patienceMs } = this.#host;
+    const { name, turnMs } = this.#host;
     const turn = view.turn.modRevision;
     if (!this.#check || (this.#check.turn ?? turn) !== turn)
-      this.#check = { turn, at: now + firstCheckShare * patienceMs, hadWork: false };
+      this.#check = { turn, at: now + firstCheckShare * turnMs, hadWork: false };
     const check = this.#check;
     check.turn = turn;
     if (now >= check.at) {
-      const planned = this.#plan(view, demand);
+      const planned = this.#plan(view, demand, activeIn(view));
       if (planned && check.hadWork) return planned;
-      check.hadWork = planned !== undefined;
+      const isAsking = view.members.get(name)?.entry?.ask !== undefined;
+      check.hadWork = planned !== undefined || (check.hadWork && isAsking);
       if (!planned) return undefined;
-      check.at = now + (1 - firstCheckShare) * patienceMs;
-      // The work may only be due by this worker's clock, and a turn shows the right one.
-      if (!this.#clock && view.delayed.size > 0) this.#host.ask();
+      check.at = now + (1 - firstCheckShare) * turnMs;
+      // The work may only follow from this worker's clock or lag, and a turn corrects both.
+      if (view.skewed.size > 0 || (!this.#clock && view.delayed.size > 0)) this.#host.ask();
     }
     this.#wakeAt(check.at);
     return undefined;
   }
 
-  #plan(view: QueueView, demand: Demand): Plan | undefined {
+  #plan(view: QueueView, demand: Demand, stalled: Member | undefined): Plan | undefined {
     const { runtime } = this.#client;
     const now = runtime.now();
     const planned = plan(view, {
@@ -168,6 +171,7 @@ export class Dispatcher {
       clock: this.#readClock(view),
       block: blockOf(view.revision, runtime.id()),
       isRecovering: this.#recovery.isBusy,
+      stalled,
     });
     if (planned.idleMs < Infinity) this.#wakeAt(now + Math.min(planned.idleMs, maxIdleMs));
     return planned.change && planned;
@@ -175,16 +179,18 @@ export class Dispatcher {
 
   #onChange(view: QueueView): void {
     const { turn } = view;
-    const isFresh = this.#seen?.view === view && this.#seen.turn !== turn && this.#stalls.maxLagMs === 0;
-    if (isFresh && turn.content) this.#followClock(turn.content);
+    if (this.#seen?.view === view && this.#seen.turn !== turn && turn.content)
+      this.#onTurn(view, turn.content);
     this.#seen = { view, turn };
     this.#recovery.check(view);
     this.#host.wake();
   }
 
-  /** The latency makes the offset err towards the past. A copy of a known clock would only add to that. */
-  #followClock({ worker, clock }: Turn): void {
-    if (worker !== clock.worker && clock.worker === this.#clock?.worker) return;
+  #onTurn({ skewed }: QueueView, { worker, clock }: Turn): void {
+    if (worker !== this.#host.name) skewed.clear(); // that worker corrects them
+    // The latency makes the offset err toward the past. A stall or a copy of a known clock would only add to that.
+    if (this.#stalls.maxLagMs > 0 || (worker !== clock.worker && clock.worker === this.#clock?.worker))
+      return;
     this.#clock = { worker: clock.worker, offsetMs: clock.now - this.#client.runtime.now() };
   }
 
@@ -203,7 +209,7 @@ export class Dispatcher {
    */
   #correctDueTime({ content: { dueAt = 0, delayMs } }: Waiting): number | undefined {
     const { view } = this.#mirror;
-    if (delayMs === undefined || !view || !this.isActive) return undefined;
+    if (delayMs === undefined || !view) return undefined;
     const expected = this.#readClock(view).now + delayMs;
     const earliest = expected - this.#stalls.maxLagMs;
     return dueAt >= earliest - toleranceMs && dueAt <= expected + toleranceMs ? undefined : expected;

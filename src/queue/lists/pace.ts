@@ -1,6 +1,7 @@
 /** The least time that a worker gets to claim an offer, and that a dispatcher gets to take a turn. */
 const minPatienceMs = 250;
 const maxPatienceMs = 8_000;
+const minPromptMs = 10;
 /** A claim follows its offer within two round trips, if the worker has a request in flight. */
 const roundTripsOfPatience = 4;
 /** Handlers count as short from below the first mean until above the second. */
@@ -20,6 +21,11 @@ export class Pace {
   get patienceMs(): number {
     const doublings = Math.ceil(Math.log2((roundTripsOfPatience * this.roundTripMs) / minPatienceMs));
     return Math.min(maxPatienceMs, minPatienceMs * 2 ** Math.max(0, doublings));
+  }
+
+  /** The time within which a dispatcher at the same distance responds, unless it is blocked. */
+  get promptMs(): number {
+    return Math.max(minPromptMs, (roundTripsOfPatience - 1) * this.roundTripMs);
   }
 
   recordRoundTrip(ms: number): void {

@@ -55,6 +55,8 @@ export interface Situation extends Demand {
   readonly block: string;
   /** Recovery may be about to return jobs, so the queue must not be reported as empty. */
   readonly isRecovering: boolean;
+  /** The dispatcher that this plan replaces. It gets no jobs until it has written again. */
+  readonly stalled: Member | undefined;
 }
 
 export interface Plan {
@@ -115,13 +117,14 @@ class Planner {
   plan(): Plan {
     const change = this.#change;
     const { turn, heads, delayed } = this.#view;
-    const { worker, clock } = this.#situation;
+    const { worker, clock, stalled } = this.#situation;
     this.#takeBackUnusable();
     // Jobs that were taken back come first, so the next plan has to see them.
     const isDrained = change.isEmpty && this.#dispatch();
     const own = this.#recipients.find(({ isOwn }) => isOwn)?.stretches ?? [];
     if (change.isEmpty && !(isDrained && this.#mustReassure()))
       return { change: undefined, own, idleMs: this.#idleMs };
+    if (stalled?.offers.size === 0 && this.#spend(1)) this.#offer(stalled, { stretches: [] });
     const dueAt = delayed.values().find(({ key }) => !this.#moved.has(key))?.content.dueAt;
     const blocked = heads.size > 0 ? 'blocked' : undefined;
     const waiting = isDrained ? blocked : 'startable';
@@ -364,11 +367,11 @@ class Planner {
 }
 
 /** Returns the workers in the order in which they are served: those that wait for an answer, and then the idlest. */
-function recipientsIn({ members }: QueueView, { worker, jobs }: Situation): readonly Recipient[] {
+function recipientsIn({ members }: QueueView, { worker, jobs, stalled }: Situation): readonly Recipient[] {
   const recipients: Recipient[] = [];
   for (const member of members.values()) {
     const { entry, offers, offered, running } = member;
-    if (!entry) continue;
+    if (!entry || member === stalled) continue;
     const isOwn = member.name === worker;
     const free = isOwn ? jobs : entry.capacity - running - offered;
     const isBlocked = !isOwn && (offers.size >= maxOffers || withJobs(member).length < offers.size);

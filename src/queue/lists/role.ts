@@ -12,6 +12,10 @@ import type { Offer } from './values.js';
 
 /** How often a worker that is no senior checks whether its mirror is still needed. */
 const spareMirrorMs = 60_000;
+/** An offer is late if it comes this much later than a dispatcher that does nothing else would make it. */
+const lateMs = 50;
+/** How long a late offer shortens the wait for turns. */
+const impatientMs = 15_000;
 
 interface RoleHost {
   readonly name: string;
@@ -32,7 +36,9 @@ export class Role implements DispatcherHost, BackupHost {
   #backup: Backup | undefined;
   /** Waits for an answer, or until a spare mirror is checked. */
   #timer: Timer | undefined;
-  #writtenAt = 0n;
+  /** The revision and the time of the worker's latest write. */
+  #written = { revision: 0n, at: 0 };
+  #lateOfferAt = -Infinity;
 
   constructor(context: QueueContext, session: Session, host: RoleHost) {
     this.name = host.name;
@@ -44,6 +50,12 @@ export class Role implements DispatcherHost, BackupHost {
 
   get patienceMs(): number {
     return this.#host.pace.patienceMs;
+  }
+
+  /** If handlers block the event loop, each dispatcher stalls with its own job, and the next has to follow quickly. */
+  get turnMs(): number {
+    const { patienceMs, promptMs } = this.#host.pace;
+    return this.#now() - this.#lateOfferAt < impatientMs ? promptMs : patienceMs;
   }
 
   get isStarving(): boolean {
@@ -79,13 +91,18 @@ export class Role implements DispatcherHost, BackupHost {
   }
 
   onWritten(revision: bigint): void {
-    this.#writtenAt = revision;
+    this.#written = { revision, at: this.#now() };
     this.dispatcher?.awaitRevision(revision);
   }
 
   onOffer({ stretches }: Offer): void {
+    const { calls, pace } = this.#host;
+    const { revision, at } = this.#written;
+    const wasWaiting = stretches.some(({ group, order }) => group === undefined && order < revision);
+    if (wasWaiting && calls.size > 0 && this.#now() - at > pace.promptMs + lateMs)
+      this.#lateOfferAt = this.#now();
     this.hadGroup = stretches.some(({ group }) => group !== undefined);
-    this.#host.calls.onOffer();
+    calls.onOffer();
     if (!this.dispatcher) this.#cancelTimer();
   }
 
@@ -93,8 +110,8 @@ export class Role implements DispatcherHost, BackupHost {
   onIdle(): void {
     const { calls } = this.#host;
     if (!this.#backup || this.dispatcher) return;
-    if (calls.isAsking) this.#timer ??= this.#after(this.patienceMs, () => this.#replaceDispatcher());
-    else if (calls.size > 0) this.#backup.onStarving(this.#writtenAt);
+    if (calls.isAsking) this.#timer ??= this.#after(this.turnMs, () => this.#replaceDispatcher());
+    else if (calls.size > 0) this.#backup.onStarving(this.#written.revision);
   }
 
   resyncRead(): ResyncRead | undefined {
@@ -117,7 +134,7 @@ export class Role implements DispatcherHost, BackupHost {
     const { client, layout } = this.#context;
     const recovery = new RunRecovery(this.#context, this.#session, this.wake);
     this.dispatcher = new Dispatcher({ client, keys: listKeysOf(layout) }, this, recovery);
-    this.dispatcher.awaitRevision(this.#writtenAt);
+    this.dispatcher.awaitRevision(this.#written.revision);
     this.dispatcher.start();
     return this.dispatcher;
   }
@@ -134,6 +151,10 @@ export class Role implements DispatcherHost, BackupHost {
       act();
     };
     return this.#context.client.runtime.setTimer(ms, onTimer, { background: true, isLimit: true });
+  }
+
+  #now(): number {
+    return this.#context.client.runtime.now();
   }
 
   #cancelTimer(): void {
