@@ -13,8 +13,7 @@ export class ListKeys {
   readonly live: string;
   /**
    * A key that every transaction writes if it creates a job, with the number of other keys that it puts in `live`.
-   * Whatever deletes a waiting job's body without a `ListChange` deletes it too, so no job born since its creation has
-   * a stale entry.
+   * Whatever deletes a body without a `ListChange` deletes it too. See `events.ts`.
    */
   readonly arrivals: string;
   /** A key that every other change in `live` writes, with the number of keys that it changes. */
