@@ -1,4 +1,5 @@
 import { messageKey, sessionKey, ticketNameIn } from '../base/keys.js';
+import type { Wait } from '../base/wait.js';
 import { commitExactlyOnceAcrossSessions } from '../core/commit/exactly-once.js';
 import { backgroundClient } from '../core/context/background-client.js';
 import { revokeTicket } from '../core/hold/request-release.js';
@@ -71,7 +72,7 @@ export const keyedFormat: QueueFormat = {
 async function requestStop(
   context: QueueContext,
   { location: from, revision }: AtRevision<RunningLocation>,
-  signal: AbortSignal,
+  { signal }: Wait,
 ): Promise<boolean> {
   const { client, layout } = context;
   const notices = await noticeTo(context, from);

@@ -263,7 +263,8 @@ class OwnRun implements ClaimedRun {
   /** Adopts what another process has stored. A write that changed nothing announces an edit. */
   follow({ stretches }: Run, modRevision: bigint, revision: bigint): void {
     const resume = (): void => {
-      this.yielding = void this.yielding?.cancel();
+      this.yielding?.cancel();
+      this.yielding = undefined;
       this.markDue();
     };
     if (this.yielding) resume();

@@ -84,14 +84,13 @@ async function validEntries(
   const keys = listKeysOf(layout);
   const stretches = lists.flatMap((kv) => {
     const content = listIn(kv) ?? { stretches: [] };
-    const all = content.stretches.map((stretch, index) => ({ kv, content, index, stretch }));
+    const all = content.stretches.map((stretch) => ({ kv, content, stretch }));
     return all.filter(({ stretch }) => group === undefined || stretch.group === group);
   });
   const entries = stretches.flatMap((each) =>
     namesOf(each.stretch).map((name, offset) => ({
       ...each,
       name,
-      offset,
       stretch: slice(each.stretch, offset, offset + 1),
     })),
   );

@@ -28,9 +28,6 @@ import { type List, listIn, type Run } from './values.js';
 export interface Entry extends ListedJob {
   readonly kv: KeyValue;
   readonly content: List;
-  /** The job's stretch in `content`, and its offset in that. */
-  readonly index: number;
-  readonly offset: number;
 }
 
 /** A location that `locate` has returned for an unfinished job. */
@@ -154,7 +151,7 @@ function placeReads(keys: ListKeys, name: string, body: Partial<JobBody> | undef
 function unlisted(name: string, body: KeyValue): Listed<WaitingLocation> {
   const born = Number(body.createRevision);
   const stretch = { position: '', count: 1, priority: 0, born, order: 0, bytes: 0, isMoved: true } as const;
-  const entry = { name, stretch, kv: body, content: { stretches: [] }, index: 0, offset: 0 };
+  const entry = { name, stretch, kv: body, content: { stretches: [] } };
   return {
     id: idOf(name),
     state: 'ready',
@@ -168,10 +165,9 @@ function unlisted(name: string, body: KeyValue): Listed<WaitingLocation> {
 
 export function entryIn(kv: KeyValue, name: string, born: number): Entry | undefined {
   const content = listIn(kv);
-  for (const [index, stretch] of content?.stretches.entries() ?? []) {
+  for (const stretch of content?.stretches ?? []) {
     const offset = offsetOf(stretch, name, born);
-    if (content && offset >= 0)
-      return { name, stretch: slice(stretch, offset, offset + 1), kv, content, index, offset };
+    if (content && offset >= 0) return { name, stretch: slice(stretch, offset, offset + 1), kv, content };
   }
   return undefined;
 }

@@ -5,7 +5,8 @@ const asyncMethods =
   'enqueueFlow workBatches change clear jobs recent schedule scheduleAll unschedule schedules pause resume setLimits limits groupLimits';
 
 export function restrict(queue: object, title: string): void {
-  for (const name of asyncMethods.split(' ')) Reflect.set(queue, name, async () => reject(title, name));
+  for (const name of asyncMethods.split(' '))
+    Reflect.set(queue, name, () => Promise.try(reject, title, name));
   Reflect.set(queue, 'nextJob', () => reject(title, 'nextJob'));
 }
 

@@ -1,6 +1,7 @@
 import type { AbortOptions } from '../../base/abort-options.js';
 import { isConclaveError } from '../../base/errors.js';
 import { encodeName } from '../../base/keys.js';
+import type { Wait } from '../../base/wait.js';
 import { commitExactlyOnceAcrossSessions, removeAllExactlyOnce } from '../../core/commit/exactly-once.js';
 import { withStoreTimeout } from '../../core/context/with-store-timeout.js';
 import { isSpaceExceeded } from '../../store/request/outcome.js';
@@ -38,14 +39,12 @@ export async function cancel(
         if (isNextRunVersion(version))
           return (await dropNextRun(context, location, wait.signal)) ? { state: 'waiting' } : conflict;
         if (!(isUnfinished(location) ? location.body : location.nextRun)) return undefined;
-        const isDone = await cancelAt(context, { location, revision }, wait.signal).catch(
-          (error: unknown) => {
-            if (!isConclaveError(error, 'NOT_FOUND')) throw error;
-            // Either the retention lease or this session's lease is gone.
-            if (isWaiting(location)) retention.select(location.body).forget();
-            return false;
-          },
-        );
+        const isDone = await cancelAt(context, { location, revision }, wait).catch((error: unknown) => {
+          if (!isConclaveError(error, 'NOT_FOUND')) throw error;
+          // Either the retention lease or this session's lease is gone.
+          if (isWaiting(location)) retention.select(location.body).forget();
+          return false;
+        });
         if (!isDone) return conflict;
         if (isWaiting(location)) context.form.afterCancel?.(context, location);
         const group = isUnfinished(location) ? location.routing.group : undefined;
@@ -58,12 +57,11 @@ export async function cancel(
 function cancelAt(
   context: QueueContext,
   { location: from, revision }: AtRevision<JobLocation>,
-  signal: AbortSignal,
+  wait: Wait,
 ): Promise<boolean> {
-  if (from.state === 'running')
-    return context.form.requestStop(context, { location: from, revision }, signal);
-  if (isWaiting(from)) return removeWaiting(context, from, signal);
-  return dropNextRun(context, from, signal);
+  if (from.state === 'running') return context.form.requestStop(context, { location: from, revision }, wait);
+  if (isWaiting(from)) return removeWaiting(context, from, wait.signal);
+  return dropNextRun(context, from, wait.signal);
 }
 
 function dropNextRun(

@@ -53,11 +53,7 @@ export interface StoredForm {
   cancelWaiting(context: QueueContext, from: WaitingLocation, end: CancelledEnd | undefined): Move;
   afterCancel?(context: QueueContext, from: WaitingLocation): void;
   /** Marks a running job as canceled, and notifies its worker. @returns false if the job has changed */
-  requestStop(
-    context: QueueContext,
-    found: AtRevision<RunningLocation>,
-    signal: AbortSignal,
-  ): Promise<boolean>;
+  requestStop(context: QueueContext, found: AtRevision<RunningLocation>, wait: Wait): Promise<boolean>;
   /** Takes a job from its worker. @returns false if no worker is running it */
   forceRelease(
     context: QueueContext,

@@ -1,0 +1,136 @@
+/*
+ * `cancel` and `forceRelease` *mark* one job in its run:
+ *
+ *     if   the run is as read, and the job's body still exists
+ *     then split the job out of its stretch, and mark it
+ *
+ * A busy worker rewrites its run more often than a distant client can read and write it. A client that loses therefore
+ * writes the run without changing it, and the worker leaves it alone until the next write. A client's concurrent marks
+ * of one run share a transaction, because only one of several could succeed in each round trip.
+ */
+import { toText } from '../../base/bytes.js';
+import { type Batched, Batcher } from '../../base/batcher.js';
+import type { Wait } from '../../base/wait.js';
+import { commitExactlyOnceAcrossSessions } from '../../core/commit/exactly-once.js';
+import { perClient } from '../../core/context/per-client.js';
+import { messageOf } from '../../core/hold/request-release.js';
+import type { ReleaseMessage } from '../../core/session/release-message.js';
+import { compare, get, put, remove } from '../../store/model/operations.js';
+import type { KeyValue } from '../../store/model/results.js';
+import { jobsPerTransaction, readsIn } from '../model/batch.js';
+import type { QueueContext } from '../model/context.js';
+import { conflict, editJob } from '../model/edit.js';
+import type { AtRevision, RunningLocation } from '../model/location.js';
+import { encode } from '../model/records.js';
+import { ListChange } from './change.js';
+import { replacing } from './edits.js';
+import { listKeysOf } from './keys.js';
+import type { Entry, Listed } from './locate.js';
+import { offsetOf, type Stretch } from './stretch.js';
+import { listIn, type Run } from './values.js';
+
+interface Mark {
+  readonly entry: Entry;
+  /** Adds the writes outside the run. @returns the marked job */
+  readonly apply: (change: ListChange) => Stretch;
+}
+
+/** By the key of the run. */
+const batchers = perClient<Batcher<Mark, boolean>>();
+
+/** See `StoredForm`, as for `forceRelease`. */
+export async function requestStop(
+  context: QueueContext,
+  { location: { id, entry } }: AtRevision<Listed<RunningLocation>>,
+  wait: Wait,
+): Promise<boolean> {
+  if (entry.stretch.cancel) return true;
+  const cancel = messageOf(context.client, 'cancelled');
+  const apply = (change: ListChange): Stretch => {
+    change.add(put(context.layout.cancelOf(id), encode({ at: cancel.at })));
+    return { ...entry.stretch, cancel };
+  };
+  return mark(context, { entry, apply }, wait);
+}
+
+export function forceRelease(
+  context: QueueContext,
+  { id, message }: { id: string; message: ReleaseMessage },
+  wait: Wait,
+): Promise<boolean> {
+  return editJob<boolean>(context, id, wait, async ({ location }) => {
+    if (location.state !== 'running' || !location.claim) return false;
+    const { entry } = location as Listed<RunningLocation>;
+    const apply = (change: ListChange): Stretch => {
+      change.add(remove(change.keys.progressOf(entry.name, entry.kv.createRevision)));
+      return change.markLost(entry, message);
+    };
+    return (await mark(context, { entry, apply }, wait)) || conflict;
+  });
+}
+
+/** @returns false if the job has changed, or has to wait for the next transaction */
+function mark(context: QueueContext, request: Mark, wait: Wait): Promise<boolean> {
+  const serve = async (batch: readonly Batched<Mark, boolean>[]): Promise<void> => {
+    const [first] = batch;
+    if (!first) return;
+    const { signal } = first.wait;
+    try {
+      const { kv } = first.input.entry;
+      const touched =
+        (await commitMarks(context, { batch, kv }, signal)) || (await touch(context, kv, signal));
+      if (typeof touched === 'object') await commitMarks(context, { batch, kv: touched }, signal);
+    } catch (error) {
+      if (error !== signal.reason) throw error;
+      first.reject(error); // nothing was written, so the other calls start again
+    }
+    for (const { resolve } of batch) resolve(false);
+  };
+  const key = toText(request.entry.kv.key);
+  return batchers(context.client).use(
+    key,
+    () => new Batcher(serve),
+    (batcher) => batcher.add(request, wait),
+  );
+}
+
+/** Marks the jobs that a run has as they were located, and resolves their calls. @returns false after a conflict */
+async function commitMarks(
+  { client, layout }: QueueContext,
+  { batch, kv }: { readonly batch: readonly Batched<Mark, boolean>[]; readonly kv: KeyValue },
+  signal: AbortSignal,
+): Promise<boolean> {
+  const change = new ListChange(listKeysOf(layout));
+  const run = listIn<Run>(kv);
+  let stretches = run?.stretches ?? [];
+  const marked = [];
+  for (const call of batch.slice(0, client.store.txnLimit.scale(jobsPerTransaction))) {
+    const { entry, apply } = call.input;
+    const { name, stretch } = entry;
+    const current = stretches.find((each) => offsetOf(each, name, stretch.born) >= 0);
+    const isSame = current && !current.cancel === !stretch.cancel && !current.lost === !stretch.lost;
+    if (!isSame || entry.kv.createRevision !== kv.createRevision) continue;
+    change.if.push(compare.createRevision(change.keys.body(name), '=', BigInt(stretch.born)));
+    stretches = replacing(stretches, entry, [apply(change)]);
+    marked.push(call);
+  }
+  if (!run || marked.length === 0) return true;
+  change.expect(toText(kv.key), kv.modRevision);
+  change.rewrite(toText(kv.key), { ...run, stretches });
+  const { isDone } = await commitExactlyOnceAcrossSessions(client, change.toMove(), signal);
+  if (isDone) for (const { resolve } of marked) resolve(true);
+  return isDone;
+}
+
+/** Makes a worker leave its run unchanged. @returns the run, unless it is gone or the response was lost */
+async function touch(
+  { client, layout }: QueueContext,
+  { key, createRevision }: KeyValue,
+  signal: AbortSignal,
+): Promise<KeyValue | undefined> {
+  const change = new ListChange(listKeysOf(layout));
+  change.if.push(compare.createRevision(key, '=', createRevision));
+  change.change(put(key, '', { ignoreValue: true }));
+  const { responses = [] } = await commitExactlyOnceAcrossSessions(client, change.toMove([get(key)]), signal);
+  return readsIn(responses)[0]?.kvs[0];
+}
