@@ -39,6 +39,8 @@ const noEnd = (): void => {};
 export class Calls {
   /** Set by the worker that serves them. */
   onChange: () => void = noEnd;
+  /** The claims whose jobs are being read. Their calls may become pending again. */
+  readonly delivering: Set<Promise<unknown>> = new Set();
   readonly #context: QueueContext;
   readonly #pending = new LinkedList<Call>();
   /** The pending calls of `Queue.receive`. */
@@ -190,7 +192,9 @@ export class Calls {
         this.#deliver({ id, ticket, claim, body, record, priority: stretch.priority }, report, onEnd),
       );
     }
-    jobs[0]?.job.session.runInBackground(Promise.all(delivering).then(noEnd)); // `close` waits for it
+    const all: Promise<void> = Promise.all(delivering).then(() => void this.delivering.delete(all));
+    this.delivering.add(all);
+    jobs[0]?.job.session.runInBackground(all); // `close` waits for it
   }
 
   /**

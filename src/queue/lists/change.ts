@@ -27,9 +27,11 @@ export interface Destination {
   readonly delayMs?: number | undefined;
   /** The job blocks its group, if it has one. @default false */
   readonly isFirst?: boolean | undefined;
+  /** See `Stretch.keepsPosition`. @default false */
+  readonly keepsPosition?: boolean | undefined;
   /** Replaces the stored record. @default the job keeps it */
   readonly record?: JobRecord | undefined;
-  /** The size of the body, if it has changed. */
+  /** The size of the body, which steps may have changed. @default the old bound */
   readonly bodyBytes?: number | undefined;
 }
 
@@ -116,20 +118,22 @@ export class ListChange {
   move({ stretch, name }: ListedJob, to: Destination): string {
     const { priority, group, born } = stretch;
     const record = to.record && encode(to.record);
+    const position = stretch.keepsPosition ? undefined : to.position;
     const moved = {
-      position: to.position ?? stretch.position,
+      position: position ?? stretch.position,
       count: 1,
       name,
       priority,
       group,
       born,
-      order: to.position === undefined ? stretch.order : undefined,
+      order: position === undefined ? stretch.order : undefined,
       bytes: record ? (to.bodyBytes ?? stretch.bytes) + record.length : stretch.bytes,
       attemptsMade: to.record ? to.record.failures + to.record.crashes : stretch.attemptsMade,
       isMoved: true,
       dueAt: to.dueAt,
       delayMs: to.delayMs,
       isFirst: (to.isFirst && group !== undefined) || undefined,
+      keepsPosition: to.keepsPosition || undefined,
     } as const;
     const key = this.keys.listOf(moved);
     this.wait(moved);

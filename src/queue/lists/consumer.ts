@@ -101,6 +101,7 @@ export class ListConsumer implements JobSource {
         calls.onNewWorker();
         failures = 0;
         await worker.run();
+        if (calls.size === 0) await Promise.all(calls.delivering);
       } catch (error) {
         calls.onError(error);
         failures++;

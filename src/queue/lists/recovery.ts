@@ -133,12 +133,11 @@ export class RunRecovery implements Recovery {
     if (!entry) change.expect(keys.worker(worker), 0n);
     change.rewrite(run.key, { by, stretches: rest });
     const session = this.#session;
-    const { isDone } = await commitExactlyOnce(session, change.toMove(), this.#stop).catch(
-      (error: unknown) => {
-        if (isConclaveError(error, 'NOT_FOUND')) this.#forgetLeases(jobs, by);
-        throw error;
-      },
-    );
+    const parts = { ...change.toMove(), hasSessionReceipt: true }; // needs no more permissions than the worker
+    const { isDone } = await commitExactlyOnce(session, parts, this.#stop).catch((error: unknown) => {
+      if (isConclaveError(error, 'NOT_FOUND')) this.#forgetLeases(jobs, by);
+      throw error;
+    });
     if (!isDone) return true;
     client.runtime.probe('queue.reclaimed');
     await Promise.all(afterwards.map(async (act) => act()));
@@ -180,12 +179,19 @@ export class RunRecovery implements Recovery {
     } else {
       const dueAt = loss.delayMs > 0 ? dueTimeOf(at + loss.delayMs) : undefined;
       // A delayed job would block all of its group's slots, instead of the one that it had.
-      change.move(job, { record, dueAt, isFirst: dueAt === undefined || by.groupConcurrency === 1 });
+      const isFirst = dueAt === undefined || by.groupConcurrency === 1;
+      change.move(job, {
+        record,
+        dueAt,
+        isFirst,
+        keepsPosition: dueAt !== undefined,
+        bodyBytes: kv?.value.length,
+      });
     }
     const id = idOf(job.name);
     return () => {
       const claim = { key: run.key, fencingToken: run.createRevision };
-      reportLoss(context, { id, body: body ?? placeholderBody, record: { ...before, ...by }, isDead }, claim);
+      reportLoss(context, { id, body: body ?? placeholderBody, record: { ...ran, ...by }, isDead }, claim);
       return retention?.afterWrite(id);
     };
   }

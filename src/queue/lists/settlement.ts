@@ -84,6 +84,8 @@ export class Settlement {
   prepare(): void {
     if (this.#state !== 'open') return;
     const claim = this.#claim;
+    const { closed } = claim.context.client;
+    if (closed.aborted) return this.mayBeApplied ? this.onLost() : this.#fail(closed.reason);
     if (claim.stretch.cancel && this.#verdict.kind !== 'completed') {
       // Recovery ends a job whose body was not read, because that supplies the details of the outcome.
       if (this.#job.lacksBody) return this.abandon();
@@ -105,7 +107,7 @@ export class Settlement {
     const to = this.#finalTarget(at);
     change.add(...this.#progressOps());
     if (to) return change.finish(listed, { from: 'running', body, record, to });
-    const bodyBytes = !lacksBody && body.steps ? Buffer.byteLength(encode(body)) : undefined;
+    const bodyBytes = lacksBody ? undefined : Buffer.byteLength(encode(body));
     change.move(listed, { ...this.#destination(at, position), record, bodyBytes });
   }
 

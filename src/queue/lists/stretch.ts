@@ -35,6 +35,8 @@ export interface Stretch {
   readonly delayMs?: number | undefined;
   /** No other job of the group starts before this one, whatever its priority or due time. */
   readonly isFirst?: true | undefined;
+  /** The job was delayed after a crash, and does not go to the back once it is due. */
+  readonly keepsPosition?: true | undefined;
   /** For the first job of a group: the revision at which the group last had a turn. */
   readonly rank?: number | undefined;
   /** In a run: the job was canceled. */

@@ -28,7 +28,7 @@ import { compare, type Compare, get, type GetOp, prefix, put, remove } from '../
 import type { GetResult, KeyValue, OpResult } from '../../store/model/results.js';
 import { readTogether } from '../../store/read/read-together.js';
 import { isSpaceExceeded } from '../../store/request/outcome.js';
-import { hasTooManyOps } from '../../store/request/rejections.js';
+import { hasTooManyOps, isDenied } from '../../store/request/rejections.js';
 import {
   fastBackoff,
   isUnreachable,
@@ -104,6 +104,8 @@ export class Worker implements Assignee {
   #isAwake = true;
   #resume: (() => void) | undefined;
   #wasRefused = false;
+  /** A request was denied, so the worker's role may lack the usual receipts. */
+  #hasSessionReceipt = false;
   #failures = 0;
   /** Until when a settlement waits for the mirror, so that its request can also claim. */
   #lag: { readonly timer: Timer; isOver: boolean } | undefined;
@@ -158,7 +160,7 @@ export class Worker implements Assignee {
   async run(): Promise<void> {
     const { client } = this.context;
     const session = this.#session;
-    const forget = whenAborted(session.signal, () => this.#stop());
+    const forgets = [session.signal, client.closed].map((each) => whenAborted(each, () => this.#stop()));
     const resync = resyncOf(client).add({ resyncRead: () => this.#resyncRead() });
     this.#openWatch();
     try {
@@ -175,10 +177,11 @@ export class Worker implements Assignee {
         if (delayMs > 0) await sleep(client.runtime, delayMs, options).catch(() => {});
       }
     } finally {
-      forget();
+      for (const forget of forgets) forget();
       resyncOf(client).remove(resync);
       this.#stop();
-      this.#assignments.loseAll();
+      // Handlers that outlast `close` keep their jobs until the lease expires.
+      whenAborted(client.closed.aborted ? session.signal : this.#stopped, () => this.#assignments.loseAll());
       this.#unmark?.();
       session.messages.end(this.#key);
     }
@@ -296,7 +299,13 @@ export class Worker implements Assignee {
     const session = this.#session;
     const { runtime } = session.options;
     const { if: compares, then } = change.toMove(reads);
-    const parts = { if: [this.isRegistered, ...compares], then, else: this.#ownReads, waitsForBatch: true };
+    const parts = {
+      if: [this.isRegistered, ...compares],
+      then,
+      else: this.#ownReads,
+      waitsForBatch: true,
+      hasSessionReceipt: this.#hasSessionReceipt,
+    };
     const sentAt = runtime.now();
     this.#inbox = [];
     try {
@@ -383,6 +392,10 @@ export class Worker implements Assignee {
       this.#maxOps = maxOps;
       return 0;
     }
+    if (isDenied(error) && !this.#hasSessionReceipt) {
+      this.#hasSessionReceipt = true;
+      return 0;
+    }
     for (const settlement of settlements) {
       settlement.mayBeApplied ||= isUnknown && !isSpaceExceeded(error);
       settlement.mustGoAlone ||= isRejected;
@@ -463,7 +476,10 @@ export class Worker implements Assignee {
     this.#report(() => {
       if (revision < this.#registeredAt) return;
       // Its runs are orphans now, so the calls need a new worker.
-      if ((self?.kvs[0]?.createRevision ?? 0n) !== this.#registeredAt) return this.#stop();
+      if ((self?.kvs[0]?.createRevision ?? 0n) !== this.#registeredAt) {
+        this.#assignments.loseAll();
+        return this.#stop();
+      }
       for (const [key, kv] of this.#assignments.withDeleted(assigned?.kvs ?? []))
         this.#observe(key, revision, kv);
       this.#role.dispatcher?.awaitRevision(moves?.kvs[0]?.modRevision ?? 0n);

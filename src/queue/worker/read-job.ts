@@ -177,7 +177,7 @@ interface UndeliveredJob {
  */
 async function interruptible<T>(
   { client: { runtime, closing }, pending }: ReadContext,
-  { job: { id, ticket }, call, timeoutMs = Infinity, signal }: UndeliveredJob,
+  { job: { id, ticket, claim }, call, timeoutMs = Infinity, signal }: UndeliveredJob,
   step: (interrupted: Cancellation) => Promise<T>,
 ): Promise<{ readonly result: T } | undefined> {
   const { session, messages, key, createRevision } = ticket;
@@ -192,6 +192,7 @@ async function interruptible<T>(
     keyGone: interrupt,
     note: undefined,
   });
+  claim.onLost = interrupt;
   if (messages.forced || !session.isAlive()) interrupt();
   const unsubscribers = [whenAborted(closing, interrupt)];
   if (signal) unsubscribers.push(whenAborted(signal, interrupt));
