@@ -191,7 +191,7 @@ export function locationOf(
     ...found,
     state: 'running',
     modRevision: createRevision, // it must not change when another job of the run is settled
-    record: { ...record, ...(content as Run).by },
+    record: { ...record, workerAttempts: undefined, ...(content as Run).by },
     claim: isHeld ? { key, createRevision, ...(progress && { kv: progress }) } : undefined,
     isCancelled: stretch.cancel !== undefined,
   };

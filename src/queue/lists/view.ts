@@ -188,8 +188,9 @@ function newMember(name: string): Member {
   return { name, entry: undefined, registeredAt: 0n, offers: new Map(), runs: new Map(), ...counts };
 }
 
-function byOrder({ content: a }: Waiting, { content: b }: Waiting): number {
-  return inOrder(a, b);
+/** Between the events of a split, the old list and its first part start with the same job. */
+function byOrder(a: Waiting, b: Waiting): number {
+  return inOrder(a.content, b.content) || compareStrings(a.key, b.key);
 }
 
 function byDueTime({ content: a }: Waiting, { content: b }: Waiting): number {

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { toText } from '../../../src/base/bytes.js';
-import { type Conclave, type Delivery, ForcedRelease, prefix, put, type Queue } from '../../../src/index.js';
+import { Conclave, type Delivery, ForcedRelease, prefix, put, type Queue } from '../../../src/index.js';
 import { locate } from '../../../src/queue/lists/locate.js';
 import { countOf } from '../../../src/queue/lists/stretch.js';
 import { listIn } from '../../../src/queue/lists/values.js';
@@ -196,6 +196,19 @@ describe('canceling a waiting job', () => {
     expect(await queue.cancel(ids[3]!)).toBeUndefined();
     expect(await queue.get(ids[2]!)).toMatchObject({ state: 'ready', value: 2 });
     expect(await drain(world, queue)).toEqual([1, 2, 6, 'later']);
+  });
+
+  it('leaves the mirror of a dispatcher with each job once', async () => {
+    await using world = await World.open();
+    const [[, queue], [worker, own]] = [await open(world), await open(world)];
+    const ids = await enqueue(queue, 6);
+    const held = await own.receive();
+    const watches = world.watches(worker).length;
+    await queue.cancel(ids[3]!);
+    const rest = await claim(world, own, 4);
+    expect(rest.map(({ value }) => value)).toEqual([1, 2, 4, 5]);
+    expect(world.watches(worker)).toHaveLength(watches); // no mirror was reloaded
+    await world.run(Promise.all([held, ...rest].map((each) => each.ack())));
   });
 
   it('frees its id for a job that the range deletes of its old neighbors do not touch', async () => {
@@ -585,4 +598,42 @@ it('edits of grouped jobs write no key of format 1', async () => {
   const { kvs } = await world.store.get(prefix('conclave/queue/q/'));
   const areas = new Set(kvs.map(({ key }) => toText(key).split('/')[3]));
   expect([...areas]).toEqual(['cancelled', 'job', 'keepers', 'live']);
+});
+
+it.each([1, 22, 23])('edits beside three busy workers finish each job once (seed %i)', async (seed) => {
+  await using world = await World.open({ seed, trace: false });
+  const clients = await Promise.all(upTo(5).map(() => world.client()));
+  const queues = clients.map((client) => client.queue<number>('q', { maxCrashes: 100 }));
+  const { runtime } = Conclave.contextOf(clients[0]!);
+  const below = (limit: number): number => Math.floor(runtime.random() * limit);
+  const ids = await enqueue(queues[0]!, 80);
+  for (const client of clients) world.latency(client, { requestMs: 1 + below(30), replyMs: 1 + below(30) });
+  const stop = new AbortController();
+  const started = new Set<string>();
+  const working = queues.slice(2).map((queue, i) => {
+    const handler = async ({ id, attempt, signal }: Delivery): Promise<string> => {
+      started.add(id);
+      await world.sleep(clients[i + 2]!, below(200), { signal });
+      if (attempt === 1 && below(5) === 0) throw new Error('failed');
+      return id;
+    };
+    return queue.work(handler, { concurrency: 1 + below(12), signal: stop.signal, onError: () => {} });
+  });
+  const edits = ids.map(async (id, i) => {
+    await world.sleep(clients[i % 2]!, below(700));
+    return i % 3 === 0 ? queues[i % 2]!.forceRelease(id) : i % 3 === 1 && queues[i % 2]!.cancel(id);
+  });
+  const results = await world.run(Promise.all(edits));
+  await world.advance(10_000);
+  stop.abort();
+  await world.run(Promise.all(working));
+
+  const jobs = await world.run(Promise.all(ids.map((id) => queues[0]!.get(id, { details: true }))));
+  for (const [i, id] of ids.entries()) {
+    const states = { waiting: ['cancelled'], running: ['cancelled', 'completed'] }[String(results[i])];
+    expect(states ?? ['completed']).toContain(jobs[i]?.state);
+    if (results[i] === true) expect(jobs[i]?.attemptsMade).toBeGreaterThan(1);
+    if (results[i] === 'waiting') expect(started.has(id)).toBe(jobs[i]?.attemptsMade !== 0);
+  }
+  expect(await leftoverKeys(world)).toEqual([]);
 });
