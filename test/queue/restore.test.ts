@@ -231,6 +231,20 @@ describe.each(restoreKinds)('after a restore (%s)', (kind) => {
     expect(await end()).toEqual({ state: 'completed', result: 2 });
   });
 
+  it('the events of a running job repeat its state if its claim was undone', async () => {
+    const other = open().queue('q');
+    await soon(other.enqueue(1, { id: 'x' }));
+    await save();
+    await soon(other.receive());
+    const stream = queue.events({ id: 'x' });
+    await soon(stream.next());
+    const next = stream.next();
+    await runtime.advance(500);
+    await restore(kind);
+    expect((await soon(next, 60_000)).value).toMatchObject({ kind: 'state', job: { state: 'ready' } });
+    await stream.return();
+  });
+
   it('the events of a job repeat its state if the move that they saw was undone', async () => {
     const other = open().queue('q');
     await soon(other.enqueue(1, { id: 'x' }));

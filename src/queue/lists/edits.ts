@@ -106,7 +106,7 @@ export async function retryDead(
     ];
   });
   const all = combineMoves(moves);
-  const request = { if: all.if, then: [...packed(all.then), put(keys.arrivals, '')] };
+  const request = { if: all.if, then: [...packed(all.then), put(keys.arrivals, String(jobs.length))] };
   const result = await commitExactlyOnceAcrossSessions(client, request, signal);
   if (result.isDone) onEnqueued(context, result.revision);
   return result.isDone;

@@ -6,8 +6,9 @@
  *     finished    its body is deleted. Without a stored outcome, it has completed if a run named it until then.
  *
  * Nothing is derived from an earlier value of a list, so it does not matter when a reader starts, or how often a run is
- * rewritten. Two facts spare it the reads of bodies and runs. An entry that is no older than `arrivals` is valid, and
- * while that key exists, a revision with the `settlementMark` has deleted only running jobs.
+ * rewritten. A transaction that deletes a body without a `ListChange` also deletes `arrivals`, which spares the reads
+ * of bodies and runs: an entry that is no older than that key is valid, and while it exists, `moves` shows whether the
+ * deleted jobs were running.
  */
 import { toText } from '../../base/bytes.js';
 import { get } from '../../store/model/operations.js';
@@ -37,24 +38,24 @@ export function changeDecoder(context: QueueContext, signal: AbortSignal): Chang
   const createdAt = (kv: KeyValue | undefined): number => Number(kv?.createRevision ?? Infinity);
   return async (revision, events) => {
     const { jobs, runs, counters } = sort(keys, events);
-    const [arrivals, moves] = [counters.get(keys.arrivals), counters.get(keys.moves)];
+    const arrivals = counters.get(keys.arrivals);
     if (arrivals) validSince = createdAt(arrivals.type === 'put' ? arrivals.kv : undefined);
-    const finished = jobs.values().filter(lacksOutcome).toArray();
-    if (runs.length + finished.length === 0) return jobs;
+    const finished = new Map(jobs.entries().filter(([, changes]) => lacksOutcome(changes)));
+    if (runs.length + finished.size === 0) return jobs;
     if (validSince === undefined) {
       const past = await readHistory(context, [get(keys.arrivals, { revision })], signal);
       if (!past) return undefined;
       validSince = createdAt(past[0].kvs[0]);
     }
 
-    if (finished.length > 0 && !(validSince < Infinity && isSettlement(moves?.kv))) {
+    for (const changes of finished.values()) changes.left = leftIn(counters.get(keys.moves)?.kv);
+    if (finished.size > 0 && validSince === Infinity) {
       const before = { revision: revision - 1n, signal };
       const all = await runningStretches(context, before);
-      const named = all?.filter((stretch) => namesOf(stretch).some((name) => jobs.has(idOf(name))));
+      const named = all?.filter((stretch) => namesOf(stretch).some((name) => finished.has(idOf(name))));
       const running = named && (await validIds(context, named, before));
       if (!running) return undefined;
-      for (const [id, changes] of jobs)
-        if (lacksOutcome(changes) && !running.has(id)) changes.left = 'waiting';
+      for (const [id, changes] of finished) changes.left = running.has(id) ? 'running' : 'waiting';
     }
 
     const isDoubtful = ({ born }: Stretch): boolean => born < (validSince ?? Infinity);
@@ -78,7 +79,7 @@ export function lastState(context: QueueContext, _: string, revision: bigint): L
   return {
     reads: [keys.moves, keys.arrivals].map((key) => get(key, { revision })),
     async decide(body, [moves, arrivals], signal) {
-      if (arrivals && moves?.modRevision === revision && isSettlement(moves)) return 'running';
+      if (arrivals) return leftIn(moves?.modRevision === revision ? moves : undefined);
       const name = toText(body.key).slice(keys.layout.jobs.length);
       const stretches = await runningStretches(context, { revision: revision - 1n, signal });
       const isNamed = stretches?.some((each) => offsetOf(each, name, Number(body.createRevision)) >= 0);
@@ -87,7 +88,7 @@ export function lastState(context: QueueContext, _: string, revision: bigint): L
   };
 }
 
-/** Sorts the events of a revision by job, on the assumption that each job whose body is deleted was running. */
+/** Sorts the events of a revision by job. It does not find out what a job was doing if it `lacksOutcome`. */
 function sort(
   keys: ListKeys,
   events: readonly StoreEvent[],
@@ -101,7 +102,7 @@ function sort(
     const kv = event.type === 'put' ? event.kv : undefined;
     const [area, name = ''] = key.slice(keys.layout.prefix.length).split('/', 2);
     const changes = (): JobChanges => jobs.getOrInsertComputed(idOf(name), () => ({}));
-    if (area === 'job') Object.assign(changes(), { body: event }, !kv && { left: 'running' });
+    if (area === 'job') changes().body = event;
     else if (area === 'dead' || area === 'result' || area === 'cancel') changes()[area] = event;
     else if (key === keys.moves || key === keys.arrivals) counters.set(key, event);
     else if (!kv) continue;
@@ -125,6 +126,7 @@ function sort(
     if (runAt !== undefined)
       changes.entered = { id, record: freshRecord, ...changes.entered, state: 'delayed', runAt };
     if (changes.cancelled) changes.left = 'waiting';
+    if (changes.cancel?.type === 'delete') changes.left = 'running';
   }
   return { jobs, runs, counters };
 }
@@ -133,8 +135,9 @@ function lacksOutcome({ body, result, dead, cancel, cancelled }: JobChanges): bo
   return body?.type === 'delete' && (result ?? dead ?? cancel ?? cancelled) === undefined;
 }
 
-function isSettlement(moves: KeyValue | undefined): boolean {
-  return moves !== undefined && toText(moves.value).startsWith(settlementMark);
+/** @param moves undefined if the revision did not write it, so that another application deleted the bodies */
+function leftIn(moves: KeyValue | undefined): JobChanges['left'] {
+  return moves && (toText(moves.value).startsWith(settlementMark) ? 'running' : 'waiting');
 }
 
 function isRun(keys: ListKeys, key: string): boolean {

@@ -248,7 +248,11 @@ export class Settlement {
     const to = { kind: 'completed', at: 0, lease: undefined } as const;
     const request = txn({
       if: claim.guards(),
-      then: [...finishOps(run.keys, listed, { from: 'running', body, record, to }), ...this.#progressOps()],
+      then: [
+        ...finishOps(run.keys, listed, { from: 'running', body, record, to }),
+        ...this.#progressOps(),
+        remove(run.keys.arrivals),
+      ],
       else: [
         get(ticket.key),
         get(run.keys.body(name), { keysOnly: true }),

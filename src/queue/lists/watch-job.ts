@@ -8,7 +8,8 @@ import { abortOn } from '../../base/cancellation.js';
 import { get } from '../../store/model/operations.js';
 import type { KeyValue } from '../../store/model/results.js';
 import { bisectDeletion } from '../../store/read/bisect-deletion.js';
-import { mirror } from '../../store/read/mirror.js';
+import { mirror, type MirrorOptions } from '../../store/read/mirror.js';
+import type { Store } from '../../store/store.js';
 import type { QueueContext } from '../model/context.js';
 import { finishedAt, fromHistory, readHistory } from '../model/history.js';
 import type { MovedTo } from '../model/job-changes.js';
@@ -21,10 +22,10 @@ type Unfinished = AtRevision<Listed<WaitingLocation | RunningLocation>>;
 /** A condition on one key that holds until the job moves, and never again. */
 interface Condition {
   readonly key: string;
-  /** The key at the start, if it is known. */
-  readonly known: KeyValue | undefined;
+  /** The key at the start, as far as it is known. Without it, the key is watched only after a reconnect. */
+  readonly known?: readonly KeyValue[];
   readonly keysOnly: boolean;
-  holds(kv: KeyValue | undefined): boolean;
+  readonly holds: (kv: KeyValue | undefined) => boolean;
 }
 
 /** See `StoredForm`. */
@@ -89,7 +90,7 @@ async function nextMove(
   const keys = listKeysOf(context.layout);
   const { id, key: list, entry, body } = from.location;
   const { name, stretch } = entry;
-  const [bodyKey, pointerKey] = [keys.body(name), keys.pointer(name, stretch.born)];
+  const bodyKey = keys.body(name);
   const conditions = conditionsOf(context, from);
   const hasStayed = (kvs: readonly (KeyValue | undefined)[]): boolean =>
     conditions.every((each, i) => each.holds(kvs[i]));
@@ -99,12 +100,24 @@ async function nextMove(
     const reads = [
       ...before.map(({ key, keysOnly }) => get(key, { revision: revision - 1n, keysOnly })),
       get(bodyKey, { revision, keysOnly: true }),
-      get(pointerKey, { revision }),
+      get(keys.pointer(name, stretch.born), { revision }),
     ];
     return (await readHistory(context, reads, signal))?.map(({ kvs }) => kvs[0]);
   };
 
-  const changes = conditions.map((each) => untilBroken(context, each, { revision: from.revision, signal }));
+  const { interruptions } = store.context.highWater;
+  const reconnected = Promise.withResolvers<undefined>();
+  const onConfirmed = (): void => {
+    if (store.context.highWater.interruptions !== interruptions) reconnected.resolve(undefined);
+  };
+  const changes = conditions.map((each) => {
+    if (!each.known) return reconnected.promise.then(() => untilBroken(store, each, { signal }));
+    return untilBroken(store, each, {
+      signal,
+      onConfirmed,
+      known: { revision: from.revision, kvs: each.known },
+    });
+  });
   let revision = await Promise.race(changes);
   if (store.generation !== generation) return undefined;
   let kvs = await readAround(revision);
@@ -140,45 +153,43 @@ async function nextMove(
 function conditionsOf({ layout }: QueueContext, { location, revision }: Unfinished): readonly Condition[] {
   const keys = listKeysOf(layout);
   const { name, stretch, kv: list } = location.entry;
-  const born = BigInt(stretch.born);
-  const pointer: Condition = {
-    key: keys.pointer(name, stretch.born),
-    known: undefined,
-    keysOnly: true,
-    holds: (kv) => (kv?.modRevision ?? 0n) <= revision,
-  };
-  const entry: Condition = {
-    key: location.key,
-    known: list,
-    keysOnly: false,
-    holds: (kv) =>
-      kv?.createRevision === list.createRevision && entryIn(kv, name, stretch.born) !== undefined,
-  };
   const key = keys.body(name);
+  const born = BigInt(stretch.born);
   const known = {
     ...list,
     key: toBytes(key),
     createRevision: born,
     modRevision: location.bodyRevision ?? born,
   };
+  const body: Condition = { key, known: [known], keysOnly: true, holds: (kv) => kv?.createRevision === born };
+  const isSameList = (kv: KeyValue | undefined): kv is KeyValue => kv?.createRevision === list.createRevision;
+  if (location.state !== 'running') {
+    const holds = (kv: KeyValue | undefined): boolean =>
+      isSameList(kv) && entryIn(kv, name, stretch.born) !== undefined;
+    return [{ key: location.key, known: [list], keysOnly: false, holds }, body];
+  }
   return [
-    location.state === 'running' ? pointer : entry,
-    { key, known, keysOnly: true, holds: (kv) => kv?.createRevision === born },
+    {
+      key: keys.pointer(name, stretch.born),
+      known: [],
+      keysOnly: true,
+      holds: (kv) => (kv?.modRevision ?? 0n) <= revision,
+    },
+    body,
+    // A restore can undo the claim, and leave both keys as they were.
+    { key: location.key, keysOnly: true, holds: isSameList },
   ];
 }
 
-/** Returns a revision at which a condition no longer holds, or at which etcd was found to be restored. */
+/** Returns a revision at which a condition no longer holds. */
 async function untilBroken(
-  { client: { store } }: QueueContext,
-  condition: Condition,
-  { revision, signal }: { readonly revision: bigint; readonly signal: AbortSignal },
+  store: Store,
+  { key, keysOnly, holds }: Condition,
+  options: MirrorOptions,
 ): Promise<bigint> {
-  const { generation } = store;
-  const { key, known, keysOnly } = condition;
-  const options = { signal, known: { revision, kvs: known ? [known] : [] }, keysOnly, latestOnly: true };
-  for await (const state of mirror(store, key, options))
-    if (!condition.holds(state.kvs[0]) || store.generation !== generation) return state.revision;
-  throw signal.reason;
+  for await (const state of mirror(store, key, { ...options, keysOnly, latestOnly: true }))
+    if (!holds(state.kvs[0])) return state.revision;
+  throw options.signal.reason;
 }
 
 function progressKey({ layout }: QueueContext, { location: { entry } }: Unfinished): string {

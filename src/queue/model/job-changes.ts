@@ -13,7 +13,7 @@ export type MovedTo = WaitingLocation | RunningLocation | FinishedLocation;
 export interface JobChanges extends Partial<Record<KeyRole, StoreEvent>> {
   started?: Started;
   entered?: Entered;
-  left?: 'running' | 'waiting';
+  left?: 'running' | 'waiting' | undefined;
   progress?: KeyValue;
 }
 

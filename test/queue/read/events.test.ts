@@ -1,6 +1,7 @@
 import { describe, expect, it, vi } from 'vitest';
 import type { Conclave, QueueEvent } from '../../../src/index.js';
 import { World } from '../../../src/testing/world.js';
+import { notInFormat2Yet } from '../../support/queue-format.js';
 
 /** Collects the events of the queue `q` as they arrive. */
 class Reader implements AsyncDisposable {
@@ -58,6 +59,7 @@ class Harness implements AsyncDisposable {
 
 describe('queue events', () => {
   it('report an enqueued job once, even if it is changed', async () => {
+    notInFormat2Yet('change');
     await using harness = await Harness.open();
     const queue = harness.client.queue('q');
     await queue.enqueue('old', { id: 'a', delayMs: 60_000 });
@@ -68,6 +70,7 @@ describe('queue events', () => {
   });
 
   it('report a cancellation that shares its revision with a step', async () => {
+    notInFormat2Yet('pauses');
     await using harness = await Harness.open();
     const { world, client, events } = harness;
     const queue = client.queue('q');
@@ -194,6 +197,7 @@ describe('queue events', () => {
   });
 
   it('report a delayed job and a grouped job once each, and report a pause', async () => {
+    notInFormat2Yet('pauses');
     await using harness = await Harness.open();
     const { world, client, events } = harness;
     const queue = client.queue('q');

@@ -4,6 +4,7 @@ import type { JobStreamOptions } from '../../../src/queue/read/events.js';
 import type { JobStreamEvent } from '../../../src/queue/read/watch-job.js';
 import { World } from '../../../src/testing/world.js';
 import { mentioning } from '../../support/mentioning.js';
+import { byFormat, notInFormat2Yet } from '../../support/queue-format.js';
 
 type Stream = AsyncGenerator<JobStreamEvent, void, undefined>;
 
@@ -27,6 +28,8 @@ function kindsOf(events: readonly (JobStreamEvent | QueueEvent)[]): string {
 /** The life of the job `x`. The streams open between `before` and `after`. */
 interface Scenario {
   readonly options?: { readonly keepMs: number };
+  /** A feature that format 2 lacks. */
+  readonly needs?: string;
   readonly before: (queue: Queue, world: World) => Promise<unknown>;
   readonly after: (queue: Queue, world: World) => Promise<unknown>;
   readonly state: string;
@@ -101,8 +104,15 @@ const scenarios: Record<string, Scenario> = {
   ...basic,
   'completes without retention': { ...basic['reports progress'], options: { keepMs: 0 } },
   'is canceled without retention': { ...basic['is canceled while running'], options: { keepMs: 0 } },
-  'is cleared': { before: enqueue, after: (queue) => queue.clear(), state: 'ready', kinds: 'cancelled' },
+  'is cleared': {
+    needs: 'clear',
+    before: enqueue,
+    after: (queue) => queue.clear(),
+    state: 'ready',
+    kinds: 'cancelled',
+  },
   'waits for a dependency': {
+    needs: 'flows',
     before: (queue) =>
       queue.enqueueFlow([
         { id: 'first', value: 'v' },
@@ -113,6 +123,7 @@ const scenarios: Record<string, Scenario> = {
     kinds: 'started completed',
   },
   'is changed and replaced while waiting': {
+    needs: 'replace',
     before: (queue) => queue.enqueue('v', { id: 'x', delayMs: 60_000 }),
     async after(queue) {
       await queue.change('x', { priority: 3 });
@@ -123,6 +134,7 @@ const scenarios: Record<string, Scenario> = {
     kinds: 'started completed',
   },
   'has a next run': {
+    needs: 'replace',
     before: enqueue,
     async after(queue) {
       await (await replaceWhileRunning(queue)).fail('no');
@@ -174,6 +186,7 @@ async function check(world: World, queue: Queue, { before, after, state, kinds }
 describe('the events of one job', () => {
   // guarantees.md: event-order
   it.each(Object.entries(scenarios))('match those of the queue if it %s', async (_, scenario) => {
+    if (scenario.needs) notInFormat2Yet(scenario.needs);
     await using world = await World.open();
     await check(world, (await world.client()).queue('q', scenario.options), scenario);
   });
@@ -205,6 +218,8 @@ describe('the events of one job', () => {
   });
 
   describe('with a pending next run', () => {
+    notInFormat2Yet('replace');
+
     /** Dead-letters the job while its worker, which runs maintenance, is slow to notice. */
     async function open(
       world: World,
@@ -295,6 +310,7 @@ describe('the events of one job', () => {
     const progress = stream.next();
     await delivery.progress(10);
     await world.run(progress);
+    world.lagWatches(client, 100); // a stream may read ahead
     await delivery.ack();
     await world.settle();
     world.compact();
@@ -314,7 +330,7 @@ describe('the events of one job', () => {
     expect(events).toMatchObject([{ job: { state: 'ready' } }, { kind: 'state', job: undefined }]);
   });
 
-  it('cost one watch of one key, nothing for other jobs, and one transfer of the value', async () => {
+  it('cost watches of single keys, nothing for other jobs, and one transfer of the value', async () => {
     await using world = await World.open();
     const [queue, viewer] = [(await world.client()).queue('q'), await world.client()];
     const value = 'v'.repeat(100_000);
@@ -331,9 +347,13 @@ describe('the events of one job', () => {
     await world.settle();
 
     expect(world.calls(viewer)).toHaveLength(calls);
-    expect(world.watches(viewer).map(({ range }) => [toText(range.key), range.end])).toEqual([
-      [delivery.key, undefined],
-    ]);
+    const keys = byFormat<unknown[]>(
+      [delivery.key],
+      ['place', 'job', 'progress'].map((area): unknown => expect.stringContaining(`/${area}/x`)),
+    );
+    expect(world.watches(viewer).map(({ range }) => [toText(range.key), range.end])).toEqual(
+      keys.map((key) => [key, undefined]),
+    );
     await delivery.retry({ delayMs: 0 });
     await world.run(completeNext(queue));
     await world.run(ended);
