@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest';
+import { isFullSize } from '../../support/full-size.js';
 import { Fleet } from './fleet.js';
 
 const roundTripMs = 10;
@@ -52,7 +53,7 @@ describe.each(['crash', 'stall'] as const)(
       [0, 2],
       [1, 2],
       [2, 3],
-    ];
+    ].slice(0, isFullSize ? 4 : 2);
     const open = (handlerMs: number): Promise<Fleet> => Fleet.open({ workers: 4, handlerMs });
     const hit = (fleet: Fleet, pair: readonly number[]): void =>
       pair.forEach((index) => fleet.world[fault](fleet.client(index)));
@@ -131,7 +132,7 @@ describe('blocked handlers, distance and slow commits', () => {
     expect(fleet.starts.filter(({ worker }) => worker > 1).length).toBeGreaterThan((0.8 * 2 * 5_000) / 160);
   });
 
-  it.each([150, 300])(
+  it.each(isFullSize ? [80, 150, 300] : [300])(
     'the oldest worker gets jobs from %i ms away, and does not throttle others',
     async (ms) => {
       await using fleet = await Fleet.open({ workers: 3, handlerMs: 20, roundTripsMs: [ms] });

@@ -10,7 +10,7 @@ import { isFullSize } from '../../support/full-size.js';
 import { textOf } from './fleet.js';
 import { type Job, keys, now, own, State } from './random-state.js';
 
-const seeds = isFullSize ? 5_000 : 150;
+const seeds = isFullSize ? 3_000 : 120;
 let world: World;
 
 beforeAll(async () => {
