@@ -367,9 +367,9 @@ class Planner {
 }
 
 /** Returns the workers in the order in which they are served: those that wait for an answer, and then the idlest. */
-function recipientsIn({ members }: QueueView, { worker, jobs, stalled }: Situation): readonly Recipient[] {
+function recipientsIn(view: QueueView, { worker, jobs, stalled }: Situation): readonly Recipient[] {
   const recipients: Recipient[] = [];
-  for (const member of members.values()) {
+  for (const member of view.members.values()) {
     const { entry, offers, offered, running } = member;
     if (!entry || member === stalled) continue;
     const isOwn = member.name === worker;
@@ -380,11 +380,14 @@ function recipientsIn({ members }: QueueView, { worker, jobs, stalled }: Situati
       recipients.push({ member, entry, isOwn, free, room, stretches: [], count: 0 });
   }
   const loadOf = ({ free, entry }: Recipient): number => 1 - Math.min(1, free / (entry.capacity || 1));
+  // Idle workers take turns with a job that came back, or a dispatcher that cannot run it would get it every time.
+  const isRepeat =
+    recipients.length > 1 && view.candidates().next().value?.content.attemptsMade !== undefined;
   return recipients.sort(
     (a, b) =>
       Number(b.entry.ask !== undefined) - Number(a.entry.ask !== undefined) ||
       loadOf(a) - loadOf(b) ||
-      Number(b.isOwn) - Number(a.isOwn) ||
+      (isRepeat ? a.member.activeAt - b.member.activeAt : Number(b.isOwn) - Number(a.isOwn)) ||
       a.entry.patienceMs - b.entry.patienceMs ||
       a.member.activeAt - b.member.activeAt,
   );

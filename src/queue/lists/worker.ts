@@ -166,7 +166,9 @@ export class Worker implements Assignee {
     try {
       while (!this.#stopped.aborted) {
         if (!this.#isAwake) await new Promise<void>((resolve) => (this.#resume = resolve));
-        await client.store.untilNextBatch(); // lets the settlements and calls until then join the transaction
+        if (this.#stopped.aborted) break;
+        // Lets the settlements and calls until then join the transaction. A closing client must leave no timer.
+        await (client.closing.aborted ? undefined : client.store.untilNextBatch());
         this.#isAwake = false;
         const request = session.isAlive() && !this.#stopped.aborted ? this.#build() : undefined;
         if (!request) continue;
@@ -437,9 +439,11 @@ export class Worker implements Assignee {
         ended: (error) => {
           if (!isConclaveError(error, 'COMPACTED')) this.#calls.onError(error);
           if (this.#registeredAt === 0n && this.#calls.size === 0) this.#stop();
-          runtime.setTimer(restartDelayMs(runtime, failures, error), () => this.#openWatch(failures + 1), {
-            background: true,
-          });
+          const options = { signal: this.#stopped, background: true };
+          sleep(runtime, restartDelayMs(runtime, failures, error), options).then(
+            () => this.#openWatch(failures + 1),
+            () => {},
+          );
         },
       },
     );
