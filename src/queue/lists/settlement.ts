@@ -252,6 +252,7 @@ export class Settlement {
         ...finishOps(run.keys, listed, { from: 'running', body, record, to }),
         ...this.#progressOps(),
         remove(run.keys.arrivals),
+        remove(run.keys.layout.cancelOf(this.#job.id)), // the guards do not show a cancel
       ],
       else: [
         get(ticket.key),

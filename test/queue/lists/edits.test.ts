@@ -42,6 +42,12 @@ async function sizesOf(world: World, start: string): Promise<number[]> {
   return kvs.map((kv) => countOf(listIn(kv)!.stretches));
 }
 
+function mirrorLoads(world: World, client: Conclave): number {
+  return world
+    .calls(client)
+    .filter((call) => call.method === 'get' && toText(call.request.range.key).endsWith('/live/')).length;
+}
+
 async function open(world: World): Promise<[Conclave, Queue]> {
   const client = await world.client();
   await client.mutex('m').run(() => {}); // opens the session
@@ -203,11 +209,10 @@ describe('canceling a waiting job', () => {
     const [[, queue], [worker, own]] = [await open(world), await open(world)];
     const ids = await enqueue(queue, 6);
     const held = await own.receive();
-    const watches = world.watches(worker).length;
     await queue.cancel(ids[3]!);
     const rest = await claim(world, own, 4);
     expect(rest.map(({ value }) => value)).toEqual([1, 2, 4, 5]);
-    expect(world.watches(worker)).toHaveLength(watches); // no mirror was reloaded
+    expect(mirrorLoads(world, worker)).toBe(1);
     await world.run(Promise.all([held, ...rest].map((each) => each.ack())));
   });
 
@@ -364,6 +369,19 @@ describe('marking one job of a run', () => {
     await world.run(delivery.ack());
   });
 
+  it('leaves no marker if the worker acknowledges the job over quota before it learns of the cancel', async () => {
+    await using world = await World.open();
+    const [[, queue], [worker, own]] = [await open(world), await open(world)];
+    const [id = ''] = await enqueue(queue, 1);
+    const delivery = await own.receive();
+    world.lagWatches(worker, 500);
+    await queue.cancel(id);
+    world.engine.noSpace = true;
+    await world.run(delivery.ack());
+    world.engine.noSpace = false;
+    expect(await drain(world, own)).toEqual([]);
+  });
+
   it('continues for other calls if the first one is aborted', async () => {
     await using world = await World.open();
     const [[client, queue], [, own]] = [await open(world), await open(world)];
@@ -491,12 +509,11 @@ describe('dead letters', () => {
     await world.advance(1_000);
     expect(await queue.inspect({ group: 'g7' })).toMatchObject({ dead: 1 });
     expect(await queue.deadLetters.drop('job-0')).toBe(true);
-    const watches = world.watches(worker).length;
 
     expect(await world.run(queue.deadLetters.retryAll())).toBe(44);
     await world.advance(100);
     expect(groups.size).toBe(44);
-    expect(world.watches(worker)).toHaveLength(watches); // no mirror was reloaded
+    expect(mirrorLoads(world, worker)).toBe(1);
     stop.abort();
     await world.run(working);
   });
