@@ -17,6 +17,11 @@ export const rules: Readonly<Record<string, string>> = {
   S4: 'a loss is reported before the lease expires',
   T1: 'with a keep-alive thread, a stall shorter than maxStallMs loses nothing',
   T2: 'no lease is renewed for a process that stalls for longer than maxStallMs',
+  handlers:
+    'a job has one running handler and a group at most its limit, apart from those that lost their job',
+  guard: 'the guard of a delivery holds exactly while that delivery has the job',
+  leak: 'no pointer, record, progress report, offer or run outlives its purpose',
+  starvation: 'no job may start for long while a worker is idle, even if dispatchers stall or crash',
   'holder-limit': 'without a stored limit, no grant of a semaphore exceeds the limit of any holder',
   table: 'a row of the transition table explains every change of a job: its edge, its cause and its columns',
   layout: 'at every revision a job has one state, and only the keys of that state',

@@ -8,6 +8,7 @@ import { lockMutants } from './lock.js';
 import type { Mutant } from './mutant.js';
 import { onceMutants } from './once.js';
 import { queueMutants } from './queue.js';
+import { queueListsMutants } from './queue-lists.js';
 import { sharedStateMutants } from './shared-state.js';
 import { storeMutants } from './store.js';
 
@@ -22,6 +23,7 @@ export const mutants: readonly Mutant[] = [
   ...lockMutants,
   ...onceMutants,
   ...queueMutants,
+  ...queueListsMutants,
   ...sharedStateMutants,
   ...storeMutants,
 ];

@@ -151,6 +151,7 @@ export function drawUnconfigured(workload: SimulatedWorkload, size: Size['name']
   if (workload.skewedShare) plan = withClockSkew(plan, workload.skewedShare);
   if (workload.usesKeepRecent) plan = withKeepRecent(plan);
   if (workload.hasQueueFaults && !plan.isHarmless) plan = withQueueFaults(plan);
+  if (workload.hasMildRuns) plan = withMildFaults(plan);
   return plan;
 }
 
@@ -187,6 +188,29 @@ function withQueueFaults(plan: Plan): Plan {
   // A lagging member of a World knows only the revisions of its first engine.
   const faults = plan.faults.filter((fault) => !restores || fault.do !== 'lagMember');
   return { ...plan, lengthMs, faults: [...faults, ...added].sort((a, b) => a.at - b.at) };
+}
+
+/** Replaces the faults of half of the plans with stalls and crashes, which often hit both dispatchers. */
+function withMildFaults(plan: Plan): Plan {
+  const random = new Random(plan.seed ^ hashOf('mild faults'));
+  const below = (end: number): number => Math.floor(random.between(0, end));
+  const lengthMs = Math.max(plan.lengthMs, 15_000);
+  if (random.next() < 0.5) return plan;
+  const scope = {
+    kinds: ['crash', 'compact', 'breakStreams'],
+    probes: [],
+    clients: plan.clockRates.length,
+    lengthMs,
+  } as const;
+  const faults = Array.from({ length: below(6) }, (): Fault[] => {
+    const stall = { at: below(lengthMs), forMs: below(10_000), do: 'stallDispatcher' } as const;
+    return random.next() < 0.5
+      ? [drawFault(random, scope)]
+      : [stall, { ...stall, at: stall.at + below(2_000) }];
+  }).flat();
+  const far = plan.faults.flatMap((fault) => (fault.do === 'far' ? { ...fault, forMs: lengthMs } : []));
+  const clockRates = plan.clockRates.map(() => 1);
+  return { ...plan, lengthMs, clockRates, faults: [...far, ...faults].sort((a, b) => a.at - b.at) };
 }
 
 /** Gives the clients a `keepRecent` in half of the plans. The values are small, so that short runs trim. */

@@ -8,6 +8,7 @@ import { permitLossesIn } from '../history/lost-permits.js';
 import { type Note, notesOf, operationsOf, type Operation, type Violation } from '../history/record.js';
 import { checkHandlers } from './check-handlers.js';
 import { leakedKeys } from './check-lists.js';
+import { starvation } from './check-starvation.js';
 import { grouped } from './grouped.js';
 import { checkGroups, checkOrder } from './jobs-order.js';
 import { byTag, type StoredJob, storedJobs } from './stored-jobs.js';
@@ -77,6 +78,7 @@ export function checkJobs(
     ...problems.map((what) => ({ rule: 'I5', what })),
     ...checkOrder(all),
     ...checkHandlers(all),
+    ...starvation(all).map((what) => ({ rule: 'starvation', what })),
     ...leaks,
     ...checkUnexpectedErrors(operations),
   ];

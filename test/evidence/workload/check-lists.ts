@@ -4,12 +4,20 @@ import { restored } from '../history/injected-faults.js';
 import { existsAt, type Lifetime, lifetimesOf, revisionAt } from '../history/lifetimes.js';
 import { notesOf, operationsOf } from '../history/record.js';
 import type { JobsEvidence } from './check-jobs.js';
+import { resyncMs } from './jobs-order.js';
 import { listedName, listEntries } from './listed-jobs.js';
 import { storedJobs } from './stored-jobs.js';
 import type { Evidence } from './workload.js';
 
 /** Checks that nothing is left of a finished job, a settled delivery or a departed worker when the clients close. */
-export function* leakedKeys({ changes, namespace, queue, jobs, closedAt }: JobsEvidence): Generator<string> {
+export function* leakedKeys({
+  changes,
+  namespace,
+  queue,
+  jobs,
+  closedAt,
+  faults,
+}: JobsEvidence): Generator<string> {
   const prefix = `${namespace}/queue/${queue}/`;
   if (closedAt === undefined || !changes.some(({ key }) => key.startsWith(`${prefix}live/`))) return;
   const end = revisionAt(changes, closedAt);
@@ -34,7 +42,11 @@ export function* leakedKeys({ changes, namespace, queue, jobs, closedAt }: JobsE
     ) {
       yield `${key} has outlived its job`;
     } else if (folder === 'live' && name === 'assigned') {
-      yield `${key} is left over`;
+      // A worker that has missed the event of an empty offer deletes it after its next resync.
+      const isEmpty = changes
+        .findLast((each) => each.key === key && each.revision <= end)
+        ?.value.includes('"stretches":[]');
+      if (!isEmpty || closedAt > faults.dropsEventsUntil() + resyncMs) yield `${key} is left over`;
     }
   }
 }

@@ -13,7 +13,7 @@ import { grouped } from './grouped.js';
 const wakeUpMs = 2_000;
 
 /** A periodic resync follows within 25 s, and a mirror then waits for a second before it reloads. */
-const resyncMs = 26_000;
+export const resyncMs = 26_000;
 
 /** In a simulation, one clock runs at most 25% faster than another, counted from the start of the run. */
 const usualDrift = 0.25;

@@ -4,7 +4,7 @@ import { priorityQueue } from './priority-queue.js';
 import { queue } from './queue.js';
 import { retryQueue } from './retry-queue.js';
 import { spreadQueue } from './spread.js';
-import { strictWorkQueue, threadedWorkQueue, workQueue } from './work-queue.js';
+import { quietWorkQueue, strictWorkQueue, threadedWorkQueue, workQueue } from './work-queue.js';
 import type { Workload, WorkloadContext } from './workload.js';
 
 const takeovers = ['takeover', 'takeover from a live worker', 'offer taken back'];
@@ -20,6 +20,7 @@ export const listWorkloads: readonly Workload[] = [
   onLists(workQueue, [...takeovers, ...faults, 'claim from afar', 'ready outlived its job']),
   onLists(strictWorkQueue, takeovers),
   onLists(threadedWorkQueue, takeovers),
+  onLists(quietWorkQueue, takeovers),
 ];
 
 function onLists(workload: Workload, sometimes: readonly string[]): Workload {

@@ -14,9 +14,19 @@ export const strictWorkQueue: Workload = workloadOf('strict-work-queue', { stric
 /** A stalled process keeps its session, and so its jobs and its role. */
 export const threadedWorkQueue: Workload = { ...workloadOf('threaded-work-queue', {}), maxStallMs: 6_000 };
 
+/** Calls are rare, because the next call often ends a stall. */
+export const quietWorkQueue: Workload = {
+  ...workloadOf('quiet-work-queue', {}, 5_000),
+  clients: 4,
+  hasMildRuns: true,
+  sometimes: [],
+};
+
+/** @param maxPauseMs the longest time between two calls of a client */
 function workloadOf(
   name: string,
   groups: Pick<JobsOptions, 'groupConcurrency' | 'strictGroupOrder'>,
+  maxPauseMs = 400,
 ): Workload {
   const options = { keepMs: 1_000, attempts: 3, maxCrashes: 3, ...groups };
   const jobs = new Jobs('w', { ...options, backoff: { minMs: 40, maxMs: 200 } });
@@ -46,7 +56,10 @@ function workloadOf(
       if (!started.has(context.conclave) && context.random.next() < 0.4) void jobs.watch(context);
       started.add(context.conclave);
       const stop = new AbortController();
-      const managing = manage(jobs, context).finally(() => stop.abort(new Error('the worker stops')));
+      const managing = manage(jobs, context, maxPauseMs).finally(() => {
+        context.note('work stopped', jobs.name);
+        stop.abort(new Error('the worker stops'));
+      });
       const all = await Promise.allSettled([managing, work(jobs, context, stop.signal)]);
       for (const each of all) if (each.status === 'rejected') throw each.reason;
     },
@@ -123,12 +136,13 @@ async function writeGuarded(
   context.note(result.succeeded ? 'guard held' : 'guard failed', jobs.name, { ...facts, revision });
 }
 
-async function manage(jobs: Jobs, context: WorkloadContext): Promise<void> {
+async function manage(jobs: Jobs, context: WorkloadContext, maxPauseMs: number): Promise<void> {
   const { random } = context;
   let ids: readonly string[] = [];
   for (let steps = pick(context, [2, 4, 8]); steps > 0 && !context.signal.aborted; steps--) {
     const roll = random.next();
     if (roll < 0.3) ids = await jobs.enqueueAll(context, pick(context, [1, 2, 2, 4, 4, 16]));
+    else if (roll < 0.38) await overtake(jobs, context);
     else if (roll < 0.6)
       await jobs.enqueue(context, {
         ...(random.next() < 0.5 && { group: pick(context, ['a', 'g']) }),
@@ -142,8 +156,15 @@ async function manage(jobs: Jobs, context: WorkloadContext): Promise<void> {
     else if (roll < 0.9) await jobs.cancelAndEnqueueAgain(context);
     else if (roll < 0.95) await jobs.respawn(context);
     else if (ids[0] !== undefined) await jobs.awaitEnd(context, ids[0]).catch(() => {});
-    await context.pause(random.between(0, 400));
+    await context.pause(random.between(0, maxPauseMs));
   }
+}
+
+/** Urgent jobs follow the first job of a group, so that two dispatchers may choose different jobs of that group. */
+async function overtake(jobs: Jobs, context: WorkloadContext): Promise<void> {
+  const group = context.random.uint32().toString(36);
+  await jobs.enqueue(context, { group });
+  await Promise.allSettled([1, 2, 3].map(() => jobs.enqueue(context, { group, priority: 5 })));
 }
 
 function pick<T>({ random }: WorkloadContext, values: readonly T[]): T {

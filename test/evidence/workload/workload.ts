@@ -142,6 +142,12 @@ export interface Workload {
    */
   readonly hasQueueFaults?: boolean;
   /**
+   * Whether half of the simulated runs are long and have only the faults under which progress has a tight bound.
+   *
+   * @default false
+   */
+  readonly hasMildRuns?: boolean;
+  /**
    * The share of simulated runs whose wall clocks differ by seconds from the start.
    *
    * @default 0

@@ -1,0 +1,46 @@
+import type { Mutant } from './mutant.js';
+
+export const queueListsMutants: readonly Mutant[] = [
+  {
+    name: 'queue lists: a mirror ignores a gap in the versions of its counters',
+    file: 'src/queue/lists/mirror.ts',
+    find: 'kv.version !== (previous?.version ?? 0n) + 1n',
+    replace: 'false',
+    simulation: { workload: 'lists-queue', size: 'micro', rule: 'I5 order' },
+  },
+  {
+    name: 'queue lists: a mirror does not count the events of a revision',
+    file: 'src/queue/lists/mirror.ts',
+    find: 'unseen !== 0',
+    replace: 'false',
+    simulation: { workload: 'lists-queue', size: 'micro', rule: 'I5', what: 'left over' },
+  },
+  {
+    name: 'queue lists: a plan does not compare the turn',
+    file: 'src/queue/lists/planner.ts',
+    find: 'change.expect(turn.key, turn.modRevision);',
+    replace: '',
+    simulation: { workload: 'lists-strict-work-queue', size: 'micro', rule: 'I5 group' },
+  },
+  {
+    name: 'queue lists: a plan does not compare the lists that it takes from',
+    file: 'src/queue/lists/planner.ts',
+    find: 'change.expect(key, modRevision); if (count < content.count)',
+    replace: 'if (count < content.count)',
+    simulation: { workload: 'lists-work-queue', size: 'micro', rule: 'I5', what: 'two states' },
+  },
+  {
+    name: 'queue lists: a guard ignores the pointer of its job',
+    file: 'src/queue/lists/claim.ts',
+    find: "compare.modRevision(keys.pointer(this.name, born), '<', token),",
+    replace: '',
+    simulation: { workload: 'lists-work-queue', size: 'micro', rule: 'guard' },
+  },
+  {
+    name: 'queue lists: an entry is valid for a later job with its id',
+    file: 'src/queue/lists/bodies.ts',
+    find: 'Number(body?.createRevision) === stretch.born ? body : undefined',
+    replace: 'body',
+    simulation: { workload: 'lists-quiet-work-queue', size: 'micro', rule: 'I5', what: 'matches no claim' },
+  },
+];
