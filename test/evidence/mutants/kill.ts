@@ -3,8 +3,8 @@ import { Mutex } from 'async-mutex';
 import { drawFor } from '../simulation/plan.js';
 import { run } from '../simulation/run.js';
 import { simulatedWorkloadNamed } from '../simulation/workloads.js';
-import { editsOf, type Mutant } from './mutant.js';
-import { search } from './search.js';
+import { editsOf, type Mutant, type Test } from './mutant.js';
+import { runTest, search } from './search.js';
 
 export interface Verdict {
   readonly isKilled: boolean;
@@ -38,7 +38,13 @@ export async function kill(
   await Promise.all(Array.from({ length: availableParallelism() }, work));
 }
 
+async function runAgainst(mutant: Mutant, test: Test): Promise<Verdict> {
+  const { ran, failed } = await runTest(editsOf(mutant), test);
+  return { isKilled: failed > 0, reason: `${failed} of ${ran} tests with "${test.title}" failed` };
+}
+
 async function simulate(mutant: Mutant, firstSeed: number): Promise<Verdict> {
+  if ('test' in mutant) return runAgainst(mutant, mutant.test);
   const { simulation } = mutant;
   const lastSeed = firstSeed + (simulation.maxSeeds ?? defaultMaxSeeds[simulation.size]) - 1;
   const { seed, what } = await search(editsOf(mutant), { ...simulation, firstSeed, lastSeed });

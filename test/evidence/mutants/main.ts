@@ -34,8 +34,11 @@ const checks = [...stale].map(([{ name }, reason]) => check(`${name} (stale)`, f
 const fitting = chosen.filter((mutant) => !stale.has(mutant));
 if (values.stale) checks.push(...fitting.map(({ name }) => check(name, true)));
 else
-  await kill(fitting, firstSeed, ({ name, simulation: { workload, size } }, { isKilled, reason }) => {
-    checks.push(check(`${name} (${workload}, ${size})`, isKilled, reason.split('\n')[0]));
+  await kill(fitting, firstSeed, (mutant, { isKilled, reason }) => {
+    const { name } = mutant;
+    const killer =
+      'test' in mutant ? mutant.test.file : `${mutant.simulation.workload}, ${mutant.simulation.size}`;
+    checks.push(check(`${name} (${killer})`, isKilled, reason.split('\n')[0]));
     if (checks.length % 20 === 0) console.log(`${checks.length} of ${chosen.length} checked`);
   });
 writeReport(`${root}/test-results/mutants.json`, checks);

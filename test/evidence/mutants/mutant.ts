@@ -1,11 +1,19 @@
 import type { Edit } from './edit.js';
 
-/** A deliberate bug in the library. The simulation must find it. */
-export interface Mutant extends Edit {
+/** A deliberate bug in the library. The simulation must find it, or a test if it needs too many seeds. */
+export type Mutant = Bug & ({ readonly simulation: Simulation } | { readonly test: Test });
+
+interface Bug extends Edit {
   readonly name: string;
   /** A second edit, for cases where either of two guards prevents the bug. */
   readonly also?: Edit;
-  readonly simulation: Simulation;
+}
+
+/** A test of the project `unit`. */
+export interface Test {
+  readonly file: string;
+  /** A part of its title. */
+  readonly title: string;
 }
 
 /** The runs in which to search for a seed that kills a mutant. */

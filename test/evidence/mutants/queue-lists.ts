@@ -6,28 +6,34 @@ export const queueListsMutants: readonly Mutant[] = [
     file: 'src/queue/lists/mirror.ts',
     find: 'kv.version !== (previous?.version ?? 0n) + 1n',
     replace: 'false',
-    simulation: { workload: 'lists-queue', size: 'micro', rule: 'I5 order' },
+    simulation: { workload: 'lists-priority-queue', size: 'micro', rule: 'I5 order' },
   },
   {
     name: 'queue lists: a mirror does not count the events of a revision',
     file: 'src/queue/lists/mirror.ts',
     find: 'unseen !== 0',
     replace: 'false',
-    simulation: { workload: 'lists-queue', size: 'micro', rule: 'I5', what: 'left over' },
+    test: { file: 'test/queue/lists/faults.test.ts', title: 'misses only the deletion of its run' },
   },
   {
     name: 'queue lists: a plan does not compare the turn',
     file: 'src/queue/lists/planner.ts',
     find: 'change.expect(turn.key, turn.modRevision);',
     replace: '',
-    simulation: { workload: 'lists-strict-work-queue', size: 'micro', rule: 'I5 group' },
+    test: {
+      file: 'test/queue/lists/planner.test.ts',
+      title: 'a plan from a stale view is refused or harmless',
+    },
   },
   {
     name: 'queue lists: a plan does not compare the lists that it takes from',
     file: 'src/queue/lists/planner.ts',
     find: 'change.expect(key, modRevision); if (count < content.count)',
     replace: 'if (count < content.count)',
-    simulation: { workload: 'lists-work-queue', size: 'micro', rule: 'I5', what: 'two states' },
+    test: {
+      file: 'test/queue/lists/planner.test.ts',
+      title: 'a plan from a stale view is refused or harmless',
+    },
   },
   {
     name: 'queue lists: a guard ignores the pointer of its job',
@@ -41,6 +47,6 @@ export const queueListsMutants: readonly Mutant[] = [
     file: 'src/queue/lists/bodies.ts',
     find: 'Number(body?.createRevision) === stretch.born ? body : undefined',
     replace: 'body',
-    simulation: { workload: 'lists-quiet-work-queue', size: 'micro', rule: 'I5', what: 'matches no claim' },
+    test: { file: 'test/queue/lists/faults.test.ts', title: 'a later job with the same id' },
   },
 ];

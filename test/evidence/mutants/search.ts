@@ -1,6 +1,7 @@
-import { fork } from 'node:child_process';
+import { execFile, fork } from 'node:child_process';
+import { root } from '../../project/program.js';
 import { applyEdits, type Edit } from './edit.js';
-import type { Simulation } from './mutant.js';
+import type { Simulation, Test } from './mutant.js';
 import type { MutatedModules } from './mutate.js';
 
 export interface Search extends Simulation {
@@ -36,6 +37,32 @@ export function search(edits: readonly Edit[], task: Search): Promise<SearchResu
     });
     child.send(task);
   });
+}
+
+/** Runs a test with the edited library. @returns how many tests have that title, and how many of them failed */
+export async function runTest(
+  edits: readonly Edit[],
+  { file, title }: Test,
+): Promise<{ ran: number; failed: number }> {
+  const env = {
+    ...process.env,
+    NODE_OPTIONS: `--import=${import.meta.resolve('./mutate.ts')}`,
+    CONCLAVE_MUTANT: JSON.stringify(mutatedModules(edits)),
+  };
+  const args = [
+    'node_modules/vitest/vitest.mjs',
+    'run',
+    '--project=unit',
+    '--reporter=tap-flat',
+    file,
+    '-t',
+    title,
+  ];
+  const stdout = await new Promise<string>((resolve) => {
+    execFile(process.execPath, args, { cwd: root, env, timeout: timeoutMs }, (_, output) => resolve(output));
+  });
+  const results = stdout.split('\n').filter((line) => /^(?:not )?ok /.test(line) && line.includes(title));
+  return { ran: results.length, failed: results.filter((line) => line.startsWith('not')).length };
 }
 
 function mutatedModules(edits: readonly Edit[]): MutatedModules {

@@ -1,0 +1,71 @@
+import { expect, it } from 'vitest';
+import type { Conclave } from '../../../src/index.js';
+import { Random, World } from '../../../src/testing/index.js';
+import { Frontend } from '../../evidence/simulation/frontend.js';
+import { restore } from '../../evidence/simulation/restore.js';
+
+it('a worker announces its capacity again if a restore has reverted it', async () => {
+  await using world = await World.open({ trace: false });
+  const stop = new AbortController();
+  const { signal } = stop;
+  const clients: Conclave[] = [];
+  const running = [0, 0, 0];
+  const startWorker = async (index: number, concurrency: number): Promise<void> => {
+    const client = (clients[index] ??= await world.client());
+    const handler = async (): Promise<void> => {
+      running[index]!++;
+      await world.sleep(client, 600_000, { signal }).catch(() => {});
+    };
+    void client.queue('q').work(handler, { concurrency, signal });
+    await world.advance(1_000);
+  };
+  for (const index of running.keys()) await startWorker(index, 1);
+  const snapshot = world.engine.image();
+  await startWorker(2, 3);
+
+  restore(world, snapshot);
+  await world.advance(30_000);
+  await (await world.client()).queue('q').enqueueAll(Array.from({ length: 6 }, (_, value) => ({ value })));
+  await world.advance(100);
+  const started = [...running];
+  stop.abort();
+
+  expect(started).toEqual([1, 1, 4]);
+});
+
+it('a group continues if the mirror misses only the deletion of its run', async () => {
+  const frontend = new Frontend({}, new Random(1), () => 0);
+  await using world = await World.open({ frontend: (cluster, peer) => frontend.wrap(cluster, peer) });
+  const queue = (await world.client()).queue('q');
+  await queue.enqueue('first', { group: 'g' });
+  const first = await world.run(queue.receive());
+
+  frontend.eventLosses.add({ do: 'dropEvents', share: 1, drops: 'deletes' });
+  await world.run(first.ack());
+  await world.settle();
+  frontend.eventLosses.clear();
+  await queue.enqueue('second', { group: 'g' });
+
+  await using second = await world.run(queue.receive({ timeoutMs: 100 }));
+  expect(second.value).toBe('second');
+});
+
+it('a run that has outlived its job does not return a later job with the same id', async () => {
+  await using world = await World.open();
+  const crashed = await world.client({ sessionTtlMs: 3_000 });
+  const queue = (await world.client()).queue('q');
+  await queue.enqueue('first', { id: 'x' });
+  const first = await world.run(crashed.queue('q').receive());
+  world.engine.noSpace = true;
+  await world.run(first.ack());
+  world.crash(crashed);
+  world.engine.noSpace = false;
+  await queue.enqueue('second', { id: 'x' });
+
+  await using second = await world.run(queue.receive());
+
+  expect(second.value).toBe('second');
+  await expect(world.run(queue.receive({ timeoutMs: 20_000 }))).rejects.toMatchObject({
+    code: 'WAIT_TIMEOUT',
+  });
+});
