@@ -22,7 +22,7 @@ export const queueListsMutants: readonly Mutant[] = [
     replace: '',
     test: {
       file: 'test/queue/lists/planner.test.ts',
-      title: 'a plan from a stale view is refused or harmless',
+      title: 'start different jobs of a group',
     },
   },
   {

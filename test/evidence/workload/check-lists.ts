@@ -42,11 +42,12 @@ export function* leakedKeys({
     ) {
       yield `${key} has outlived its job`;
     } else if (folder === 'live' && name === 'assigned') {
-      // A worker that has missed the event of an empty offer deletes it after its next resync.
-      const isEmpty = changes
-        .findLast((each) => each.key === key && each.revision <= end)
-        ?.value.includes('"stretches":[]');
-      if (!isEmpty || closedAt > faults.dropsEventsUntil() + resyncMs) yield `${key} is left over`;
+      // An empty offer stays until its worker's next resync if that has missed it, or until a crashed worker's key expires.
+      const value = changes.findLast((each) => each.key === key && each.revision <= end)?.value ?? '';
+      const mayStay =
+        closedAt < faults.dropsEventsUntil() + resyncMs ||
+        (faults.mayHaveCrashed({ from: 0, to: closedAt }) && left.has(`${prefix}live/worker/${last}`));
+      if (!value.includes('"stretches":[]') || !mayStay) yield `${key} is left over`;
     }
   }
 }

@@ -69,3 +69,19 @@ it('a run that has outlived its job does not return a later job with the same id
     code: 'WAIT_TIMEOUT',
   });
 });
+
+it('a job that was acknowledged over quota runs again if a restore revives it', async () => {
+  await using world = await World.open();
+  const queue = (await world.client()).queue('q');
+  await queue.enqueue('job');
+  const first = await world.run(queue.receive());
+  const snapshot = world.engine.image();
+  world.engine.noSpace = true;
+  await world.run(first.ack());
+
+  restore(world, snapshot);
+  world.engine.noSpace = false;
+
+  await using second = await world.run(queue.receive({ timeoutMs: 30_000 }));
+  expect(second.id).toBe(first.id);
+});

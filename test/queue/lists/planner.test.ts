@@ -248,6 +248,20 @@ describe('a plan', () => {
     expect(plan(view, { ...state.situation(view), finishing: ['a'] }).own).toHaveLength(1);
   });
 
+  it('refuses the second of two plans that start different jobs of a group', () => {
+    const state = new State(world.engine, 1);
+    state.register(own, { capacity: 9 });
+    state.enqueue({ group: 'a' });
+    const stale = state.view();
+    const late = plan(stale, state.situation(stale));
+    state.enqueue({ group: 'a', priority: 9 });
+    state.enqueue({ group: 'a', priority: 9 });
+    const view = state.view();
+
+    expect(state.apply(plan(view, state.situation(view)))).toBe(true);
+    expect(state.apply(late)).toBe(false);
+  });
+
   it('leaves the offers alone that its transaction claims', () => {
     const state = new State(world.engine, 1);
     state.register(own, { capacity: 0, ask: 1 });
