@@ -132,7 +132,7 @@ export class Worker implements Assignee {
     this.#key = keys.worker(this.name);
     this.isRegistered = compare.createRevision(this.#key, '=', 0n);
     this.#ownReads = [
-      get(this.#key, { keysOnly: true }),
+      get(this.#key),
       get(prefix(keys.assignedTo(this.name))),
       get(keys.moves, { keysOnly: true }),
     ];
@@ -483,6 +483,11 @@ export class Worker implements Assignee {
       if ((self?.kvs[0]?.createRevision ?? 0n) !== this.#registeredAt) {
         this.#assignments.loseAll();
         return this.#stop();
+      }
+      // A restore may have reverted the key. If the read is merely old, this costs one write.
+      if (self?.kvs[0] && toText(self.kvs[0].value) !== this.#entry) {
+        this.#entry = '';
+        this.wake();
       }
       for (const [key, kv] of this.#assignments.withDeleted(assigned?.kvs ?? []))
         this.#observe(key, revision, kv);
