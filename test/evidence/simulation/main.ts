@@ -2,7 +2,7 @@
  * `npm run simulate` runs the simulation and the scenarios on real clusters. `npm run chaos:long` (`--long`) runs
  * them at full length, in one to two hours.
  *
- * - `--short` runs only the corpus and a fixed number of seeds of every workload. It needs no etcd.
+ * - `--short` runs only the corpus and a fixed number of seeds of most workloads. It needs no etcd.
  * - `--only PART` runs some parts; `--long --scenario 18` and `--connection idle` select within a part.
  * - `--workload`, `--size` and `--seed` replay one seed. `--workload`, `--seconds` and `--first-seed` run more seeds, and
  *   check that they reach the workload's rare states. To look for bugs, use `npm run search`.
@@ -36,7 +36,10 @@ const { values } = argumentsOf({
   },
 });
 output.isVerbose = values.verbose || values.long;
-const chosen = orUsage(() => values.workload?.map(simulatedWorkloadNamed)) ?? simulatedWorkloads;
+const usual = simulatedWorkloads.filter(
+  (each) => !(values.short && 'runRound' in each && each.skipsShortRun),
+);
+const chosen = orUsage(() => values.workload?.map(simulatedWorkloadNamed)) ?? usual;
 const size = orUsage(() => {
   if (values.size !== undefined && values.seed === undefined)
     throw new RangeError('--size applies to a single seed; add --seed');

@@ -84,7 +84,7 @@ export function reachedInLists({ changes, entries, namespace }: Evidence): strin
   for (const { body } of storedJobs(changes, namespace, queue)) {
     const own = listed.get(listedName(body.key.slice(`${prefix}job/`.length), body.createRevision)) ?? [];
     for (const [i, { kind, lifetime, claim }] of own.entries()) {
-      if (lifetime.deleteRevision > body.deleteRevision) reached.add(`${kind} outlived its job`);
+      if (lifetime.deleteRevision > body.deleteRevision) reached.add('entry outlived its job');
       if (kind === 'offer' && own[i + 1] && own[i + 1]?.kind !== 'run') reached.add('offer taken back');
       if (kind === 'run' && own[i - 1]?.kind === 'offer' && isFar(lifetime)) reached.add('claim from afar');
       const isMarked = claim && claim.deleteRevision < lifetime.deleteRevision;

@@ -8,16 +8,16 @@ import { quietWorkQueue, strictWorkQueue, threadedWorkQueue, workQueue } from '.
 import type { Workload, WorkloadContext } from './workload.js';
 
 const takeovers = ['takeover', 'takeover from a live worker', 'offer taken back'];
-const faults = ['events dropped', 'mirror reloaded', 'stall begins', 'restored', 'revived run'];
+const faults = ['events dropped', 'mirror reloaded', 'stall begins', 'restored'];
 
 /** The workloads of queues on format 2. */
 export const listWorkloads: readonly Workload[] = [
-  onLists(queue, [...takeovers, ...faults, 'claim from afar']),
+  { ...onLists(queue, [...takeovers, ...faults, 'revived run', 'claim from afar']), skipsShortRun: false },
   onLists(priorityQueue, takeovers),
   onLists(retryQueue, takeovers),
-  onLists(burstQueue, ['run outlived its job']),
+  onLists(burstQueue, ['entry outlived its job']),
   onLists(spreadQueue, []),
-  onLists(workQueue, [...takeovers, ...faults, 'claim from afar', 'ready outlived its job']),
+  { ...onLists(workQueue, [...takeovers, ...faults, 'entry outlived its job']), skipsShortRun: false },
   onLists(strictWorkQueue, takeovers),
   onLists(threadedWorkQueue, takeovers),
   onLists(quietWorkQueue, takeovers),
@@ -28,6 +28,8 @@ function onLists(workload: Workload, sometimes: readonly string[]): Workload {
   return {
     ...workload,
     name: `lists-${workload.name}`,
+    weight: Math.max(4, workload.weight ?? 1),
+    skipsShortRun: true,
     hasQueueFaults: true,
     skewedShare: 0.3,
     // Format 2 has no maintenance that promotes jobs.

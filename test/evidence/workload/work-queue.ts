@@ -33,7 +33,8 @@ function workloadOf(
   const started = new WeakSet<Conclave>();
   return {
     name,
-    weight: 10,
+    weight: 20,
+    skipsShortRun: true,
     clients: 3,
     latencyMs: 10,
     hasQueueFaults: true,

@@ -178,6 +178,12 @@ export interface Workload {
    */
   readonly weight?: number;
   /**
+   * Whether `npm run simulate -- --short` omits the workload, because it is a slow variant of another.
+   *
+   * @default false
+   */
+  readonly skipsShortRun?: boolean;
+  /**
    * Runs one round of one client. It may throw errors of the library; the runner then continues with the next
    * round.
    */
