@@ -278,7 +278,8 @@ export class Settlement {
       this.#state = 'open';
       this.mayBeApplied ||= wasSent && (isDeleted || !sessionKv);
       if (!succeeded && !(wasSent && isInRun && isDeleted)) return this.#giveUp();
-      if (claim.state === 'held') claim.state = 'gone';
+      // A restore may revive the body before there is space, so recovery has to check it.
+      if (claim.state === 'held') claim.state = 'abandoned';
       run.markDue();
       this.#succeed();
     } catch (error) {

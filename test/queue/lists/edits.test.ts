@@ -379,6 +379,7 @@ describe('marking one job of a run', () => {
     world.engine.noSpace = true;
     await world.run(delivery.ack());
     world.engine.noSpace = false;
+    world.lagWatches(worker, 0); // recovery needs the mirror
     expect(await drain(world, own)).toEqual([]);
   });
 
