@@ -31,6 +31,8 @@ export function restore(world: World, snapshot: readonly JournalEntry[]): void {
   for (const name of [...settings, 'compactedRevision'] as const)
     Object.defineProperty(engine, name, {
       get: () => next[name],
-      set: (value) => void Reflect.set(next, name, value),
+      set(value) {
+        Reflect.set(next, name, value);
+      },
     });
 }

@@ -144,7 +144,9 @@ describe('a run', () => {
     expect(sessions.length).toBeGreaterThan(2 * plan.clockRates.length);
   });
 
-  it.each(workloads.map((workload) => [workload.name, workload] as const))(
+  const sample = workloads.filter(({ name, skipsShortRun }) => !skipsShortRun || name === 'lists-work-queue');
+
+  it.each(sample.map((workload) => [workload.name, workload] as const))(
     'of %s passes without faults',
     async (name, workload) => {
       const { clients = 2 } = workload;

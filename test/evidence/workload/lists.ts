@@ -17,7 +17,7 @@ export const listWorkloads: readonly Workload[] = [
   onLists(retryQueue, takeovers),
   onLists(burstQueue, ['entry outlived its job']),
   onLists(spreadQueue, []),
-  { ...onLists(workQueue, [...takeovers, ...faults, 'entry outlived its job']), skipsShortRun: false },
+  onLists(workQueue, [...takeovers, ...faults, 'entry outlived its job']),
   onLists(strictWorkQueue, takeovers),
   onLists(threadedWorkQueue, takeovers),
   onLists(quietWorkQueue, takeovers),
