@@ -82,9 +82,26 @@ const scaled = [
 
 /** `.ci/run` runs these on format 1 of job queues, and `npm run verify` on format 2. */
 const bothFormats = [
-  // One file per line, in alphabetical order.
-  'test/queue/order.test.ts',
-];
+  'client/{async-context,closing-inside,logging/logger,thread/keep-alive-thread}',
+  'client/shutdown/{features,given-up,given-up-memory,holds-in-callbacks,open-holds,outage,shutdown}',
+  'contract/{bounded-calls,primitives,stopping,stopping-holds}',
+  'core/{commit/proxy-retries,context/error-listener,context/handled-on-close,session/revived-tickets}',
+  'core/hold/{doubt,outside-callbacks,request-release/unnoticed-force,session-loss}',
+  'integrations/otel/queues',
+  'operations/{error-kinds,outage}',
+  'queue/{abort,clock-skew,deep-values,interleavings,job-types,object-per-call,order,over-quota}',
+  'queue/{process-alive,queue,request-size,restore,strict-group-order}',
+  'queue/enqueue/{enqueue-batches,enqueue-outage,job-list,large-calls,max-size,reuse-id,stale-producer,unsent}',
+  'queue/maintenance/{dead-expiry,expiry/*,lost-workers,newer-version,orphans,polling,promote-delayed,takeover}',
+  'queue/manage/{cancel,dead-letters}',
+  'queue/model/{error-details,failed-attempts,job-failures,job-settings}',
+  'queue/read/{attempts-and-expiry,events,get,inspect,wait-for,wait-for-own-job,watch-job}',
+  'queue/worker/{ack-in-doubt,async-*,cancel-while-settling,early-*,hung-schema,incomplete-result,last-attempt}',
+  'queue/worker/{mutating-handlers,postpone,processes/processes,progress,receiving,runners,settling}',
+  'queue/worker/{shared-requests,slow-link,steps,stuck-attempts,time-limit,timeout-cleanup,until-empty}',
+  'queue/worker/{without-body,work,worker-errors}',
+  'store/{background-store,identity/other-store,request/failover,request/txn-limit}',
+].map((names) => `test/${names}.test.ts`);
 
 const smoke = 'test/**/*.smoke.cluster.test.ts';
 const cluster = 'test/**/*.cluster.test.ts';

@@ -2,6 +2,7 @@
 import { createHash } from 'node:crypto';
 import type { Queue } from '../../src/index.js';
 import { World } from '../../src/testing/index.js';
+import { isFormat2 } from '../support/queue-format.js';
 
 export const queueName = 'large';
 /** The two sizes that are compared. */
@@ -80,7 +81,9 @@ const backlogs: Readonly<Record<string, (filling: Filling) => Promise<readonly s
   },
 };
 
-export const backlogStates: readonly string[] = Object.keys(backlogs);
+export const backlogStates: readonly string[] = Object.keys(backlogs).filter(
+  (state) => !isFormat2() || !/held|cleared/.test(state),
+); // notInFormat2Yet: flows, clear
 
 export interface Backlog {
   readonly state: string;
@@ -91,7 +94,9 @@ export interface Backlog {
 /** Fills the queue from a client of its own, which is then closed. Returns the ids of the jobs, in order. */
 export async function fill(world: World, { state, ids, size }: Backlog): Promise<readonly string[]> {
   const client = await world.client();
-  const queue = client.queue(queueName, { keepRecent: state === 'completed with results' ? 20 : 0 });
+  const queue = client.queue(queueName, {
+    keepRecent: state === 'completed with results' && !isFormat2() ? 20 : 0,
+  });
   const enqueue: Filling['enqueue'] = async (optionsOf = () => ({})) => {
     const all: string[] = [];
     for (let first = 0; first < size; first += jobsPerBatch) {
@@ -110,6 +115,12 @@ export async function fill(world: World, { state, ids, size }: Backlog): Promise
   const filled = await world.run(backlogs[state]!({ queue, enqueue }), { limitMs: 3_600_000 });
   await world.run(client.close());
   return filled;
+}
+
+/** Makes a process run the maintenance of the queue. In format 2, it has to hold a job for that. */
+export async function maintain(queue: Queue): Promise<void> {
+  if (isFormat2()) await queue.enqueue(0, { priority: 9 }).then(() => queue.receive());
+  else await queue.schedule('keep', '0 0 1 7 *', 0);
 }
 
 /** Opens a world whose generated ids are evenly spread, as in production, instead of consecutive. */

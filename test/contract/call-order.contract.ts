@@ -1,5 +1,6 @@
 import { describe, expect } from 'vitest';
 import { TransportError } from '../../src/store/transport.js';
+import { notInFormat2Yet } from '../support/queue-format.js';
 import { hasRegister, itEach, type RegisterRow } from './row.js';
 import { rows } from './rows.js';
 import { type Backend, Fixture } from './fixture.js';
@@ -21,6 +22,7 @@ const faults: Record<string, (fixture: Fixture) => WriteFault> = {
 
 export function callOrderContract(backend: Backend): void {
   describe('un-awaited writes end with the last value', () => {
+    notInFormat2Yet('replace, pauses');
     itEach(rows.filter(hasRegister), async (row) => {
       await Promise.all(
         Object.entries(faults).map(([name, fault]) =>

@@ -1,5 +1,6 @@
 import { describe, expect } from 'vitest';
 import { ConclaveError } from '../../src/base/errors.js';
+import { isFormat2 } from '../support/queue-format.js';
 import { aborted, Participants, type Participant } from './participants.js';
 import { itEach, type Row } from './row.js';
 import { rows } from './rows.js';
@@ -39,7 +40,8 @@ async function deleteKey(fixture: Fixture, row: Row, { present, index }: Deletio
   const key = keys[index % keys.length]!;
   await fixture.delete(key);
   await fixture.settle();
-  await expectLossesReported(fixture, participants, key);
+  // In format 2, a guard also compares the job's body, whose deletion only a guarded write detects.
+  if (!isFormat2() || !key.includes('/job/')) await expectLossesReported(fixture, participants, key);
 
   if (present === 1) participants.push(group.start());
   await fixture.settle(); // otherwise a substitute could take the place of the second participant

@@ -4,6 +4,7 @@ import { TransportError } from '../../src/store/transport.js';
 import { isFullSize } from '../support/full-size.js';
 import { type Backend, type Client, Fixture } from './fixture.js';
 import { Participants } from './participants.js';
+import { forQueueFormat } from './queue-formats.js';
 import { itEach, type Row } from './row.js';
 import { rows } from './rows.js';
 import type { WriteFault } from './tap.js';
@@ -43,7 +44,8 @@ export function duplicateContract(backend: Backend): void {
 
   // guarantees.md: proxy-retry
   describe('a write that a proxy resends is applied once, and reported truthfully or as unknown', () => {
-    for (const write of writes) it.concurrent(write.name, () => duplicateEach(backend, write));
+    for (const write of forQueueFormat(writes))
+      it.concurrent(write.name, () => duplicateEach(backend, write));
   });
 }
 

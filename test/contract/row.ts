@@ -1,6 +1,7 @@
 import { it } from 'vitest';
 import type { Conclave } from '../../src/client/conclave.js';
 import type { Hold } from '../../src/core/hold/hold.js';
+import { forQueueFormat } from './queue-formats.js';
 
 /** What the contract passes to one participant. */
 export interface Turn {
@@ -57,5 +58,5 @@ export function hasRegister(each: Row): each is RegisterRow {
 
 /** Declares one test per row. They run concurrently, because on etcd they mostly wait. */
 export function itEach<R extends Row>(rows: readonly R[], test: (row: R) => Promise<void>): void {
-  for (const each of rows) it.concurrent(each.name, () => test(each));
+  for (const each of forQueueFormat(rows)) it.concurrent(each.name, () => test(each));
 }

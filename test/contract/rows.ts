@@ -14,7 +14,7 @@ const interchangeableParties: NotApplicable = {
   notApplicable: 'Every call is a party of its own, and no call overwrites another.',
 };
 /** A consumer also stays a candidate for maintenance (`keepers`) until its client closes. */
-const jobKeys = /\/queue\/x\/(job|ready|place|floor|result|keepers)\//;
+const jobKeys = /\/queue\/x\/(job|ready|place|floor|result|keepers|record|live)\//;
 
 /** Every public primitive. A primitive with several ways of use has several rows. */
 export const rows: readonly Row[] = [
@@ -252,7 +252,7 @@ export const rows: readonly Row[] = [
         'A call starts a long-lived worker, which batches its own claims. The row "queue" covers calls per job.',
     },
     persistentKeys: jobKeys,
-    input: /\/(job|active)\/[^/]+$/,
+    input: /\/(job|active|run|offer|live\/ready\/\d)\/[^/]+$/,
   }),
   row({
     name: 'queue with keepRecent',

@@ -3,8 +3,19 @@
 import { expect, it } from 'vitest';
 import type { Conclave, Queue, QueueOptions, WorkOptions } from '../../src/index.js';
 import type { World } from '../../src/testing/index.js';
+import { isFormat2 } from '../support/queue-format.js';
 import { largestVisit, type Visit, visitsDuring } from '../support/visits.js';
-import { type Backlog, backlogStates, fill, maxKeysAtHead, openWorld, queueName, sizes } from './backlogs.js';
+import {
+  type Backlog,
+  backlogStates,
+  fill,
+  maintain,
+  maxKeysAtHead,
+  openWorld,
+  queueName,
+  sizes,
+} from './backlogs.js';
+import { runsOnQueueFormat } from './queue-formats.js';
 
 const minute = 60_000;
 const day = 86_400_000;
@@ -113,7 +124,7 @@ const working =
 /** These run in order, in one world. A process of its own runs maintenance from the first one on. */
 const activities: Readonly<Record<string, (scene: Scene) => Promise<unknown>>> = {
   'starting maintenance': async ({ world }) => {
-    await (await world.client()).queue(queueName).schedule('keep', { everyMs: day }, 0);
+    await world.run(maintain((await world.client()).queue(queueName)));
     await world.advance(40_000);
   },
   // Otherwise, a floor moves at random, once per 128 claims.
@@ -200,8 +211,7 @@ const activities: Readonly<Record<string, (scene: Scene) => Promise<unknown>>> =
       { id: 'a', value: 0, delayMs: day },
       { id: 'b', value: 0, after: ['a'] },
     ];
-    await world.run(operator.enqueueFlow(flow));
-    await world.run(operator.pause());
+    if (!isFormat2()) await world.run(operator.enqueueFlow(flow).then(() => operator.pause()));
     const stop = new AbortController();
     const idle = (await scene.queue()).work(() => {}, { signal: stop.signal });
     await world.advance(11 * minute);
@@ -212,7 +222,7 @@ const activities: Readonly<Record<string, (scene: Scene) => Promise<unknown>>> =
 
 /** Names a range by the first part of its keys, such as `ready`. */
 function areaOf({ from }: Visit): string {
-  return from.replace(`conclave/queue/${queueName}/`, '').split('/')[0]!;
+  return from.replace(`conclave/queue/${queueName}/`, '').replace('live/', 'live-').split('/')[0]!;
 }
 
 /** Returns the most keys that one write, or one range of a read, has visited, by `activity: read|write area`. */
@@ -224,6 +234,7 @@ async function measure(backlog: Backlog): Promise<ReadonlyMap<string, number>> {
   const scene = new Scene(world, operator);
   const stalls = new Map<string, number>();
   for (const [name, activity] of Object.entries(activities)) {
+    if (!runsOnQueueFormat(`queue: ${name}`)) continue;
     const requests = await visitsDuring(world, () => activity(scene).then(() => scene.closeClients()));
     const ignored = new Set<unknown>(world.calls(operator).map(({ request }) => request));
     for (const each of requests.filter(({ request }) => !ignored.has(request))) {

@@ -3,9 +3,20 @@
 import { expect, it } from 'vitest';
 import type { Conclave, Delivery, Queue } from '../../src/index.js';
 import type { World } from '../../src/testing/index.js';
+import { isFormat2 } from '../support/queue-format.js';
 import { type VisitingRequest, visitsDuring } from '../support/visits.js';
 import { asyncMethods } from './async-methods.js';
-import { type Backlog, backlogStates, fill, maxKeysAtHead, openWorld, queueName, sizes } from './backlogs.js';
+import {
+  type Backlog,
+  backlogStates,
+  fill,
+  maintain,
+  maxKeysAtHead,
+  openWorld,
+  queueName,
+  sizes,
+} from './backlogs.js';
+import { runsOnQueueFormat } from './queue-formats.js';
 
 /** The largest write of a call, or its largest range in one area of the queue. */
 interface Stall extends Omit<Backlog, 'size'> {
@@ -128,7 +139,9 @@ const calls: Readonly<Record<string, (caller: Caller) => Promise<unknown>>> = {
   'Queue.setLimits': ({ queue }) => queue.setLimits({ group: 'g', concurrency: 2 }),
   'Queue.change': ({ queue, id }) => queue.change(id, { priority: 1 }),
   'Queue.cancel': ({ queue, id }) => queue.cancel(id),
-  'Delivery.ack': settling((job, queue) => job.ack('result', { next: queue.nextJob(1, { group: 'g' }) })),
+  'Delivery.ack': settling((job, queue) =>
+    job.ack('result', isFormat2() ? {} : { next: queue.nextJob(1, { group: 'g' }) }),
+  ),
   'Delivery.retry': settling((job) => job.retry({ delayMs: 86_400_000 })),
   'Delivery.postpone': settling((job) => job.postpone({ delayMs: 86_400_000 })),
   'Delivery.release': settling((job, queue) => job.release().then(() => queue.cancel(job.id))),
@@ -156,7 +169,9 @@ function stallsOf(requests: readonly VisitingRequest[]): Stalls {
   const note = (what: string, keys: number) => (stalls[what] = Math.max(stalls[what] ?? 0, keys));
   for (const { isWrite, keys, visits } of requests)
     if (isWrite) note('write', keys);
-    else for (const visit of visits) note(visit.from.split('/')[3] ?? visit.from, visit.keys);
+    else
+      for (const visit of visits)
+        note(visit.from.replace('/live/', '/live-').split('/')[3] ?? visit.from, visit.keys);
   return stalls;
 }
 
@@ -168,11 +183,11 @@ async function measure(backlog: Backlog): Promise<ReadonlyMap<string, Stalls>> {
   for (const group of [undefined, 'g']) await queue.cancel((await queue.enqueue(0, { group })).id);
   const ids = await fill(world, backlog);
   // Another process runs maintenance, which stalls-workers.test.ts covers.
-  await (await world.client()).queue(queueName).schedule('yearly', '0 0 1 7 *', 1);
+  await world.run(maintain((await world.client()).queue(queueName)));
   await world.advance(6_000);
   const caller = { world, client, queue, id: ids[ids.length / 2]! };
   const all = new Map<string, Stalls>();
-  for (const [name, call] of Object.entries(calls)) {
+  for (const [name, call] of Object.entries(calls).filter(([each]) => runsOnQueueFormat(each))) {
     const before = world.calls(client).length;
     const requests = await visitsDuring(world, async () => {
       await world.run(call(caller), { limitMs: 600_000 });

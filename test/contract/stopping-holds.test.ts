@@ -3,6 +3,7 @@ import { describe, expect, it } from 'vitest';
 import type { Conclave, Hold } from '../../src/index.js';
 import { World } from '../../src/testing/index.js';
 import { collectWarnings } from '../support/warnings.js';
+import { forQueueFormat } from './queue-formats.js';
 import { type Behavior, behaviors, cleanupResults, endOf, stopAt, Subject } from './stopping.js';
 
 interface Call {
@@ -69,7 +70,7 @@ async function deploy(
 }
 
 // client.md: stop-sequence
-describe.each(calls)('a hold from $name', (call) => {
+describe.each(forQueueFormat(calls))('a hold from $name', (call) => {
   it.each(behaviors)('is drained by a shutdown, with code that %s', async (behavior) => {
     const endMs = Math.min(endOf(behavior, drainTimeoutMs), drainTimeoutMs + 5_000);
     const isLate = endMs > drainTimeoutMs;

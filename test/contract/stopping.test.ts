@@ -4,6 +4,7 @@ import { describe, expect, it } from 'vitest';
 import type { Conclave, WorkOptions } from '../../src/index.js';
 import { World } from '../../src/testing/index.js';
 import { collectWarnings } from '../support/warnings.js';
+import { forQueueFormat } from './queue-formats.js';
 import {
   type Behavior,
   behaviors,
@@ -204,7 +205,7 @@ async function deploy(call: Call, stop: Stop, behavior: Behavior, shutdownMs: nu
 }
 
 // client.md: stop-sequence
-describe.each(calls)('$name', (call) => {
+describe.each(forQueueFormat(calls))('$name', (call) => {
   describe.each(stops.filter(({ kinds }) => kinds.includes(call.kind)))('stopped by $name', (stop) => {
     it.each(behaviors)('with a callback that %s', async (behavior) => {
       const endMs = endOf(behavior, stop.abortMs);

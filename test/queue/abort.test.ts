@@ -10,6 +10,7 @@ import {
 } from '../../src/index.js';
 import { World } from '../../src/testing/index.js';
 import { outcome } from '../lock/observe.js';
+import { isFormat2, notInFormat2Yet } from '../support/queue-format.js';
 import { completeNext, completeAll } from './pair.js';
 import { isClaim, isEnqueue } from './requests.js';
 
@@ -69,8 +70,10 @@ async function fill(world: World): Promise<void> {
   await queue.enqueueAll(['dead', 'running', 'waiting'].map((id) => ({ id, value: 0 })));
   await (await queue.receive()).fail('broken');
   await queue.receive();
-  await queue.scheduleAll('app', [{ name: 'old', when: { everyMs: 1e9 } }]);
-  await owner.queue('paused').pause();
+  if (!isFormat2()) {
+    await queue.scheduleAll('app', [{ name: 'old', when: { everyMs: 1e9 } }]);
+    await owner.queue('paused').pause();
+  }
   await world.advance(10);
 }
 
@@ -80,7 +83,12 @@ async function stored(world: World): Promise<string> {
   return kvs.map(({ key, modRevision }) => `${Buffer.from(key).toString()} ${modRevision}`).join('\n');
 }
 
-describe.each(Object.entries(calls))('%s with a signal', (_, call) => {
+const inFormat2 =
+  /^(enqueue|enqueueAll|cancel|forceRelease|retry|retryAll|drop|dropAll|get|inspect|deadLetters.*|.*recipe.*)$/;
+
+describe.each(Object.entries(calls))('%s with a signal', (name, call) => {
+  if (!inFormat2.test(name)) notInFormat2Yet(name);
+
   it('sends nothing if the signal has already aborted', async () => {
     await using world = await World.open({ trace: false });
     const client = await world.client();
@@ -190,6 +198,7 @@ describe('an aborted enqueue', () => {
     ['earlier', 0],
     ['later', 1],
   ])('does not take the place of another replacement if it is the %s one', async (_, at) => {
+    notInFormat2Yet('replace');
     await using world = await World.open({ trace: false });
     const queue = (await world.client()).queue('q');
     const { signal, abort } = abortable();
@@ -214,6 +223,7 @@ describe('an aborted enqueue', () => {
 
 describe('an abort', () => {
   it('rejects a call that waits for an earlier one, and fails no later one, whatever its reason', async () => {
+    notInFormat2Yet('change');
     await using world = await World.open({ trace: false });
     const client = await world.client();
     const queue = client.queue('q');

@@ -1,8 +1,10 @@
 import { describe, expect, it } from 'vitest';
-import { type Conclave, type Delivery, isConclaveError, prefix } from '../../src/index.js';
+import { type Conclave, type Delivery, isConclaveError } from '../../src/index.js';
 import { type RequestTo, World } from '../../src/testing/index.js';
 import { networkFaults } from '../lock/wait-queues.js';
+import { isFormat2, notInFormat2Yet } from '../support/queue-format.js';
 import * as requests from './requests.js';
+import { leftoverKeys } from './stored.js';
 
 type Txn = RequestTo<'txn'>;
 type TxnMatcher = (request: Txn) => boolean;
@@ -47,9 +49,9 @@ class JobLifecycle {
     await put('g2', { group: 'g' });
     await put('urgent', { priority: 5 });
     await put('cancelled', { runAt: 1_700_000_000_000 + this.#world.now() + 50_000 });
-    await persist(() => queue.pause());
+    if (!isFormat2()) await persist(() => queue.pause());
     await persist(() => queue.cancel('cancelled'));
-    await persist(() => queue.resume());
+    if (!isFormat2()) await persist(() => queue.resume());
   }
 
   async work(client: Conclave): Promise<void> {
@@ -102,11 +104,12 @@ async function expectAllDone(world: World, lifecycle: JobLifecycle, observer: Co
   });
   expect(lifecycle.done.filter((value, i) => lifecycle.done.indexOf(value) < i)).toEqual([]);
   expect([...new Set([...lifecycle.done, ...lifecycle.unknown])].sort()).toEqual([...values].sort());
-  const { kvs } = await world.store.get(prefix('conclave/queue/q/slot/'));
-  expect(kvs).toEqual([]);
+  expect(await leftoverKeys(world)).toEqual([]);
 }
 
-describe.each(kinds)('%s', (_kind, where) => {
+describe.each(kinds)('%s', (kind, where) => {
+  if (kind === 'a pause') notInFormat2Yet('pauses');
+
   it.each(networkFaults)('%s', async (_fault, inject) => {
     for (const nth of [1, 2]) {
       await using world = await World.open({ seed: nth, trace: false });

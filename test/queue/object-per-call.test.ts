@@ -2,6 +2,7 @@ import { describe, expect, it } from 'vitest';
 import type { Conclave, Queue, RecipeQueue, StandardSchema } from '../../src/index.js';
 import { toText } from '../../src/base/bytes.js';
 import { World } from '../../src/testing/index.js';
+import { notInFormat2Yet } from '../support/queue-format.js';
 
 type Call = (queue: Queue<number>) => Promise<unknown>;
 
@@ -60,6 +61,7 @@ describe('concurrent calls on separate Queue objects', () => {
   });
 
   it('each apply their own options', async () => {
+    notInFormat2Yet('maxRunning');
     await using world = await World.open();
     const client = await harness(world);
     await client.queue<number>('q').enqueueAll([{ value: 1 }, { value: 2 }]);
@@ -74,6 +76,7 @@ describe('concurrent calls on separate Queue objects', () => {
 describe('calls that are not awaited', () => {
   // guarantees.md: queue-call-order
   it('pause and resume a queue in call order', async () => {
+    notInFormat2Yet('pauses');
     await using world = await World.open();
     const client = await harness(world);
     const queue = (): Queue<number> => client.queue<number>('q');
@@ -85,6 +88,7 @@ describe('calls that are not awaited', () => {
 
   // guarantees.md: queue-call-order
   it('pause and resume a group in call order', async () => {
+    notInFormat2Yet('pauses');
     await using world = await World.open();
     const queue = (await harness(world)).queue<number>('q');
     const scope = { group: 'g' };
@@ -96,6 +100,7 @@ describe('calls that are not awaited', () => {
 
   // guarantees.md: queue-call-order
   it('change a job in call order, even if validation ends in another order', async () => {
+    notInFormat2Yet('change');
     await using world = await World.open();
     const client = await harness(world);
     let endValidation = (): void => {};
@@ -126,7 +131,8 @@ describe('calls that are not awaited', () => {
     ['schedule', (client) => client.queue('q').schedule('s', { everyMs: 60_000 }, 1)],
     ['unschedule', (client) => client.queue('q').unschedule('s')],
     ['scheduleAll', (client) => client.queue('q').scheduleAll('app', [])],
-  ])('fail together if etcd is unavailable: %s', async (_, call) => {
+  ])('fail together if etcd is unavailable: %s', async (method, call) => {
+    if (!method.startsWith('enqueue')) notInFormat2Yet(method);
     await using world = await World.open();
     const client = await harness(world);
     world.partition(client, { refuses: true });
@@ -138,6 +144,7 @@ describe('calls that are not awaited', () => {
   });
 
   it('reject at close, even if a validation never settles', async () => {
+    notInFormat2Yet('change');
     await using world = await World.open();
     const client = await harness(world);
     const stuck = client.queue('q', { schema: schemaOf(() => new Promise(() => {})) });
@@ -150,6 +157,7 @@ describe('calls that are not awaited', () => {
 
   // guarantees.md: queue-call-order
   it('create and delete a schedule in call order', async () => {
+    notInFormat2Yet('schedules');
     await using world = await World.open();
     const queue = (await harness(world)).queue<number>('q');
     const [, isDeleted] = await world.run(
@@ -160,6 +168,7 @@ describe('calls that are not awaited', () => {
 
   // guarantees.md: queue-call-order
   it('replace a set of schedules in call order', async () => {
+    notInFormat2Yet('schedules');
     await using world = await World.open();
     const queue = (await harness(world)).queue<number>('q');
     const schedule = { name: 's', when: { everyMs: 60_000 }, value: 1 };

@@ -3,6 +3,7 @@ import type { Conclave } from '../../src/index.js';
 import { QueueLayout } from '../../src/queue/model/keys.js';
 import { Search } from '../../src/queue/model/search.js';
 import { World } from '../../src/testing/index.js';
+import { assertsFormat1, byFormat, isFormat2 } from '../support/queue-format.js';
 import { completeAll } from './pair.js';
 
 describe('the order of a lane', () => {
@@ -12,7 +13,7 @@ describe('the order of a lane', () => {
     const [observer] = clients;
     /** The logical time at which each enqueue started and finished. */
     const put = new Map<number, { started: number; ended: number }>();
-    const received: { value: number; token: number }[] = [];
+    const received: { value: number; started: number; ended: number }[] = [];
     let clock = 0;
     for (const client of clients) world.latency(client, { requestMs: [0, 5], replyMs: [0, 5] });
     const total = 600;
@@ -27,9 +28,13 @@ describe('the order of a lane', () => {
     const consume = async (client: Conclave): Promise<void> => {
       const queue = client.queue('q');
       while (received.length < total) {
+        const started = ++clock;
         const delivery = await queue.receive({ timeoutMs: 2_000 }).catch(() => undefined);
         if (!delivery) continue;
-        received.push({ value: delivery.value as number, token: Number(delivery.fencingToken) });
+        // In format 2, concurrent calls may claim their offers in any order.
+        const token = Number(delivery.fencingToken);
+        const times = byFormat({ started: token, ended: token }, { started, ended: ++clock });
+        received.push({ value: delivery.value as number, ...times });
         await delivery.ack();
       }
     };
@@ -41,17 +46,16 @@ describe('the order of a lane', () => {
 
     // If one job was claimed after another, its enqueue must not have been confirmed before the other's
     // enqueue started.
-    const violations: number[] = [];
-    let earliestEnd = Infinity;
-    for (const { value } of received.sort((a, b) => b.token - a.token)) {
-      const { started, ended } = put.get(value)!;
-      if (earliestEnd < started) violations.push(value);
-      earliestEnd = Math.min(earliestEnd, ended);
-    }
+    const violations = received.filter((later) =>
+      received.some(
+        (earlier) =>
+          earlier.ended < later.started && put.get(later.value)!.ended < put.get(earlier.value)!.started,
+      ),
+    );
     expect(received).toHaveLength(total);
     expect(violations).toEqual([]);
     const [floor] = (await world.store.get('conclave/queue/q/floor/ready/0')).kvs;
-    expect(floor!.version).toBeGreaterThan(1n);
+    if (!isFormat2()) expect(floor!.version).toBeGreaterThan(1n);
     expect(await world.run(observer!.queue('q').inspect())).toMatchObject({ ready: 0, running: [] });
   });
 });
@@ -66,7 +70,7 @@ it('the order holds for a producer whose last known revision is stale, at the co
 
   await one.queue('q').enqueue(3);
 
-  expect(world.calls(one).length - before).toBe(2);
+  expect(world.calls(one).length - before).toBe(byFormat(2, 1));
   expect(await completeAll(other.queue('q'), 4)).toEqual([0, 1, 2, 3]);
 });
 
@@ -108,6 +112,7 @@ describe('a job that is returned to the queue', () => {
   });
 
   it('is delivered next even if the floor has moved past its position', async () => {
+    assertsFormat1('floors');
     await using world = await World.open({ trace: false });
     const client = await world.client();
     const queue = client.queue('q');

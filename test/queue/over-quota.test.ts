@@ -2,6 +2,7 @@ import { expect, it } from 'vitest';
 import type { Queue } from '../../src/index.js';
 import { World } from '../../src/testing/index.js';
 import { fullAfter } from '../lock/wait-queues.js';
+import { isFormat2, notInFormat2Yet } from '../support/queue-format.js';
 import { isCancelled } from './requests.js';
 import { completeNext } from './pair.js';
 
@@ -12,8 +13,10 @@ it('operations that only delete work while etcd is over quota, and workers resum
   const queue = producer.queue('q');
   for (const id of ['a', 'b', 'c']) await queue.enqueue(id, { id });
   await queue.enqueue('later', { id: 'later', delayMs: 3_600_000 });
-  await queue.schedule('s', { everyMs: 86_400_000 }, 'x');
-  await queue.pause();
+  if (!isFormat2()) {
+    await queue.schedule('s', { everyMs: 86_400_000 }, 'x');
+    await queue.pause();
+  }
   const end = queue.waitFor('a');
   await world.settle();
   world.engine.noSpace = true;
@@ -21,8 +24,10 @@ it('operations that only delete work while etcd is over quota, and workers resum
   expect(await queue.cancel('a')).toBe('waiting');
   expect(await queue.cancel('later')).toBe('waiting');
   expect(await queue.cancel('a')).toBeUndefined();
-  await queue.resume();
-  expect(await queue.unschedule('s')).toBe(true);
+  if (!isFormat2()) {
+    await queue.resume();
+    expect(await queue.unschedule('s')).toBe(true);
+  }
 
   expect(await end).toEqual({ state: 'cancelled' });
   expect(await queue.inspect()).toMatchObject({ isPaused: false, ready: 2, delayed: 0 });
@@ -37,12 +42,12 @@ it('a process that starts while etcd is over quota can also cancel and unschedul
   await using world = await World.open();
   const queue = (await world.client()).queue('q');
   await queue.enqueue('a', { id: 'a' });
-  await queue.schedule('s', { everyMs: 86_400_000 }, 'x');
+  if (!isFormat2()) await queue.schedule('s', { everyMs: 86_400_000 }, 'x');
   world.engine.noSpace = true;
   const late = (await world.client()).queue('q');
 
   expect(await world.run(late.cancel('a'))).toBe('waiting');
-  expect(await world.run(late.unschedule('s'))).toBe(true);
+  if (!isFormat2()) expect(await world.run(late.unschedule('s'))).toBe(true);
 
   expect(await queue.inspect()).toMatchObject({ ready: 0 });
   world.engine.noSpace = false;
@@ -64,7 +69,8 @@ it('a cancel that takes etcd over quota still reports success', async () => {
 it.each<[string, (queue: Queue) => Promise<unknown>]>([
   ['delayed job', (queue) => queue.enqueue('x', { delayMs: 1_000 })],
   ['schedule', (queue) => queue.schedule('s', { everyMs: 60_000 }, 'x')],
-])('a %s starts within a second after there is space again', async (_, add) => {
+])('a %s starts within a second after there is space again', async (what, add) => {
+  if (what === 'schedule') notInFormat2Yet('schedules');
   await using world = await World.open();
   const queue = (await world.client()).queue('q');
   await add(queue);

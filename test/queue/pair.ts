@@ -5,6 +5,7 @@ import type { Harness } from '../lock/harness.js';
 import { until } from '../lock/harness.js';
 import { outcome } from '../lock/observe.js';
 import { eventually } from '../support/eventually.js';
+import { byFormat, isFormat2 } from '../support/queue-format.js';
 
 /** An unused queue, opened by two processes. */
 export interface Pair {
@@ -48,6 +49,20 @@ export async function untilState(
   wanted: { readonly [Key in keyof QueueState]?: unknown },
 ): Promise<void> {
   await eventually(async () => expect(await queue.inspect()).toMatchObject(wanted));
+}
+
+/** Returns the counts of `inspect` if `slots` of the grouped jobs could start. Format 2 counts those as grouped until they are offered. */
+export function withSlots(
+  slots: number,
+  { ready, grouped }: { ready: number; grouped: number },
+): { ready: number; grouped: number } {
+  return byFormat({ ready: ready + slots, grouped: grouped - slots }, { ready, grouped });
+}
+
+/** Makes the process of an empty queue recover and promote its jobs, without running any. In format 2, that lasts for a minute. */
+export async function startMaintenance(queue: Queue): Promise<void> {
+  if (isFormat2()) await expectNothing(queue);
+  else await queue.schedule('s', { everyMs: 86_400_000 }, 'x');
 }
 
 export async function untilAborted(signal: AbortSignal): Promise<void> {

@@ -2,7 +2,9 @@ import { describe, expect, it, vi } from 'vitest';
 import type { Delivery, Queue } from '../../src/index.js';
 import { Footprint } from '../../src/store/request/footprint.js';
 import { World } from '../../src/testing/index.js';
+import { byFormat, notInFormat2Yet } from '../support/queue-format.js';
 import { visitsDuring } from '../support/visits.js';
+import { patchBody } from './stored.js';
 
 const text = (length: number): string => 'x'.repeat(length);
 
@@ -28,11 +30,14 @@ it.each([
     concurrent.enqueue(0),
   ]);
 
-  expect(await together.inspect()).toMatchObject({ ready: count });
-  expect(await concurrent.inspect()).toMatchObject({ ready: count + 1 });
+  expect(await together.inspect()).toMatchObject(byFormat<object>({ ready: count }, { grouped: count }));
+  expect(await concurrent.inspect()).toMatchObject(
+    byFormat<object>({ ready: count + 1 }, { ready: 1, grouped: count }),
+  );
 });
 
 describe('an ack with 40 next jobs, each in a new group of a new queue,', () => {
+  notInFormat2Yet('next jobs');
   async function ackWith(world: World, sizes: { name: number; result: number; value: number }) {
     const client = await world.client();
     const name = (n: number): string => text(sizes.name) + String(n);
@@ -74,6 +79,7 @@ describe('an ack with 40 next jobs, each in a new group of a new queue,', () => 
 });
 
 it('the largest ack with next jobs that passes validation fits, if the job has the longest group name', async () => {
+  notInFormat2Yet('next jobs');
   await using world = await World.open({ trace: false });
   const client = await world.client();
   const queue = client.queue('q');
@@ -115,9 +121,7 @@ it('a stored job that is overfull with steps is dead-lettered without them', asy
   await using world = await World.open({ trace: false });
   const queue = (await world.client()).queue('q');
   await queue.enqueue('value', { id: 'big' });
-  const key = 'conclave/queue/q/job/big';
-  const body = JSON.parse(Buffer.from((await world.store.get(key)).kvs[0]!.value).toString()) as object;
-  await world.store.put(key, JSON.stringify({ ...body, steps: { huge: { result: text(1_572_300) } } }));
+  await patchBody(world, 'big', { steps: { huge: { result: text(1_572_300) } } });
 
   await (await queue.receive()).fail('no room');
 
@@ -128,9 +132,7 @@ it('a settlement that etcd rejects gives up the claim, so that the job is recove
   await using world = await World.open({ trace: false });
   const queue = (await world.client()).queue('q', { maxCrashes: 2 });
   await queue.enqueue('value', { id: 'big' });
-  const key = 'conclave/queue/q/job/big';
-  const body = JSON.parse(Buffer.from((await world.store.get(key)).kvs[0]!.value).toString()) as object;
-  await world.store.put(key, JSON.stringify({ ...body, value: text(1_572_300) }));
+  await patchBody(world, 'big', { value: text(1_572_300) });
 
   await expect((await queue.receive()).fail('no room')).rejects.toThrow(/large/);
 

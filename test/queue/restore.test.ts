@@ -11,6 +11,7 @@ import { Engine } from '../../src/transport/memory/engine.js';
 import type { JournalEntry } from '../../src/transport/memory/journal.js';
 import { MemoryTransport } from '../../src/transport/memory/transport.js';
 import { ManualRuntime } from '../store/manual-runtime.js';
+import { assertsFormat1, isFormat2, notInFormat2Yet } from '../support/queue-format.js';
 import { type RestoreKind, restoreKinds } from '../support/rig/restore.js';
 
 const gap = 200n;
@@ -184,6 +185,7 @@ describe.each(restoreKinds)('after a restore (%s)', (kind) => {
   });
 
   it('waitFor rejects if the next run was erased', async () => {
+    notInFormat2Yet('replace');
     await save();
     await soon(queue.enqueue(1, { id: 'x' }));
     await soon(queue.receive());
@@ -213,6 +215,7 @@ describe.each(restoreKinds)('after a restore (%s)', (kind) => {
   });
 
   it('waitFor continues if the removal of the next run was undone', async () => {
+    notInFormat2Yet('replace');
     const other = open().queue('q');
     await soon(other.enqueue(1, { id: 'x' }));
     await soon(other.receive());
@@ -246,6 +249,7 @@ describe.each(restoreKinds)('after a restore (%s)', (kind) => {
   });
 
   it('the events of a job repeat its state if the move that they saw was undone', async () => {
+    notInFormat2Yet('change');
     const other = open().queue('q');
     await soon(other.enqueue(1, { id: 'x' }));
     await soon(other.change('x', { priority: 1 })); // only a job that has moved can be located without its body
@@ -271,7 +275,8 @@ describe.each(restoreKinds)('after a restore (%s)', (kind) => {
       throw new TransportError('unavailable', 'connection reset');
     };
     await expect(soon(delivery.ack())).rejects.toMatchObject({
-      code: kind === 'overtaken' ? 'HOLD_LOST' : 'OUTCOME_UNKNOWN',
+      // In format 2, a receipt that is unchanged shows that the ack was not applied.
+      code: kind === 'overtaken' || (kind === 'bumped' && isFormat2()) ? 'HOLD_LOST' : 'OUTCOME_UNKNOWN',
     });
   });
 
@@ -300,6 +305,7 @@ describe.each(restoreKinds)('after a restore (%s)', (kind) => {
   });
 
   it('a schedule keeps firing', async () => {
+    notInFormat2Yet('schedules');
     const ran = startWorker();
     await soon(queue.schedule('s', { everyMs: 10_000 }, 'tick'));
     await save();
@@ -323,6 +329,7 @@ describe.each(restoreKinds)('after a restore (%s)', (kind) => {
   });
 
   it('a worker applies limits that have the revision of erased ones', async () => {
+    notInFormat2Yet('stored limits');
     await save();
     const { limits } = Queue.contextOf(queue).layout;
     let running = 0;
@@ -356,6 +363,7 @@ describe.each(restoreKinds)('after a restore (%s)', (kind) => {
   });
 
   it('a trim deletes nothing if the record that it cuts at was erased', async () => {
+    notInFormat2Yet('keepRecent');
     const keeping = client.queue('q', { keepRecent: 10 });
     const { layout } = Queue.contextOf(keeping);
     const finish = (id: string): Promise<unknown> =>
@@ -385,6 +393,7 @@ describe.each(['behind', 'overtaken'] as const)('after a restore (%s) and a reus
     ['job', 'has finished'],
     ['next run', 'is waiting'],
   ])('waitFor rejects for an erased %s while the later job %s', async (erased, later) => {
+    if (erased === 'next run') notInFormat2Yet('replace');
     await save();
     await soon(queue.enqueue(1, { id: 'x' }));
     if (erased === 'next run') {
@@ -403,6 +412,7 @@ describe.each(['behind', 'overtaken'] as const)('after a restore (%s) and a reus
 });
 
 describe('a search', () => {
+  assertsFormat1('floors');
   /** Returns a search that knows a floor from after the snapshot. */
   async function searchAhead(): Promise<Search> {
     await soon(queue.enqueue(1, { id: 'x' }));

@@ -23,6 +23,18 @@ export async function patchBody(world: World, id: string, fields: object): Promi
   );
 }
 
+/** Deletes the key that the expiry of a lease would delete, but leaves the session alive. In format 2, the worker loses all jobs. */
+export async function deleteClaim(
+  { store }: Pick<World, 'store'>,
+  { key }: { readonly key: string },
+): Promise<void> {
+  await store.remove(leasedKeyOf(key));
+}
+
+export async function leaseOfClaim({ store }: World, { key }: { readonly key: string }): Promise<bigint> {
+  return (await store.get(leasedKeyOf(key))).kvs[0]!.lease;
+}
+
 /** Returns the ids of the jobs that are stored as running, even if their worker is gone. */
 export async function runningIds(world: World): Promise<string[]> {
   if (isFormat2())
@@ -41,6 +53,11 @@ export async function leftoverKeys(world: World): Promise<string[]> {
   return (await keysBelow(world, '')).filter(
     (key) => ofJobs.test(key) || /^(job|place|held|cancel)\//.test(key),
   );
+}
+
+/** Returns the key that expires with the session of a delivery. Any other hold's key is returned unchanged. */
+export function leasedKeyOf(key: string): string {
+  return isFormat2() ? key.replace(/assigned\/([^/]+)\/.*/, 'worker/$1') : key;
 }
 
 async function kvsBelow(world: World, start: string): Promise<readonly KeyValue[]> {

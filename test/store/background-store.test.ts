@@ -8,6 +8,8 @@ import { backgroundStore } from '../../src/store/traffic-classes.js';
 import { credits } from '../../src/store/request/throttle.js';
 import type { Store } from '../../src/store/store.js';
 import { World } from '../../src/testing/index.js';
+import { leaseOfClaim } from '../queue/stored.js';
+import { isFormat2, notInFormat2Yet } from '../support/queue-format.js';
 
 let world: World;
 let busy: Conclave;
@@ -77,12 +79,12 @@ describe('work that other processes depend on, in a process with a burst of call
       async () => {
         const lost = await world.client();
         await queue.enqueue(0);
-        await lost.queue('q').receive();
-        const { kvs } = await world.store.get(prefix('conclave/queue/q/active/'));
-        await world.store.lease.revoke(kvs.find(({ lease }) => lease !== 0n)!.lease);
+        const job = await lost.queue('q').receive();
+        await world.store.lease.revoke(await leaseOfClaim(world, job));
       },
     ],
-  ])('maintenance %s', async (_, prepare) => {
+  ])('maintenance %s', async (task, prepare) => {
+    if (/schedule|held/.test(task)) notInFormat2Yet('schedules, flows');
     await maintain();
 
     await expectDuringBurst(() => prepare().then(nextJob));
@@ -96,6 +98,7 @@ describe('work that other processes depend on, in a process with a burst of call
   });
 
   it('the limit keeper ends the pause of a group', async () => {
+    notInFormat2Yet('pauses');
     await queue.setLimits({ group: 'g', concurrency: 1 });
     await maintain();
     await queue.pause({ group: 'g', forMs: 1_000 });
@@ -113,6 +116,7 @@ describe('work that other processes depend on, in a process with a burst of call
   });
 
   it('a worker searches while it holds the only permit', async () => {
+    notInFormat2Yet('maxRunning');
     const options = { maxRunning: 1 };
     await queue.enqueueAll(times(2, (value) => ({ value })));
 
@@ -201,7 +205,8 @@ it('the maintenance of hundreds of queues stays within the credits when all of t
   const inFlight = [...new Set(sentAt)].map(
     (now) => sentAt.filter((at) => at <= now && now < at + roundTripMs).length,
   );
-  expect(Math.max(...inFlight)).toBeGreaterThanOrEqual(credits.initial);
+  // In format 2, the queues share their requests.
+  if (!isFormat2()) expect(Math.max(...inFlight)).toBeGreaterThanOrEqual(credits.initial);
   expect(Math.max(...inFlight)).toBeLessThanOrEqual(credits.initial + credits.guaranteed);
   world.latency(busy, { requestMs: 0, replyMs: 0 });
   await world.advance(2_000);

@@ -16,6 +16,7 @@ import {
 } from '../../../src/index.js';
 import { packError, unpackError } from '../../../src/queue/worker/processes/packed-error.js';
 import { World } from '../../../src/testing/index.js';
+import { notInFormat2Yet } from '../../support/queue-format.js';
 import { RecordingLogger } from './recording-logger.js';
 
 const secret = 'hunter2';
@@ -155,6 +156,7 @@ describe('the lines of a job', () => {
   const types = { mail: jobType(), report: jobType() };
 
   it('have its group and type after a failure, a lost worker and a failed dependency', async () => {
+    notInFormat2Yet('replace');
     await using world = await World.open();
     const { client, log } = await logged(world);
     const queue = client.queue('q', { types, maxCrashes: 1 });
@@ -190,6 +192,7 @@ describe('the lines of a job', () => {
 });
 
 describe.each(['work', 'prefetch', 'workBatches'])('the one warning per minute of %s', (method) => {
+  if (method !== 'work') notInFormat2Yet(method);
   it.each<[string, number, (job: Delivery) => unknown]>([
     ['an error', 1, throwing(new Error('no'))],
     ['a string', 1, throwing('no')],
@@ -294,6 +297,7 @@ describe('a queue that exceeds the limit of lines', () => {
 });
 
 it('logs a lost lock, however many jobs and holds of queues are lost with it', async () => {
+  notInFormat2Yet('maxRunning');
   await using world = await World.open();
   const { transport, runtime } = world.peer();
   const log = new RecordingLogger();
@@ -431,6 +435,7 @@ describe('values and secrets', () => {
   });
 
   it('are not logged if a schema quotes a job or a configuration value', async () => {
+    notInFormat2Yet('flows');
     const validate = (value: unknown) => ({ issues: [{ message: `got ${String(value)}` }] });
     const schema: StandardSchema = { '~standard': { version: 1, vendor: 'test', validate } };
     await using world = await World.open();

@@ -5,6 +5,7 @@ import { describe, expect, it, vi } from 'vitest';
 import type { Conclave, Delivery, Hold } from '../../../src/index.js';
 import { relayOutbox } from '../../../src/integrations/outbox/index.js';
 import { World } from '../../../src/testing/index.js';
+import { byFormat, notInFormat2Yet } from '../../support/queue-format.js';
 import { collectWarnings } from '../../support/warnings.js';
 
 const outcomeOf = (call: Promise<unknown>): Promise<string> => call.then(() => 'resolved', String);
@@ -24,7 +25,8 @@ const workers: Record<string, (client: Conclave, handler: Handler, options?: Opt
 };
 
 // shutdown.md: drain
-describe.each(Object.entries(workers))('a worker (%s)', (_, start) => {
+describe.each(Object.entries(workers))('a worker (%s)', (way, start) => {
+  if (way !== 'work') notInFormat2Yet(way);
   it('runs every job once, whenever the shutdown starts', async () => {
     const warnings = collectWarnings();
     for (let delayMs = 0; delayMs < 150; delayMs += 13) {
@@ -67,6 +69,7 @@ describe.each(Object.entries(workers))('a worker (%s)', (_, start) => {
 
 describe('a queue', () => {
   it('runs each job of a flow once and in order, whenever the shutdown starts', async () => {
+    notInFormat2Yet('flows');
     for (let delayMs = 0; delayMs < 150; delayMs += 7) {
       await using world = await World.open({ trace: false });
       const [client, successor] = [await world.client(), await world.client()];
@@ -92,6 +95,7 @@ describe('a queue', () => {
   });
 
   it('runs the occurrences of a schedule once each, also those during the drain', async () => {
+    notInFormat2Yet('schedules');
     await using world = await World.open({ trace: false });
     const [client, successor] = [await world.client(), await world.client()];
     await client.queue('q').schedule('tick', { everyMs: 10_000 });
@@ -145,7 +149,7 @@ describe('long-running calls', () => {
     const onError = () => {};
     const calls = [
       client.queue('q').work(busy, { onError }),
-      client.queue('idle').workBatches(() => {}, { onError }),
+      client.queue('idle')[byFormat('workBatches', 'work') as 'work'](() => {}, { onError }),
       client.election('e').lead(busy, { drain: true }),
       client
         .group('g')

@@ -2,6 +2,8 @@ import { describe, expect, it } from 'vitest';
 import { ClosedError, type Conclave, type Hold } from '../../../src/index.js';
 import { World } from '../../../src/testing/index.js';
 import { outcome, ticketsOf } from '../../lock/observe.js';
+import { leasedKeyOf } from '../../queue/stored.js';
+import { notInFormat2Yet } from '../../support/queue-format.js';
 
 type Work = () => Promise<void>;
 
@@ -47,7 +49,8 @@ async function open() {
 
 // guarantees.md: close-keeps-holds
 describe.each(Object.entries(holds))('a %s acquired', (_, acquire) => {
-  describe.each(Object.entries(callbacks))('in the callback of %s', (_, run) => {
+  describe.each(Object.entries(callbacks))('in the callback of %s', (name, run) => {
+    if (name === 'workBatches') notInFormat2Yet('workBatches');
     async function start(world: World, rest: (client: Conclave) => Promise<void>) {
       const client = await world.client();
       let hold: Pick<Hold, 'key' | 'signal'> | undefined;
@@ -83,7 +86,7 @@ describe.each(Object.entries(holds))('a %s acquired', (_, acquire) => {
 
       expect(await exists(world, hold?.key)).toBe(true);
       await world.advance(15_000);
-      expect(await exists(world, hold?.key)).toBe(false);
+      expect(await exists(world, leasedKeyOf(hold!.key))).toBe(false);
     });
 
     it.each(['close', 'shutdown'] as const)('neither delays nor is released by its own %s', async (stop) => {
@@ -172,6 +175,7 @@ describe('close', () => {
   });
 
   it('keeps the maxRunning permit of a handler that is still running', async () => {
+    notInFormat2Yet('maxRunning');
     await using world = await open();
     const [client, other] = [await world.client(), await world.client()];
     const queue = await withJob(client, { maxRunning: 1 });
@@ -203,6 +207,7 @@ describe('close', () => {
   it.each(['work', 'workBatches'] as const)(
     'keeps the lock of a handler that %s has given up on',
     async (method) => {
+      if (method === 'workBatches') notInFormat2Yet('workBatches');
       await using world = await open();
       const client = await world.client();
       const queue = await withJob(client, { timeoutMs: 100, attempts: 1 });

@@ -5,6 +5,7 @@ import { describe, expect, it } from 'vitest';
 import type { Conclave } from '../../../src/index.js';
 import { World } from '../../../src/testing/index.js';
 import { outcome, ticketsOf } from '../../lock/observe.js';
+import { byFormat, isFormat2, notInFormat2Yet } from '../../support/queue-format.js';
 import { collectWarnings } from '../../support/warnings.js';
 
 async function open() {
@@ -64,7 +65,8 @@ describe('a shutdown', () => {
       'the permit of an idle worker',
       async (client) => void client.queue('q', { maxRunning: 1 }).work(() => {}),
     ],
-  ])('does not wait for %s', async (_, prepare) => {
+  ])('does not wait for %s', async (what, prepare) => {
+    if (what.includes('permit')) notInFormat2Yet('maxRunning');
     await using world = await open();
     const warnings = collectWarnings();
     const client = await world.client();
@@ -137,7 +139,8 @@ describe('a shutdown', () => {
     const working = (async () => {
       await world.sleep(client, 1_000);
       await using hold = await client.mutex('m').acquire();
-      await job.ack('done', { next: client.queue('q').nextJob(null, { id: 'b' }) });
+      if (isFormat2()) await client.queue('q').enqueue(null, { id: 'b' });
+      await job.ack('done', isFormat2() ? {} : { next: client.queue('q').nextJob(null, { id: 'b' }) });
       await world.sleep(client, 1_000);
       await client.counter('credits').add(1);
       return hold.signal;
@@ -243,7 +246,8 @@ describe('a shutdown', () => {
     const client = await world.client();
     await client.queue('q').enqueue(null, { id: 'a' });
     const closeSoon = (message: unknown): void => {
-      if ((message as { key: string }).key.includes('/a/')) queueMicrotask(() => void client.close());
+      if ((message as { key: string }).key.includes(byFormat('/a/', '/run/')))
+        queueMicrotask(() => void client.close());
     };
     subscribe('conclave:acquired', closeSoon);
 

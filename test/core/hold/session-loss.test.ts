@@ -65,7 +65,7 @@ it('a step result is saved despite an etcd outage, as long as the job is still c
   world.heal(client);
   await world.run(step);
   await first.retry({ delayMs: 0 });
-  const second = await queue.receive();
+  const second = await world.run(queue.receive());
   expect(await second.step('charge', charge)).toBe(1);
   expect(charged).toBe(1);
   await second.ack();

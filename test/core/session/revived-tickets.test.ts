@@ -10,6 +10,7 @@ import { put } from '../../../src/store/model/operations.js';
 import { type Method, type Transport, TransportError } from '../../../src/store/transport.js';
 import { World } from '../../../src/testing/index.js';
 import { ManualRuntime } from '../../store/manual-runtime.js';
+import { isFormat2 } from '../../support/queue-format.js';
 
 const sweepMs = 15_000;
 let runtime: ManualRuntime;
@@ -140,10 +141,14 @@ describe('after a restore that the session survives', () => {
       () => waiting((signal) => client.doubleBarrier('b', { parties: 2 }).enter({ signal })),
     ],
     ['worker', () => waiting((signal) => client.queue('q').work(() => {}, { signal }))],
-  ])('the released ticket of a %s is removed, and a held lock stays', async (_, create) => {
+  ])('the released ticket of a %s is removed, and a held lock stays', async (what, create) => {
     const kept = await client.mutex('kept').acquire();
     const created = await soon(create());
-    await undo(async () => created[Symbol.asyncDispose]());
+    await undo(async () => {
+      await created[Symbol.asyncDispose]();
+      // In format 2, an unused worker keeps its key for a minute.
+      if (what === 'worker' && isFormat2()) while (tickets().length > 1) await pass(1_000);
+    });
     expect(tickets().length).toBeGreaterThan(1);
 
     await pass(sweepMs);

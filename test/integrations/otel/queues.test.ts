@@ -4,11 +4,14 @@ import { z } from 'zod';
 import { type Delivery, FailJob, type Queue, toText } from '../../../src/index.js';
 import { contextOf } from '../../../src/integrations/otel/index.js';
 import { relayOutbox } from '../../../src/integrations/outbox/index.js';
+import { deleteClaim } from '../../queue/stored.js';
+import { notInFormat2Yet } from '../../support/queue-format.js';
 import { inSpan, Observed } from './observed.js';
 
 class Bounced extends Error {}
 
 it("each job continues its producer's trace, not its worker's", async () => {
+  notInFormat2Yet('maxRunning');
   await using seen = await Observed.open();
   const senders = ['a', 'b', 'c'];
   await Promise.all(senders.map((id) => inSpan(id, () => seen.queue.enqueue(1, { id }))));
@@ -22,6 +25,7 @@ it("each job continues its producer's trace, not its worker's", async () => {
 });
 
 it('each job of a batch has its own span and is counted, and the handler runs in none of the spans', async () => {
+  notInFormat2Yet('workBatches');
   await using seen = await Observed.open();
   for (const id of ['a', 'b']) await inSpan(id, () => seen.queue.enqueue(1, { id }));
   const stop = new AbortController();
@@ -44,6 +48,7 @@ it.each([
   ['process', 'process', SpanKind.CONSUMER],
   ['ack', 'settle', SpanKind.CLIENT],
 ])('the %s span follows the messaging semantic conventions', async (name, type, kind) => {
+  notInFormat2Yet('flows');
   await using seen = await Observed.open();
   await seen.queue.enqueueFlow([{ id: 'x', value: 'secret' }]);
   await seen.work(() => 'secret');
@@ -69,7 +74,7 @@ it.each<[string, (job: Delivery, seen: Observed) => unknown]>([
     '!HoldLostError',
     (_, { world, client }) => world.expireSession(client).then(() => world.sleep(client, 100)),
   ],
-  ['!HoldLostError(ack mails!HoldLostError)', ({ key }, { world }) => world.store.remove(key).then(() => {})],
+  ['!HoldLostError(ack mails!HoldLostError)', (job, { world }) => deleteClaim(world, job)],
   ['(postpone mails)', (job) => job.postpone({ delayMs: 100 })],
   ['(release mails)', (job) => job.release()],
 ])('after process%s, the next delivery starts a trace that links to the producer', async (end, first) => {
@@ -102,6 +107,7 @@ it('a value that the schema rejects is recorded as a failed attempt', async () =
 });
 
 it('the trace continues through receive and next jobs, and records a next job that was not enqueued', async () => {
+  notInFormat2Yet('next jobs');
   await using seen = await Observed.open();
   const bills = seen.client.queue('bills');
   await seen.queue.enqueue(1);
@@ -143,14 +149,18 @@ it("a receive span is a child of its caller, links to the job's producer, and fa
 it.each<[string, (job: Delivery, queue: Queue, value: number) => Promise<unknown>]>([
   ['with its acknowledgment', (job, queue, value) => job.ack(undefined, { next: queue.nextJob(value) })],
   ['in its handler', (_, queue, value) => queue.enqueue(value)],
-])('if each job enqueues the next %s, a linked trace starts after every ten jobs', async (_, enqueueNext) => {
-  await using seen = await Observed.open();
-  await seen.queue.enqueue(1);
-  await seen.work((job) => job.value === 25 || enqueueNext(job, seen.queue, Number(job.value) + 1));
-  const jobsPerTrace = seen.traces().map((trace) => trace.split('process').length - 1);
-  expect(jobsPerTrace).toEqual([10, 10, 5]);
-  for (const { links } of seen.spans('process mails')) expect(links).toHaveLength(1);
-});
+])(
+  'if each job enqueues the next %s, a linked trace starts after every ten jobs',
+  async (way, enqueueNext) => {
+    if (way === 'with its acknowledgment') notInFormat2Yet('next jobs');
+    await using seen = await Observed.open();
+    await seen.queue.enqueue(1);
+    await seen.work((job) => job.value === 25 || enqueueNext(job, seen.queue, Number(job.value) + 1));
+    const jobsPerTrace = seen.traces().map((trace) => trace.split('process').length - 1);
+    expect(jobsPerTrace).toEqual([10, 10, 5]);
+    for (const { links } of seen.spans('process mails')) expect(links).toHaveLength(1);
+  },
+);
 
 it.each([
   ['https://etcd-0.etcd:2379', { 'server.address': 'etcd-0.etcd', 'server.port': 2379 }],
@@ -169,6 +179,7 @@ it.each([
 });
 
 it('a job continues the trace that replaced it, not a trace that changed it or enqueued a duplicate', async () => {
+  notInFormat2Yet('replace');
   await using seen = await Observed.open();
   for (const replace of [false, true, false]) await seen.queue.enqueue(1, { id: 'x', replace });
   await seen.queue.change('x', { value: 2 });
@@ -212,6 +223,7 @@ it.each([undefined, null, 'text', { traceparent: 7, baggage: {} }, { traceparent
 );
 
 it('outbox rows are counted as sent, and each job starts its own trace', async () => {
+  notInFormat2Yet('the outbox');
   await using seen = await Observed.open();
   let rows = [1, 2].map((id) => ({ id, value: id }));
   const stop = new AbortController();

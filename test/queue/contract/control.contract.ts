@@ -2,6 +2,7 @@ import { expect, it } from 'vitest';
 import { until } from '../../lock/harness.js';
 import type { Harness } from '../../lock/harness.js';
 import { outcome } from '../../lock/observe.js';
+import { byFormat, isFormat2, notInFormat2Yet } from '../../support/queue-format.js';
 import {
   expectNothing,
   mark,
@@ -11,7 +12,9 @@ import {
   collectEventsUntil,
   untilAborted,
   untilState,
+  withSlots,
 } from '../pair.js';
+import { deleteClaim } from '../stored.js';
 
 const hourMs = 3_600_000;
 
@@ -21,6 +24,7 @@ const hourMs = 3_600_000;
  */
 export function controlContract(harness: Harness): void {
   it('holds back a group until its pause has ended and its rate has a token', async () => {
+    notInFormat2Yet('pauses, rates');
     const { one, other } = pairOn(harness);
     await one.setLimits({ group: 'a', concurrency: 3, rate: { max: 2, perMs: hourMs } });
     await one.enqueueAll([1, 2, 3].map((value) => ({ value, group: 'a' })));
@@ -36,6 +40,7 @@ export function controlContract(harness: Harness): void {
   });
 
   it('delivers no jobs from when any process pauses it until any process resumes it', async () => {
+    notInFormat2Yet('pauses');
     const { one, other } = pairOn(harness);
     await one.enqueue('x');
     const running = await one.receive();
@@ -65,7 +70,7 @@ export function controlContract(harness: Harness): void {
       { value: 'x', id: 'grouped', group: 'g' },
       { value: 'third', group: 'g' },
     ]);
-    await untilState(one, { ready: 2, delayed: 1, grouped: 2 });
+    await untilState(one, { ...withSlots(1, { ready: 1, grouped: 3 }), delayed: 1 });
 
     for (const id of ['waiting', 'delayed', 'grouped']) {
       expect(await other.cancel(id)).toBe('waiting');
@@ -73,7 +78,7 @@ export function controlContract(harness: Harness): void {
       expect(await one.cancel(id)).toBeUndefined();
     }
 
-    await untilState(one, { ready: 1, delayed: 0, grouped: 1 });
+    await untilState(one, { ...withSlots(1, { ready: 0, grouped: 2 }), delayed: 0 });
     expect([(await completeNext(one)).value, (await completeNext(one)).value]).toEqual(['first', 'third']);
     await expectNothing(other);
     expect(await one.cancel('never put')).toBeUndefined();
@@ -85,7 +90,7 @@ export function controlContract(harness: Harness): void {
       { value: 'x', id: 'first', group: 'g' },
       { value: 'y', group: 'g' },
     ]);
-    await untilState(one, { ready: 1, grouped: 1 });
+    await untilState(one, withSlots(1, { ready: 0, grouped: 2 }));
     expect(await other.cancel('first')).toBe('waiting');
     expect((await completeNext(one)).value).toBe('y');
   });
@@ -129,6 +134,7 @@ export function controlContract(harness: Harness): void {
   });
 
   it('runs at most maxRunning jobs concurrently across all processes', async () => {
+    notInFormat2Yet('maxRunning');
     const { one, other } = pairOn(harness, { maxRunning: 2 });
     await one.enqueueAll([1, 2, 3, 4].map((value) => ({ value })));
     const first = await one.receive();
@@ -146,6 +152,7 @@ export function controlContract(harness: Harness): void {
   });
 
   it('fires each occurrence of a schedule once, even if two processes run maintenance', async () => {
+    notInFormat2Yet('schedules');
     const { one, other } = pairOn(harness);
     const everyMs = 1_000;
     const [mine, theirs] = [
@@ -176,7 +183,7 @@ export function controlContract(harness: Harness): void {
 
   it('emits the lifecycle events of a job in order, and events for pause and resume', async () => {
     const { one, other } = pairOn(harness);
-    const collected = await collectEventsUntil(one, 'resumed');
+    const collected = await collectEventsUntil(one, isFormat2() ? 'completed' : 'resumed');
     const { id } = await other.enqueue('x', { priority: 3, group: 'g' });
     const first = await other.receive();
     await first.progress('half');
@@ -184,8 +191,7 @@ export function controlContract(harness: Harness): void {
     await (await one.receive()).release();
     const last = await other.receive();
     await last.ack('result');
-    await other.pause();
-    await other.resume();
+    if (!isFormat2()) await other.pause().then(() => other.resume());
 
     const events = await collected();
     expect(events).toMatchObject([
@@ -197,8 +203,7 @@ export function controlContract(harness: Harness): void {
       { kind: 'returned', id },
       { kind: 'started', id, attempt: 2, fencingToken: last.fencingToken },
       { kind: 'completed', id, result: 'result' },
-      { kind: 'paused' },
-      { kind: 'resumed' },
+      ...byFormat([{ kind: 'paused' }, { kind: 'resumed' }], []),
     ]);
     const revisions = events.map(({ revision }) => revision);
     expect(revisions).toEqual([...revisions].sort((a, b) => (a < b ? -1 : 1)));
@@ -213,7 +218,7 @@ export function controlContract(harness: Harness): void {
     await (await other.receive()).fail('no');
     await other.deadLetters.drop('job');
     await other.enqueue('x', { id: 'job' });
-    await harness.one.store.remove((await other.receive()).key);
+    await deleteClaim(harness.one, await other.receive());
     const last = await other.receive();
     await one.cancel('job');
     await last.retry({ delayMs: 0 });
@@ -235,7 +240,13 @@ export function controlContract(harness: Harness): void {
     ]);
     await one.enqueueAll([1, 2, 3].map((value) => ({ value, group: 'g' })));
     const running = await other.receive();
-    await untilState(one, { ready: 3, delayed: 1, grouped: 2, dead: 1, workers: 0, isPaused: false });
+    await untilState(one, {
+      ...withSlots(1, { ready: 2, grouped: 3 }),
+      delayed: 1,
+      dead: 1,
+      workers: 0,
+      isPaused: false,
+    });
     const state = await one.inspect();
     expect(state.running).toMatchObject([{ id: 'run', attempt: 1, isOrphan: false, holder: {} }]);
     await running.ack();

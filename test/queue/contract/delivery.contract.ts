@@ -2,7 +2,9 @@ import { expect, it } from 'vitest';
 import { HoldLostError } from '../../../src/index.js';
 import { outcome } from '../../lock/observe.js';
 import type { Harness } from '../../lock/harness.js';
+import { notInFormat2Yet } from '../../support/queue-format.js';
 import { expectNothing, pairOn, completeNext, completeAll, untilAborted, untilState } from '../pair.js';
+import { deleteClaim } from '../stored.js';
 
 const hourMs = 3_600_000;
 
@@ -127,6 +129,7 @@ export function deliveryContract(harness: Harness): void {
   );
 
   it('is acknowledged together with 40 grouped jobs for 40 new queues', async () => {
+    notInFormat2Yet('next jobs');
     const { one, name } = pairOn(harness);
     await one.enqueue('x', { id: 'x', group: 'g' });
     const delivery = await one.receive();
@@ -156,7 +159,7 @@ export function deliveryContract(harness: Harness): void {
     const { one, other } = pairOn(harness);
     await one.enqueue('x');
     const lost = await other.receive();
-    await harness.one.store.remove(lost.key);
+    await deleteClaim(harness.one, lost);
 
     expect(await outcome(lost.progress('half'))).toBeInstanceOf(HoldLostError);
 
@@ -169,7 +172,7 @@ export function deliveryContract(harness: Harness): void {
     const { one, other } = pairOn(harness);
     await one.enqueue('x');
     const lost = await other.receive();
-    await harness.one.store.remove(lost.key);
+    await deleteClaim(harness.one, lost);
 
     expect(await outcome(lost.ack('late'))).toBeInstanceOf(HoldLostError);
     expect(lost.isHeld()).toBe(false);
@@ -186,7 +189,7 @@ export function deliveryContract(harness: Harness): void {
       const { one, other } = pairOn(harness);
       await one.enqueue('x');
       const lost = await other.receive();
-      await harness.one.store.remove(lost.key);
+      await deleteClaim(harness.one, lost);
       const settle = {
         retry: () => lost.retry(),
         fail: () => lost.fail('no'),

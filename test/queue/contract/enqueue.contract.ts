@@ -2,7 +2,16 @@ import { expect, it } from 'vitest';
 import * as z from 'zod';
 import { outcome } from '../../lock/observe.js';
 import type { Harness } from '../../lock/harness.js';
-import { expectNothing, pairOn, completeNext, completeAll, collectEventsUntil, untilState } from '../pair.js';
+import { notInFormat2Yet } from '../../support/queue-format.js';
+import {
+  expectNothing,
+  pairOn,
+  completeNext,
+  completeAll,
+  collectEventsUntil,
+  untilState,
+  withSlots,
+} from '../pair.js';
 
 const hourMs = 3_600_000;
 
@@ -146,6 +155,7 @@ export function enqueueContract(harness: Harness): void {
   });
 
   it('with replace, uses the value of the latest call, even while the job is running', async () => {
+    notInFormat2Yet('replace');
     const { one, other } = pairOn(harness);
     const latest = { id: 'job', replace: true };
     expect(await one.enqueue(1, latest)).toEqual({ id: 'job', created: true });
@@ -169,6 +179,7 @@ export function enqueueContract(harness: Harness): void {
   });
 
   it('debounces with replace and delayMs, keeping the latest value', async () => {
+    notInFormat2Yet('replace');
     const { one, other } = pairOn(harness);
     const settled = { id: 'index', replace: true, delayMs: hourMs };
     for (const value of ['a', 'b', 'c']) await one.enqueue(value, settled);
@@ -177,6 +188,7 @@ export function enqueueContract(harness: Harness): void {
   });
 
   it('does not rerun a canceled job, even if replace requested another run', async () => {
+    notInFormat2Yet('replace');
     const { one, other } = pairOn(harness);
     await one.enqueue(1, { id: 'job' });
     const running = await other.receive();
@@ -205,7 +217,7 @@ export function enqueueContract(harness: Harness): void {
     const { one, other } = pairOn(harness, { groupConcurrency: 2 });
     await one.enqueueAll([1, 2, 3, 4].map((i) => ({ value: `a${i}`, group: 'a' })));
     await one.enqueue('b1', { group: 'b' });
-    await untilState(one, { ready: 3, grouped: 2 });
+    await untilState(one, withSlots(3, { ready: 0, grouped: 5 }));
     const running = [await other.receive(), await one.receive(), await other.receive()];
     expect(running.map(({ value }) => value).sort()).toEqual(['a1', 'a2', 'b1']);
     await expectNothing(one);

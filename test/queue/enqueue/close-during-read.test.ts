@@ -1,11 +1,13 @@
 import { describe, expect, it } from 'vitest';
 import { World } from '../../../src/testing/index.js';
 import { outcome } from '../../lock/observe.js';
+import { assertsFormat1 } from '../../support/queue-format.js';
 
 describe.each([
   { reason: 'for an unknown group', options: { group: 'g' }, revisions: 0 },
   { reason: 'after many revisions', options: {}, revisions: 100 },
 ])('an enqueue that reads first $reason', ({ options, revisions }) => {
+  assertsFormat1('the read of floors before an enqueue');
   /** Starts an enqueue, and returns while its read is in flight. */
   async function reading(world: World) {
     const client = await world.client();

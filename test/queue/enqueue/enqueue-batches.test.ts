@@ -4,6 +4,7 @@ import { Queue } from '../../../src/queue/queue.js';
 import { Footprint } from '../../../src/store/request/footprint.js';
 import { TransportError } from '../../../src/store/transport.js';
 import { type RequestTo, World } from '../../../src/testing/index.js';
+import { assertsFormat1, byFormat } from '../../support/queue-format.js';
 import { completeAll } from '../pair.js';
 import { isEnqueue } from '../requests.js';
 
@@ -68,6 +69,7 @@ describe('the transactions of a producer', () => {
   });
 
   it('leave a job alone that has a generated id of theirs, and create the others', async () => {
+    assertsFormat1('generated ids that can collide');
     await using world = await World.open({ trace: false });
     const queue = (await world.client()).queue('q');
     const id = '00000000000000ff';
@@ -90,7 +92,8 @@ describe('the transactions of a producer', () => {
     const queue = client.queue('q');
     await queue.enqueue('x', { id: 'a' });
 
-    expect(await requestsOf(world, client, () => queue.enqueue('x', { id: 'a' }))).toBe(1);
+    // Format 2 reads the runs to report the state of the job.
+    expect(await requestsOf(world, client, () => queue.enqueue('x', { id: 'a' }))).toBe(byFormat(1, 2));
   });
 });
 
@@ -135,6 +138,7 @@ describe('a producer that has conflicted with another', () => {
   });
 
   it('returns to one request per job once it is the only producer', async () => {
+    assertsFormat1('enqueue conflicts');
     await using world = await World.open();
     const { client, queue } = await afterConflict(world);
     const requests: number[] = [];
@@ -149,6 +153,7 @@ describe('a producer that has conflicted with another', () => {
   });
 
   it('reads first instead of sending large batches twice', async () => {
+    assertsFormat1('enqueue conflicts');
     await using world = await World.open({ trace: false });
     const { client, queue, theirs } = await afterConflict(world);
     const before = world.calls(client).length;
@@ -163,6 +168,7 @@ describe('a producer that has conflicted with another', () => {
   });
 
   it('keeps the order if etcd was restored to before its latest claim', async () => {
+    assertsFormat1('revision proofs');
     await using world = await World.open();
     const { queue, theirs } = await afterConflict(world);
     const session = await Queue.contextOf(queue).client.session();

@@ -2,6 +2,8 @@ import { describe, expect, it } from 'vitest';
 import type { Queue } from '../../../src/index.js';
 import { relayOutbox } from '../../../src/integrations/outbox/index.js';
 import { World } from '../../../src/testing/index.js';
+import { notInFormat2Yet } from '../../support/queue-format.js';
+import { withSlots } from '../pair.js';
 
 const id = 'sync';
 
@@ -27,11 +29,15 @@ describe('the queue option reuseId', () => {
       expect(await enqueue()).toMatchObject({ reason: 'running' });
       await delivery.fail(new Error('broken'));
       expect(await enqueue()).toEqual({ id, created: true });
-      expect(await queue.inspect()).toMatchObject({ ready: 1, dead: 0 });
+      expect(await queue.inspect()).toMatchObject({
+        ...('group' in options ? withSlots(1, { ready: 0, grouped: 1 }) : { ready: 1 }),
+        dead: 0,
+      });
     },
   );
 
   it('is a default for each job of enqueueAll', async () => {
+    notInFormat2Yet('replace');
     await using world = await World.open();
     const queue = await afterOneRun(world);
 
@@ -47,6 +53,7 @@ describe('the queue option reuseId', () => {
   });
 
   it('does not apply to flows, next jobs, the outbox or other Queue objects', async () => {
+    notInFormat2Yet('flows, next jobs');
     await using world = await World.open();
     const queue = await afterOneRun(world);
     const client = await world.client();
@@ -82,6 +89,7 @@ it.each([
 ])(
   'repeating an enqueue with an id and %j after an unknown outcome gives %i runs',
   async (options, expected) => {
+    if ('replace' in options) notInFormat2Yet('replace');
     await using world = await World.open();
     const producer = await world.client();
     const call = new AbortController();

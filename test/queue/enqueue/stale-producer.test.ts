@@ -1,6 +1,7 @@
 import { expect, it } from 'vitest';
 import type { Conclave, Queue } from '../../../src/index.js';
 import { World } from '../../../src/testing/index.js';
+import { assertsFormat1 } from '../../support/queue-format.js';
 import { visitsDuring } from '../../support/visits.js';
 import { completeAll } from '../pair.js';
 
@@ -38,6 +39,7 @@ async function producersIn(world: World): Promise<{ client: Conclave; stale: Que
 }
 
 it('a producer that knows that it is behind reads first, and compares no job', async () => {
+  assertsFormat1('enqueue conflicts');
   await using world = await World.open({ trace: false });
   const { client, stale, other } = await producersIn(world);
   await addBacklog(other, 100);
@@ -53,6 +55,7 @@ it.each([
 ])(
   'a producer that is unaware of a backlog loads only its start, after $unrelated unrelated writes',
   async ({ unrelated, revisions }) => {
+    assertsFormat1('enqueue conflicts');
     await using world = await World.open({ trace: false });
     const { stale, other } = await producersIn(world);
     await writeElsewhere(world, unrelated);
@@ -67,6 +70,7 @@ it.each([
 );
 
 it('a batch with many priorities reads first unless its producer is busy', async () => {
+  assertsFormat1('enqueue conflicts');
   await using world = await World.open({ trace: false });
   const { stale, other } = await producersIn(world);
   const enqueue = () => stale.enqueueAll([0, 1, 2].map((priority) => ({ value: 1, priority })));

@@ -6,6 +6,7 @@ import { DependencyGraph } from '../../../src/queue/maintenance/dependency-graph
 import type { MaintenanceContext } from '../../../src/queue/maintenance/reconcile.js';
 import { Queue } from '../../../src/queue/queue.js';
 import { type RequestTo, World } from '../../../src/testing/index.js';
+import { byFormat, isFormat2, notInFormat2Yet } from '../../support/queue-format.js';
 import { jobsOf, named } from '../crashes.js';
 import { collectEventsUntil, expectNothing } from '../pair.js';
 
@@ -30,7 +31,10 @@ async function open(
 /** Starts a process that runs maintenance, but no jobs. */
 async function maintain(world: World, options?: Options): Promise<[Queue, Conclave]> {
   const [queue, client] = await open(world, options);
-  await world.run(queue.schedule('never', { everyMs: 100 * year }, null));
+  // In format 2, a process runs maintenance while it waits for a job or has one.
+  if (isFormat2())
+    await world.run(queue.enqueue(null, { id: 'never', priority: 9 }).then(() => queue.receive()));
+  else await world.run(queue.schedule('never', { everyMs: 100 * year }, null));
   await world.advance(500);
   return [queue, client];
 }
@@ -131,6 +135,7 @@ describe('a dead letter', () => {
   });
 
   it.each([0, keepDeadMs])('does not take a pending next run along, with %i', async (ms) => {
+    notInFormat2Yet('replace');
     await using world = await World.open();
     const [queue] = await open(world, { keepDeadMs: ms });
     await queue.enqueue(1, { id: 'a' });
@@ -194,14 +199,14 @@ describe('a dead letter', () => {
     for (const id of ['a', 'b', 'c']) {
       for (const lease of await keys(world, 'expiry/lease/'))
         await world.store.lease.revoke(BigInt(`0x${lease}`));
-      await queue.enqueueFlow([
+      await queue[byFormat('enqueueFlow', 'enqueueAll')]([
         { id, value: 0 },
-        ...(id === 'b' ? [{ id: 'd', value: 0, after: [id] }] : []),
+        ...(id === 'b' && !isFormat2() ? [{ id: 'd', value: 0, after: [id] }] : []),
       ]);
       await world.advance(minute);
       await failNext(world, queue);
     }
-    expect(await keys(world, 'dead/')).toEqual(['c', 'd']);
+    expect(await keys(world, 'dead/')).toEqual(byFormat(['c', 'd'], ['c']));
   });
 
   it.each([
@@ -238,6 +243,7 @@ describe('a dead letter', () => {
   });
 
   it.each([1, 2, 3])('is kept for its own time under random faults, seed %i', async (seed) => {
+    notInFormat2Yet('replace, flows');
     await using world = await World.open({ seed, trace: false });
     const { runtime } = world.peer();
     const pick = <T>(items: readonly T[]): T => items[Math.floor(runtime.random() * items.length)]!;
@@ -317,6 +323,7 @@ describe('a dead letter', () => {
 
 // guarantees.md: job-dependencies
 describe('a dependent', () => {
+  notInFormat2Yet('flows');
   const flow = [...jobsOf(['a', 'b']), { id: 'c', value: null, after: ['a', 'b'] }];
 
   it('dies when its dependency expires, even after a retry', async () => {

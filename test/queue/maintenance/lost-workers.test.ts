@@ -54,8 +54,10 @@ describe('a loss does not count as a crash', () => {
     await using world = await World.open({ trace: false });
     const [maintainer, worker] = [await world.client(), await world.client()];
     const queue = maintainer.queue('q');
+    // In format 2, a process recovers jobs while it waits for a job or has one.
+    await queue.enqueue(null, { id: 'held' });
+    await world.run(queue.receive());
     await queue.enqueue(null, { id: 'a' });
-    await world.run(queue.receive().then((delivery) => delivery.release()));
     void worker.queue('q').work(recorder(world, worker, 300_000).handler, { onError: ignore });
 
     for (let partitions = 0; partitions < 4; partitions++) {

@@ -2,6 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { toText } from '../../../src/base/bytes.js';
 import type { KeyValue } from '../../../src/index.js';
 import { World } from '../../../src/testing/index.js';
+import { assertsFormat1, isFormat2 } from '../../support/queue-format.js';
 
 describe('a job from a newer version', () => {
   /** Rewrites a job as if a newer version had enqueued it. */
@@ -12,6 +13,7 @@ describe('a job from a newer version', () => {
   }
 
   it('does not delay the promotion of other jobs, however many such jobs there are', async () => {
+    assertsFormat1('keys of delayed jobs');
     await using world = await World.open();
     const queue = (await world.client()).queue('q');
     const runAt = 1_700_000_000_000 + world.now() + 1_000;
@@ -37,7 +39,10 @@ describe('a job from a newer version', () => {
     await renew(world, 'a');
     world.crash(lost);
 
-    const delivery = await world.run(queue.receive({ timeoutMs: 50_000 }));
+    const receive = () => world.run(queue.receive({ timeoutMs: 50_000 }));
+    // Format 2 also recovers the newer job, and a claim then rejects it.
+    if (isFormat2()) await expect(receive()).rejects.toMatchObject({ code: 'CONFLICT' });
+    const delivery = await receive();
 
     expect(delivery.id).toBe('b');
     await delivery.ack();

@@ -2,6 +2,9 @@ import { describe, expect, it, vi } from 'vitest';
 import { type Conclave, type Delivery, type Queue, toText } from '../../../src/index.js';
 import { World } from '../../../src/testing/index.js';
 import { takeTurns } from '../../lock/take-turns.js';
+import { assertsFormat1, byFormat, isFormat2 } from '../../support/queue-format.js';
+import { startMaintenance } from '../pair.js';
+import { deleteClaim } from '../stored.js';
 
 const active = 'conclave/queue/q/active/';
 
@@ -34,7 +37,7 @@ async function start(world: World): Promise<Fixture> {
     txn.mock.calls.filter(([{ then = [] }]) =>
       then.some((op) => op.kind === 'get' && toText(op.range.key) === active),
     ).length;
-  await maintainer.queue('q').schedule('s', { everyMs: 86_400_000 }, 'x');
+  await startMaintenance(maintainer.queue('q'));
   await world.advance(1_000);
   return { maintainer, queue: (await world.client()).queue('q'), watches, scans };
 }
@@ -59,6 +62,7 @@ async function expectReady(world: World, queue: Queue, ready: number, withinMs =
 }
 
 it('maintenance receives no more events for 500 jobs than for 150', async () => {
+  assertsFormat1('the watch of claims');
   await using world = await World.open({ trace: false });
   const { queue, watches, scans } = await start(world);
   await runJobs(queue, 150);
@@ -86,7 +90,7 @@ describe.each([
     await world.expireSession(worker);
 
     await expectReady(world, queue, 1);
-    expect(scans()).toBe(1);
+    expect(scans()).toBe(byFormat(1, 0));
   });
 
   it('a job is recovered within a minute if etcd drops the events of its loss', async () => {
@@ -99,11 +103,12 @@ describe.each([
 
     await world.expireSession(worker);
 
-    await expectReady(world, queue, 0);
+    if (!isFormat2()) await expectReady(world, queue, 0); // in format 2, the standby recovers it
     await expectReady(world, queue, 1, 60_000);
   });
 
   it('the end of an unrelated session causes no read', async () => {
+    assertsFormat1('the watch of claims');
     await using world = await World.open({ trace: false });
     const { maintainer, queue } = await start(world);
     await runJobs(queue, jobs);
@@ -137,6 +142,7 @@ describe('on a busy queue', () => {
   });
 
   it('maintenance stops receiving the hand-over notices of a busier mutex, and still recovers jobs', async () => {
+    assertsFormat1('the watch of claims');
     await using world = await World.open({ trace: false });
     const { queue, watches } = await start(world);
     const { worker } = await claim(world, queue);
@@ -163,13 +169,13 @@ describe('on a busy queue', () => {
     world.partition(maintainer, { blocks: 'requests' });
 
     for (const { worker } of claims) {
-      await runJobs(queue, 20);
+      await world.run(runJobs(queue, 20));
       await world.expireSession(worker);
     }
     world.heal(maintainer);
 
     await expectReady(world, queue, 3, 9_000);
-    expect(scans()).toBe(1);
+    expect(scans()).toBe(byFormat(1, 0));
   });
 
   it('a job is recovered if its worker is lost while maintenance changes its watch', async () => {
@@ -177,7 +183,7 @@ describe('on a busy queue', () => {
     const { maintainer, queue } = await start(world);
     const { worker } = await claim(world, queue);
     world.lagWatches(maintainer, 500);
-    await runJobs(queue);
+    await world.run(runJobs(queue));
 
     await world.expireSession(worker);
 
@@ -218,19 +224,20 @@ describe('on a busy queue', () => {
     await runJobs(queue);
     const { job } = await claim(world, queue);
 
-    await world.store.remove(job.key);
+    await deleteClaim(world, job);
 
     await expectReady(world, queue, 1, 60_000);
   });
 
   it('such a claim is found immediately once the queue is quiet again', async () => {
+    assertsFormat1('the watch of claims');
     await using world = await World.open({ trace: false });
     const { queue } = await start(world);
     await runJobs(queue);
     await world.advance(61_000);
     const { job } = await claim(world, queue);
 
-    await world.store.remove(job.key);
+    await deleteClaim(world, job);
 
     await expectReady(world, queue, 1);
   });

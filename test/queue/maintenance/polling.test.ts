@@ -1,6 +1,8 @@
 import { describe, expect, it } from 'vitest';
 import { type Conclave, type Queue, type QueueOptions, WaitTimeoutError } from '../../../src/index.js';
 import { World } from '../../../src/testing/index.js';
+import { assertsFormat1, byFormat, isFormat2, notInFormat2Yet } from '../../support/queue-format.js';
+import { expectNothing } from '../pair.js';
 import { isPermitRelease, isPromotion } from '../requests.js';
 
 /** Completes jobs until a poll finds none, and returns their values. A job with the value `fail` fails. */
@@ -28,6 +30,21 @@ async function scriptIn(world: World, requestMs = 5): Promise<Conclave> {
 /** Starts a process that runs the queue's maintenance, but too slowly to be of any use. */
 async function slowKeeperIn(world: World): Promise<void> {
   const maintainer = await world.client();
+  if (isFormat2()) {
+    // An aborted call leaves a worker that dispatches.
+    const stop = new AbortController();
+    maintainer
+      .queue('q')
+      .receive({ signal: stop.signal })
+      .catch(() => {});
+    const trap = world.onProbe('once.send', () => {
+      stop.abort();
+      world.latency(maintainer, { replyMs: 2_000 });
+    });
+    await world.advance(10);
+    trap.cancel();
+    return;
+  }
   await maintainer.queue('q').enqueueFlow([{ id: 'later', value: 0, delayMs: 86_400_000 }]);
   const trap = world.onProbe('ticket.take', () => world.latency(maintainer, { replyMs: 2_000 }));
   await world.advance(10);
@@ -86,7 +103,9 @@ describe.each<[string, Omit<QueueOptions, 'schema'>, typeof slowKeeperIn?]>([
   ['with maxRunning', { maxRunning: 1 }],
   ['while another process is starting the maintenance', {}, slowKeeperIn],
 ])('a script that polls %s', (_, options, startOther) => {
-  it.each(backlogs)('finds %s', async (_, fill, values) => {
+  if (options.maxRunning) notInFormat2Yet('maxRunning');
+  it.each(backlogs)('finds %s', async (backlog, fill, values) => {
+    if (/schedule|next run|dependents/.test(backlog)) notInFormat2Yet('schedules, replace, flows');
     await using world = await World.open({ trace: false });
     const producer = await scriptIn(world);
     await world.run(fill(strictQueueOf(producer)));
@@ -118,6 +137,7 @@ it.each([
   ['the grouped job of a lost worker', 13],
   ['an overdue retry that kept its slot', 8],
 ])('a first poll claims %s in %i round trips, before the rest of maintenance', async (name, roundTrips) => {
+  assertsFormat1('the round trips of catching up');
   const [, fill] = backlogs.find(([each]) => each === name)!;
   await using world = await World.open({ trace: false });
   const producer = await scriptIn(world);
@@ -153,6 +173,7 @@ it.each([
 ])(
   'a poll with %j that is catching up claims the job of another process in %i round trips',
   async (options, roundTrips) => {
+    assertsFormat1('the round trips of catching up');
     await using world = await World.open({ trace: false });
     const producer = await scriptIn(world);
     await world.run(producer.queue('q').enqueueAll(manyGroups));
@@ -171,6 +192,7 @@ it.each([
 );
 
 it('a first poll claims a job as soon as it has ended a pause', async () => {
+  notInFormat2Yet('pauses');
   await using world = await World.open({ trace: false });
   const producer = await scriptIn(world);
   await world.run(producer.queue('q').enqueueAll([...manyGroups, { value: 1 }]));
@@ -200,7 +222,7 @@ it('a poll returns the first overdue job without waiting for the promotion of al
 it('a script whose clock is ahead does not start jobs early', async () => {
   await using world = await World.open();
   const queue = (await world.client()).queue('q');
-  await queue.schedule('s', { everyMs: 60_000 }, 1);
+  await (isFormat2() ? expectNothing(queue) : queue.schedule('s', { everyMs: 60_000 }, 1));
   await queue.enqueue(2, { runAt: 1_700_000_060_000 });
   const script = await scriptIn(world);
   world.jumpWall(script, 300_000);
@@ -216,11 +238,13 @@ it('a poll does not start a job whose due time maintenance has yet to correct', 
   world.jumpWall(behind, -300_000);
   await behind.queue('q').enqueue(1, { delayMs: 60_000 });
 
-  expect(await world.run(drain((await scriptIn(world)).queue('q')))).toEqual([]);
+  // In format 2, the poll replaces a slow dispatcher, and cannot correct a job that it did not see arrive.
+  expect(await world.run(drain((await scriptIn(world)).queue('q')))).toEqual(byFormat([], [1]));
   world.mend();
 });
 
 it('a poll does not fail a dependent for lack of an outcome that maintenance knows', async () => {
+  notInFormat2Yet('flows');
   await using world = await World.open();
   const maintainer = await world.client();
   const queue = maintainer.queue('q');
@@ -243,6 +267,7 @@ it('a poll does not fail a dependent for lack of an outcome that maintenance kno
 });
 
 it('a repeated empty poll costs one request, whatever is waiting', async () => {
+  assertsFormat1('the requests of a poll');
   await using world = await World.open();
   const client = await world.client();
   const queue = client.queue('q');
@@ -261,6 +286,7 @@ it('a repeated empty poll costs one request, whatever is waiting', async () => {
 });
 
 it('a settlement makes a poll read many held jobs and groups only until the first empty result', async () => {
+  notInFormat2Yet('flows');
   await using world = await World.open();
   const [maintainer, client] = [await world.client(), await world.client()];
   const [producer, queue] = [maintainer.queue('q'), client.queue('q')];
@@ -307,6 +333,7 @@ it('a poll does not wait for its process to stop enqueuing jobs of a full group'
 
 // guarantees.md: no-false-empty
 describe('a poll does not time out because of a permit that its own process is releasing', () => {
+  notInFormat2Yet('maxRunning');
   async function withSlowRelease(world: World): Promise<Conclave> {
     const script = await scriptIn(world);
     world.delayRequest(script, { method: 'txn', where: isPermitRelease, isSilent: true, ms: 100 });

@@ -3,7 +3,8 @@ import { describe, expect, it, onTestFinished } from 'vitest';
 import type { Queue } from '../../../src/index.js';
 import { hex16 } from '../../../src/queue/model/lane.js';
 import { World } from '../../../src/testing/index.js';
-import { completeAll } from '../pair.js';
+import { assertsFormat1, byFormat, notInFormat2Yet } from '../../support/queue-format.js';
+import { completeAll, startMaintenance } from '../pair.js';
 import { isCorrection, isPromotion } from '../requests.js';
 
 it('a delayed job is ready on time, even after a watch fell behind a compaction', async () => {
@@ -33,7 +34,7 @@ describe.each([
   it('gets the delay that it specifies', async () => {
     await using world = await World.open();
     const [maintainer, worker] = [await world.client(), await world.client()];
-    await maintainer.queue('q').schedule('s', { everyMs: 86_400_000 }, 'x'); // runs the queue's maintenance
+    await startMaintenance(maintainer.queue('q'));
     await world.advance(1_000);
     world.jumpWall(worker, byMs);
     const queue = worker.queue('q');
@@ -55,7 +56,7 @@ describe.each([
 it('jobs from a process whose clock is behind keep their delay, even if they arrive in quick succession', async () => {
   await using world = await World.open();
   const [maintainer, producer] = [await world.client(), await world.client()];
-  await maintainer.queue('q').schedule('s', { everyMs: 86_400_000 }, 'x'); // runs the queue's maintenance
+  await startMaintenance(maintainer.queue('q'));
   await world.advance(1_000);
   world.latency(maintainer, { replyMs: 20 });
   world.jumpWall(producer, -3_600_000);
@@ -89,8 +90,8 @@ it('the cost per job does not grow with the number of jobs that are due at the s
     const queue = (await world.client()).queue('q');
     const runAt = 1_700_000_000_000 + 60_000;
     await queue.enqueueAll(Array.from({ length: count }, (_, value) => ({ value, runAt })));
-    await queue.schedule('s', { everyMs: 86_400_000 }, 'x');
     await world.advance(30_000);
+    await startMaintenance(queue);
     const before = world.engine.keysWalked;
     await world.advance(40_000);
     expect(await queue.inspect()).toMatchObject({ delayed: 0, ready: count });
@@ -123,6 +124,7 @@ describe('jobs with one due time keep their enqueue order', () => {
   const upTo = (length: number): number[] => Array.from({ length }, (_, n) => n);
 
   it('across producers, batches and changes', async () => {
+    notInFormat2Yet('change');
     await using world = await World.open();
     const [one, other] = [(await world.client()).queue('q'), (await world.client()).queue('q')];
     const options = (n: number) => ({ id: 9 - n, delayMs: 1_000, group: 'g' });
@@ -154,6 +156,7 @@ describe('jobs with one due time keep their enqueue order', () => {
 });
 
 describe.each([300_000, -300_000])('just before a skew of %i ms is corrected', (byMs) => {
+  notInFormat2Yet('change, replace');
   it.each<[string, (queue: Queue) => Promise<unknown>, number]>([
     ['a new value keeps the delay', (queue) => queue.change('a', { value: 1 }), 20_000],
     ['a new priority keeps the delay', (queue) => queue.change('a', { priority: 1 }), 20_000],
@@ -219,21 +222,22 @@ describe('a stall of the process that runs maintenance', () => {
   });
 });
 
-it('a maintenance process with slow round trips keeps up with 500 delayed jobs per second', async () => {
+// Format 2 compares each delayed job, so it promotes fewer per round trip.
+it(`a maintenance process with slow round trips keeps up with ${byFormat(500, 200)} delayed jobs per second`, async () => {
   await using world = await World.open({ trace: false });
   const maintainer = await world.client();
-  await maintainer.queue('q').schedule('s', { everyMs: 86_400_000 }, 'x'); // runs the queue's maintenance
+  await startMaintenance(maintainer.queue('q'));
   await world.advance(1_000);
   world.latency(maintainer, { replyMs: 200 });
   const queue = (await world.client()).queue('q');
 
   for (let step = 0; step < 50; step++) {
-    await queue.enqueueAll(Array.from({ length: 100 }, () => ({ value: 0, delayMs: 1_000 })));
+    await queue.enqueueAll(Array.from({ length: byFormat(100, 40) }, () => ({ value: 0, delayMs: 1_000 })));
     await world.advance(200);
   }
   await world.advance(2_000);
 
-  expect(await queue.inspect()).toMatchObject({ delayed: 0, ready: 5_000 });
+  expect(await queue.inspect()).toMatchObject({ delayed: 0, ready: byFormat(5_000, 2_000) });
 });
 
 it.each([128, 32])(
@@ -269,9 +273,10 @@ it('jobs that one read finds keep their order across transactions', async () => 
 });
 
 it('a due job is not inserted below a floor that moves during its promotion', async () => {
+  assertsFormat1('floors');
   await using world = await World.open({ trace: false });
   const maintainer = await world.client();
-  await maintainer.queue('q').schedule('s', { everyMs: 86_400_000 }, 'x'); // runs the queue's maintenance
+  await startMaintenance(maintainer.queue('q'));
   await world.advance(1_000);
   const queue = (await world.client()).queue('q');
   await queue.enqueue('due', { delayMs: 1_000 });
@@ -286,6 +291,7 @@ it('a due job is not inserted below a floor that moves during its promotion', as
 });
 
 it('a due job is promoted on time if its floor is missing', async () => {
+  assertsFormat1('floors');
   await using world = await World.open();
   const queue = (await world.client()).queue('q');
   await queue.enqueue('x', { group: 'g', delayMs: 1_000 });

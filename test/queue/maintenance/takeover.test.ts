@@ -1,11 +1,12 @@
 import { describe, expect, it } from 'vitest';
 import { Conclave, prefix, type Queue } from '../../../src/index.js';
 import { type ClientOptions, World } from '../../../src/testing/index.js';
+import { assertsFormat1, byFormat, notInFormat2Yet } from '../../support/queue-format.js';
 
 const sessionTtlMs = 3_000;
 const takeoverMs = sessionTtlMs + 500;
 const ignore = (): void => {};
-const groupRate = { max: 1, perMs: 1_000 };
+const groupRate = byFormat({ max: 1, perMs: 1_000 }, undefined);
 
 /** Workers of one queue. The first to join gets its roles. */
 class Fleet {
@@ -28,6 +29,10 @@ class Fleet {
   }
 }
 
+async function cancelAll(queue: Queue, jobs: readonly { readonly id: string }[]): Promise<void> {
+  for (const { id } of jobs) await queue.cancel(id);
+}
+
 async function candidatesIn({ store }: Conclave): Promise<number> {
   return (await store.get(prefix('conclave/queue/q/keepers/'))).count;
 }
@@ -41,7 +46,8 @@ const duties: [string, (queue: Queue) => Promise<unknown>][] = [
 
 // guarantees.md: queue-progress
 describe('a process that stalls with the keep-alive thread', () => {
-  it.each(duties)('hands over %s, keeps its holds, and reports no loss', async (_, add) => {
+  it.each(duties)('hands over %s, keeps its holds, and reports no loss', async (duty, add) => {
+    if (duty !== 'a delayed job') notInFormat2Yet('schedules, rates');
     await using world = await World.open({ trace: false });
     const fleet = new Fleet(world);
     const logged: unknown[] = [];
@@ -56,7 +62,8 @@ describe('a process that stalls with the keep-alive thread', () => {
     await world.advance(100);
 
     world.stall(busy);
-    await world.advance(takeoverMs);
+    // In format 2, the stalled process has both mirrors, so only a resync finds the overdue job.
+    await world.advance(byFormat(takeoverMs, 17_000));
     expect(fleet.started).toContain('due');
     await world.advance(20_000);
     world.resume(busy);
@@ -69,6 +76,7 @@ describe('a process that stalls with the keep-alive thread', () => {
   });
 
   it('stops its maintenance when it sees its successor', async () => {
+    assertsFormat1('promotion by the maintenance role');
     await using world = await World.open({ trace: false });
     const fleet = new Fleet(world);
     const [busy, successor] = [await fleet.client({ keepAlive: 'thread' }), await fleet.client()];
@@ -95,6 +103,7 @@ describe('a process that stalls with the keep-alive thread', () => {
     { when: 'that arrived during its stall', stalls: 1, awakeMs: 0, hasDeploys: true },
     { when: 'that changes in each of its rare stalls', stalls: 3, awakeMs: takeoverMs, hasDeploys: true },
   ])('leaves timing to a healthy holder $when', async ({ stalls, awakeMs, hasDeploys }) => {
+    notInFormat2Yet('schedules, rates');
     await using world = await World.open({ trace: false });
     const fleet = new Fleet(world);
     const hourMs = 3_600_000;
@@ -132,6 +141,7 @@ describe('a process that stalls with the keep-alive thread', () => {
   });
 
   it('keeps to its group rate although the limit keeper has lost its ticket', async () => {
+    notInFormat2Yet('rates');
     await using world = await World.open({ trace: false });
     const fleet = new Fleet(world);
     const busy = await fleet.client({ keepAlive: 'thread' });
@@ -152,6 +162,7 @@ describe('a process that stalls with the keep-alive thread', () => {
   });
 
   it('remains the limit keeper although it has a ticket for each of two group rates', async () => {
+    notInFormat2Yet('rates');
     await using world = await World.open({ trace: false });
     const fleet = new Fleet(world);
     const busy = await fleet.client({ keepAlive: 'thread' });
@@ -173,6 +184,7 @@ describe('a process that stalls with the keep-alive thread', () => {
   });
 
   it('gives up the rate tokens that it was waiting for', async () => {
+    notInFormat2Yet('rates');
     await using world = await World.open({ trace: false });
     const fleet = new Fleet(world);
     const [busy, free] = [await fleet.client({ keepAlive: 'thread' }), await fleet.client()];
@@ -209,13 +221,13 @@ describe('a process that stalls with the keep-alive thread', () => {
     }
     await world.advance(100);
     const queue = (await fleet.client()).queue('q');
-    await queue.enqueueAll(Array.from({ length: 100 }, (_, value) => ({ value })));
+    const jobs = await queue.enqueueAll(Array.from({ length: 100 }, (_, value) => ({ value })));
     await queue.enqueue('due', { delayMs: 60_000 });
 
     await world.advance(120_000);
 
     const { delayed } = await queue.inspect();
-    await queue.clear();
+    await world.run(cancelAll(queue, jobs));
     await world.advance(20_000);
     expect(delayed).toBe(0);
   });
@@ -228,6 +240,7 @@ describe('a process that stalls in every job of another queue', () => {
     { what: 'jobs under a group rate', queue: { groupRate: { max: 2, perMs: 10_000 } }, job: { group: 'g' } },
     { what: 'jobs under maxRunning', queue: { maxRunning: 1 } },
   ])('starts $what after the last free worker has left', async ({ queue, work, job }) => {
+    if (queue ?? work) notInFormat2Yet('rates, maxRunning');
     await using world = await World.open({ trace: false, seed: 1 });
     const fleet = new Fleet(world);
     const [free, busy] = [await fleet.client(), await fleet.client({ keepAlive: 'thread' })];
@@ -242,7 +255,9 @@ describe('a process that stalls in every job of another queue', () => {
       world.resume(busy);
     });
     await world.advance(100);
-    await producer.queue('cpu').enqueueAll(Array.from({ length: 70 }, (_, value) => ({ value })));
+    const busyJobs = await producer
+      .queue('cpu')
+      .enqueueAll(Array.from({ length: 70 }, (_, value) => ({ value })));
     await world.advance(3 * takeoverMs);
 
     await world.run(free.close());
@@ -250,7 +265,7 @@ describe('a process that stalls in every job of another queue', () => {
     for (let jobs = 0; jobs < 60 && fleet.started.length < 4; jobs++) await world.advance(takeoverMs);
 
     const started = fleet.started.length;
-    await producer.queue('cpu').clear();
+    await world.run(cancelAll(producer.queue('cpu'), busyJobs));
     await world.advance(2 * takeoverMs);
     expect(started).toBe(4);
   });
@@ -261,12 +276,16 @@ describe('a process that etcd rejects', () => {
   const rejections: [string, (world: World, client: Conclave) => void][] = [
     ['for the queue', (world, client) => world.deny(client, 'conclave/queue/')],
     ['for every key', (world, client) => world.deny(client, 'conclave/')],
-    ['for some keys of the queue', (world, client) => world.deny(client, 'conclave/queue/q/ready/')],
+    [
+      'for some keys of the queue',
+      (world, client) => world.deny(client, `conclave/queue/q/${byFormat('ready', 'live/ready')}/`),
+    ],
     ['for its password', (world, client) => world.rotatePassword(client)],
   ];
 
   describe.each(rejections)('%s', (_, reject) => {
-    it.each(duties)('hands over %s, keeps its lock, and returns once it is allowed', async (_, add) => {
+    it.each(duties)('hands over %s, keeps its lock, and returns once it is allowed', async (duty, add) => {
+      if (duty !== 'a delayed job') notInFormat2Yet('schedules, rates');
       await using world = await World.open({ trace: false });
       const fleet = new Fleet(world);
       const [rejected, healthy] = [await fleet.client(), await fleet.client()];
@@ -326,6 +345,7 @@ describe('a process that etcd rejects', () => {
   });
 
   it.each(rejections.toSpliced(2, 1))('%s gives up a ticket whose response it lost', async (_, reject) => {
+    notInFormat2Yet('schedules');
     await using world = await World.open({ trace: false });
     const fleet = new Fleet(world);
     const [rejected, observer] = [await fleet.client(), await fleet.client()];
@@ -343,6 +363,7 @@ describe('a process that etcd rejects', () => {
   });
 
   it.each(rejections)('%s backs off, and reports that in its health', async (_, reject) => {
+    notInFormat2Yet('schedules');
     await using world = await World.open({ trace: false });
     const client = await new Fleet(world).client();
     let terms = 0;

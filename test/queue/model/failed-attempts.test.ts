@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { type JobInfo, prefix, type Queue } from '../../../src/index.js';
 import { World } from '../../../src/testing/index.js';
+import { byFormat } from '../../support/queue-format.js';
 
 const attempts = 1_000;
 const backoff = { minMs: 0, maxMs: 0 };
@@ -62,7 +63,7 @@ describe('the failed attempts of a job', () => {
     await fail(queue, 20, (attempt) => String.fromCodePoint(0x4e00 + attempt).repeat(5_000));
     const errors = await errorsOf(queue, 'long');
     expect([errors[0]?.attempt, errors.at(-1)?.attempt]).toEqual([1, 20]);
-    const [job] = (await world.store.get(prefix('conclave/queue/q/ready/'))).kvs;
+    const [job] = (await world.store.get(prefix(`conclave/queue/q/${byFormat('ready', 'record')}/`))).kvs;
     expect(job!.value.length).toBeLessThan(10_000);
   });
 

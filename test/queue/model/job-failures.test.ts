@@ -3,6 +3,8 @@ import { inspect } from 'node:util';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { type Delivery, FailJob, isConclaveError, WaitTimeoutError } from '../../../src/index.js';
 import { World } from '../../../src/testing/index.js';
+import { byFormat, notInFormat2Yet } from '../../support/queue-format.js';
+import { deleteClaim } from '../stored.js';
 
 /** Records the events of both channels, as in `a failed 1` and `a dead crashed`. */
 function recordEvents(): string[] {
@@ -40,7 +42,7 @@ const handlers: [string, (job: Delivery) => unknown, readonly string[]][] = [
 
 describe('each failed attempt and dead letter is published once', () => {
   it.each(handlers)('if the handler %s', async (_, handler, expected) => {
-    for (const method of ['work', 'workBatches']) {
+    for (const method of byFormat(['work', 'workBatches'], ['work'])) {
       const events = recordEvents();
       await using world = await World.open();
       const { queue } = await openQueue(world, { timeoutMs: 500 });
@@ -84,7 +86,7 @@ describe('each failed attempt and dead letter is published once', () => {
     await queue.enqueue(1, { id: 'a' });
     for (const attempt of [1, 2]) {
       const job = await world.run(queue.receive());
-      await world.store.remove(job.key);
+      await deleteClaim(world, job);
       await job.retry({ error }).catch(String);
       await world.advance(1_000);
       expect(events.slice(0, attempt).at(-1)).toBe(`a failed ${attempt}`);
@@ -94,6 +96,7 @@ describe('each failed attempt and dead letter is published once', () => {
   });
 
   it('for an expired job and its dependent, which had no attempt', async () => {
+    notInFormat2Yet('flows');
     const events = recordEvents();
     await using world = await World.open();
     const { queue } = await openQueue(world);

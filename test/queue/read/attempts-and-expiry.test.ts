@@ -1,6 +1,7 @@
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import type { Conclave, Queue } from '../../../src/index.js';
 import { World } from '../../../src/testing/index.js';
+import { byFormat, notInFormat2Yet } from '../../support/queue-format.js';
 
 let world: World;
 let client: Conclave;
@@ -24,6 +25,7 @@ async function read(id = 'a'): Promise<unknown[]> {
 }
 
 it('a new job has made no attempt, and has expiresAt only if it was enqueued with one', async () => {
+  notInFormat2Yet('flows');
   await world.run(queue.enqueue(1, { id: 'b', group: 'g', attempts: 2, expiresAt }));
   await world.run(
     queue.enqueueFlow([
@@ -67,10 +69,11 @@ it('a dead-letter job keeps all fields, in one request, until it is retried', as
   expect(await read()).toEqual(['dead', 1, 5, 1, expiresAt]);
   expect(world.calls(client).length - sent).toBe(1);
   await world.run(queue.deadLetters.retry('a'));
-  expect(await read()).toEqual(['ready', 5, 5, 0, undefined]);
+  expect(await read()).toEqual([byFormat('ready', 'grouped'), 5, 5, 0, undefined]);
 });
 
 it('a pending next run has its own expiresAt', async () => {
+  notInFormat2Yet('replace');
   const later = new Date(expiresAt.getTime() + 1);
   await world.run(queue.receive());
   await world.run(queue.enqueue(2, { id: 'a', group: 'g', replace: true, expiresAt: later }));

@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { type JobInfo, prefix } from '../../../src/index.js';
-import { World } from '../../../src/testing/index.js';
+import { type RequestTo, World } from '../../../src/testing/index.js';
+import { byFormat, isFormat2 } from '../../support/queue-format.js';
 
 describe('queue.get', () => {
   it('returns the state of a job, or its outcome', async () => {
@@ -37,7 +38,11 @@ it('a job is found even if the revision being read is compacted concurrently', a
   const client = await world.client();
   const queue = client.queue('q');
   await queue.enqueue('x', { id: 'a' });
-  const late = world.delayRequest(client, { method: 'get', ms: 100 });
+  const isAtRevision = ({ then }: RequestTo<'txn'>): boolean =>
+    then.some((op) => op.kind === 'get' && Boolean(op.revision));
+  const late = isFormat2()
+    ? world.delayRequest(client, { method: 'txn', where: isAtRevision, ms: 100 })
+    : world.delayRequest(client, { method: 'get', ms: 100 });
   const finding = queue.get('a');
   await world.advance(50);
   await world.store.put('elsewhere', 'x');
@@ -51,10 +56,10 @@ it('a job with a key that another client deleted is not found but can be cancele
   const client = await world.client();
   const queue = client.queue('q');
   await queue.enqueue('lost', { id: 'a' });
-  await client.store.remove(prefix('conclave/queue/q/ready/'));
+  await client.store.remove(prefix(`conclave/queue/q/${byFormat('ready', 'live/ready')}/`));
 
   expect(await queue.get('a')).toBeUndefined();
-  expect(await queue.change('a', { value: 'x' })).toBe(false);
+  if (!isFormat2()) expect(await queue.change('a', { value: 'x' })).toBe(false);
   expect(await queue.cancel('a')).toBe('waiting');
   expect(await queue.enqueue('again', { id: 'a' })).toMatchObject({ created: true });
 });

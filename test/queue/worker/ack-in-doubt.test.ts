@@ -2,6 +2,7 @@ import { expect, it } from 'vitest';
 
 import { World } from '../../../src/testing/world.js';
 import { outcome } from '../../lock/observe.js';
+import { byFormat } from '../../support/queue-format.js';
 
 // guarantees.md: one-ack
 it('an ack is never confirmed to a worker whose session has already expired, even if its first request is lost', async () => {
@@ -18,7 +19,8 @@ it('an ack is never confirmed to a worker whose session has already expired, eve
   await world.advance(2_000);
   await (await next).ack();
   await world.advance(60_000);
-  expect(await acking).toMatchObject({ code: 'OUTCOME_UNKNOWN' });
+  // In format 2, the receipt shows that the ack was not applied.
+  expect(await acking).toMatchObject({ code: byFormat('OUTCOME_UNKNOWN', 'HOLD_LOST') });
 });
 
 /** Expires the session while an ack is in flight, and returns the outcome of the ack. */

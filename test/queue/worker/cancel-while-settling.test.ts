@@ -2,6 +2,7 @@ import { expect, it } from 'vitest';
 import { toText } from '../../../src/base/bytes.js';
 import { prefix } from '../../../src/store/model/operations.js';
 import { World } from '../../../src/testing/index.js';
+import { byFormat } from '../../support/queue-format.js';
 
 it.each(['ack', 'retry', 'fail'] as const)(
   'a cancellation that overtakes %s() leaves no release request',
@@ -10,7 +11,7 @@ it.each(['ack', 'retry', 'fail'] as const)(
     const [worker, other] = [await world.client(), await world.client()];
     const releaseRequests = async (): Promise<readonly string[]> => {
       const { kvs } = await other.store.get(prefix('conclave/'));
-      return kvs.map(({ key }) => toText(key)).filter((key) => key.includes('/ask/'));
+      return kvs.map(({ key }) => toText(key)).filter((key) => key.includes(byFormat('/ask/', '/cancel/')));
     };
     await other.queue('q').enqueue('a');
     const delivery = await worker.queue('q').receive();

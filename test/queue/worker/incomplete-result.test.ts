@@ -1,6 +1,7 @@
 import { beforeEach, expect, it, vi } from 'vitest';
 import type { Delivery, Queue } from '../../../src/index.js';
 import { World } from '../../../src/testing/index.js';
+import { notInFormat2Yet } from '../../support/queue-format.js';
 import { collectEventsUntil } from '../pair.js';
 
 beforeEach(() => {
@@ -16,6 +17,7 @@ it.each<[string, unknown, unknown, true | undefined]>([
   ['NaN', NaN, null, true],
   ['a Date and a function', { at: new Date(0), format() {} }, { at: '1970-01-01T00:00:00.000Z' }, undefined],
 ])('every reader knows whether a result with %s is incomplete', async (_, returned, result, flag) => {
+  notInFormat2Yet('jobs, keepRecent');
   await using world = await World.open({ trace: false });
   const queue = (await world.client()).queue('q', { keepRecent: 10 });
   const events = await collectEventsUntil(queue, 'completed');
@@ -39,7 +41,8 @@ it.each<[string, (queue: Queue) => Promise<unknown>]>([
   ['receive', async (queue) => (await queue.receive()).ack(new Map([[1, 2]]))],
   ['a next job', async (queue) => (await queue.receive()).ack(new Set([1]), { next: queue.nextJob(2) })],
   ['a batch', (queue) => queue.workBatches(([job]) => job!.ack(new Set([1])), { untilEmpty: true })],
-])('ack with %s completes the job and flags a result that JSON erases', async (_, complete) => {
+])('ack with %s completes the job and flags a result that JSON erases', async (way, complete) => {
+  if (way !== 'receive') notInFormat2Yet(way);
   await using world = await World.open();
   const queue = (await world.client()).queue('q');
   await queue.enqueue(1, { id: 'a' });
@@ -60,7 +63,8 @@ it.each<[string, (job: Delivery, queue: Queue) => Promise<unknown>, string]>([
   ['passed a next job', (job, queue) => job.ack(7n, { next: queue.nextJob(2) }), 'dead'],
 ])(
   'a rejected ack completes the job only through its own error: the handler %s',
-  async (_, handler, state) => {
+  async (way, handler, state) => {
+    if (way === 'passed a next job') notInFormat2Yet('next jobs');
     await using world = await World.open({ trace: false });
     const queue = (await world.client()).queue('q', { attempts: 1 });
     await queue.enqueue(1, { id: 'a' });
@@ -76,6 +80,7 @@ it.each<[string, (job: Delivery, queue: Queue) => Promise<unknown>, string]>([
 );
 
 it('the error of an ack that escapes from a batch completes only that job', async () => {
+  notInFormat2Yet('workBatches');
   await using world = await World.open();
   const queue = (await world.client()).queue('q', { attempts: 1 });
   await queue.enqueueAll(['a', 'b'].map((id) => ({ id, value: 1 })));

@@ -1,7 +1,10 @@
 import { expect, it } from 'vitest';
 import { type Conclave, type KeyValue, prefix } from '../../../src/index.js';
 import { type RequestTo, World } from '../../../src/testing/index.js';
+import { assertsFormat1 } from '../../support/queue-format.js';
 import { isClaim, isWakeUp } from '../requests.js';
+
+assertsFormat1('idle tickets and spares');
 
 type Txn = RequestTo<'txn'>;
 

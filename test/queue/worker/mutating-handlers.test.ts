@@ -1,6 +1,8 @@
 import { describe, expect, it, vi } from 'vitest';
 import { z } from 'zod';
 import { World } from '../../../src/testing/index.js';
+import { byFormat, notInFormat2Yet } from '../../support/queue-format.js';
+import { startMaintenance } from '../pair.js';
 import { isSettlement } from '../requests.js';
 
 describe('a handler that mutates', () => {
@@ -47,6 +49,7 @@ it('a schema that mutates its input does not affect what is enqueued', async () 
 });
 
 describe('an ack with next jobs that is not awaited', () => {
+  notInFormat2Yet('next jobs');
   it('enqueues them when the handler returns first', async () => {
     await using world = await World.open();
     const client = await world.client();
@@ -84,6 +87,7 @@ describe('an ack with next jobs that is not awaited', () => {
 });
 
 it('a second ack resolves only if its next jobs were enqueued', async () => {
+  notInFormat2Yet('next jobs');
   await using world = await World.open();
   const queue = (await world.client()).queue('q');
   await queue.enqueue(1);
@@ -100,8 +104,8 @@ describe('an ack whose request is lost while the job is force-released and compl
   async function loseAck(world: World): Promise<{ acked: Promise<unknown> }> {
     const [one, other] = [await world.client(), await world.client()];
     const queue = other.queue('q');
+    await startMaintenance(queue);
     await queue.enqueue(1, { id: 'x' });
-    await queue.schedule('run maintenance here', { everyMs: 1e9 }, 0);
     await world.settle();
     const first = await one.queue('q').receive();
     world.dropRequest(one, { method: 'txn', where: isSettlement, isSilent: true });
@@ -124,7 +128,7 @@ describe('an ack whose request is lost while the job is force-released and compl
     const { acked } = await loseAck(world);
     world.compact();
 
-    expect(await world.run(acked)).toMatchObject({ code: 'OUTCOME_UNKNOWN' });
+    expect(await world.run(acked)).toMatchObject({ code: byFormat('OUTCOME_UNKNOWN', 'HOLD_LOST') }); // format 2 has a receipt
   });
 });
 

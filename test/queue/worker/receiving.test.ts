@@ -12,11 +12,28 @@ import {
 } from '../../../src/index.js';
 import { World } from '../../../src/testing/index.js';
 import { outcome } from '../../lock/observe.js';
+import { assertsFormat1, byFormat, isFormat2, notInFormat2Yet } from '../../support/queue-format.js';
 import { isClaim, isRead } from '../requests.js';
 
 /** Creates clients that each simulate a separate process. */
 async function clients(world: World, count: number): Promise<Conclave[]> {
   return Promise.all(Array.from({ length: count }, () => world.client()));
+}
+
+/** Returns a function after which a client's watches report no event. Format 2 cannot do without new watches. */
+function withLossyWatches(world: World, client: Conclave): () => void {
+  if (!isFormat2()) return () => world.lagWatches(client, 3_600_000);
+  const listen = client.store.listen.bind(client.store);
+  const open: { isLossy: boolean }[] = [];
+  client.store.listen = (target, options, listener) => {
+    const watch = { isLossy: false };
+    open.push(watch);
+    return listen(target, options, {
+      ...listener,
+      events: (...args) => watch.isLossy || listener.events(...args),
+    });
+  };
+  return () => open.forEach((watch) => (watch.isLossy = true));
 }
 
 function valuesOf(deliveries: readonly Delivery[]): unknown[] {
@@ -114,6 +131,7 @@ describe('a receive', () => {
   });
 
   it('in each of many processes gets a job when a queue resumes with more jobs than one search returns', async () => {
+    notInFormat2Yet('pauses');
     await using world = await World.open({ trace: false });
     const [producer, ...workers] = await clients(world, 25);
     const queue = producer!.queue('q');
@@ -198,10 +216,11 @@ describe('a receive', () => {
     const received = outcome(queue.receive());
     await world.advance(100);
 
-    await world.store.put('conclave/queue/q/ready/0/00000000000fffff-0000/new', JSON.stringify({ v: 2 }));
+    const key = `conclave/queue/q/${byFormat('ready/0/00000000000fffff-0000/new', 'live/ready/9/0')}`;
+    await world.store.put(key, JSON.stringify({ v: byFormat(2, 3) }));
 
     expect(await world.run(received)).toBeInstanceOf(ConflictError);
-    await world.store.remove('conclave/queue/q/ready/0/00000000000fffff-0000/new');
+    await world.store.remove(key);
   });
 
   it('that is in flight when the client closes returns the job without counting the attempt', async () => {
@@ -224,6 +243,7 @@ describe('a receive', () => {
 
   // guarantees.md: worker-outage
   it('on a paused queue gets the remaining jobs that were enqueued while it was partitioned, even across a compaction', async () => {
+    notInFormat2Yet('pauses');
     await using world = await World.open({ trace: false });
     const [waiting, other] = (await clients(world, 2)) as [Conclave, Conclave];
     const queue = other.queue('q');
@@ -267,9 +287,10 @@ describe('a receive', () => {
   it('finds a job that its watch never reported', async () => {
     await using world = await World.open({ trace: false });
     const [worker, producer] = await clients(world, 2);
+    const dropEvents = withLossyWatches(world, worker!);
     const receiving = worker!.queue('q').receive();
     await world.advance(100);
-    world.lagWatches(worker!, 3_000_000);
+    dropEvents();
 
     await put0(producer!);
     const delivery = await world.run(receiving, { limitMs: 40_000 });
@@ -346,6 +367,7 @@ async function put0(client: Conclave): Promise<void> {
 }
 
 it('a process leaves the wait queue once its last call has inherited the job of an aborted call', async () => {
+  assertsFormat1('the wait queue of idle workers');
   await using world = await World.open({ trace: false });
   let finish = (): void => {};
   const schema: StandardSchema = {
@@ -399,6 +421,7 @@ describe('jobs that are enqueued in a burst', () => {
     ['', {}],
     [', even with maxRunning', { maxRunning: 20 }],
   ])('are spread across idle processes%s', async (_, options) => {
+    if ('maxRunning' in options) notInFormat2Yet('maxRunning');
     await using world = await World.open({ trace: false });
     const { got } = await startWorkers(world, 5, options);
     const producer = await world.client();
@@ -416,6 +439,7 @@ describe('jobs that are enqueued in a burst', () => {
   it.each([0, 1, 2, 5])(
     'leave permits for other processes, because an idle worker keeps only one (%i ms latency)',
     async (replyMs) => {
+      notInFormat2Yet('maxRunning');
       await using world = await World.open({ trace: false });
       const client = await world.client();
       const queue = client.queue('q', { maxRunning: 20 });
@@ -437,12 +461,14 @@ describe('jobs that are enqueued in a burst', () => {
   it('are found within 15 s if etcd drops the event for the first job', async () => {
     await using world = await World.open({ trace: false });
     const [producer, worker] = [await world.client(), await world.client()];
+    const dropEvents = withLossyWatches(world, worker);
     const waiting = worker.queue('q').receive();
     await world.advance(30_000);
-    world.lagWatches(worker, 3_600_000);
+    dropEvents();
     await producer.queue('q').enqueue('x');
 
-    const delivery = await world.run(waiting, { limitMs: 16_000 });
+    // Format 2 gives the event another second before it reloads the mirror.
+    const delivery = await world.run(waiting, { limitMs: byFormat(16_000, 17_000) });
 
     await delivery.ack();
   });
@@ -459,13 +485,13 @@ describe('jobs that are enqueued in a burst', () => {
       .catch(() => {});
     await world.advance(100);
     const queue = (await world.client()).queue('q');
-    await queue.enqueue('lies');
+    await queue.enqueueAll([{ value: 'lies' }, { value: 'lies' }]);
     await world.advance(1_000);
 
     await queue.enqueueAll(Array.from({ length: 50 }, (_, value) => ({ value })));
     await world.advance(100); // shorter than the time for which a job is left to another worker
 
-    expect(done).toBe(51);
+    expect(done).toBe(52);
     world.resume(stuck!);
   });
 

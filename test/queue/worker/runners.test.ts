@@ -3,6 +3,7 @@ import { expect, it } from 'vitest';
 import { z } from 'zod';
 import type { Queue, QueueOptions, WorkOptions } from '../../../src/index.js';
 import { World } from '../../../src/testing/index.js';
+import { byFormat, notInFormat2Yet } from '../../support/queue-format.js';
 
 function enqueue(world: World, queue: Pick<Queue<number>, 'enqueueAll'>, count: number): Promise<unknown> {
   return world.run(queue.enqueueAll(Array.from({ length: count }, (_, value) => ({ value }))));
@@ -15,7 +16,8 @@ it.each<[string, WorkOptions, Pick<QueueOptions, 'maxRunning'>]>([
   ['maxRunning', {}, { maxRunning: 1_000 }],
 ])(
   'a worker with %s reaches a large concurrency, never exceeds it, and drains all jobs',
-  async (_, options, limits) => {
+  async (way, options, limits) => {
+    if (way !== 'no other option') notInFormat2Yet(way);
     await using world = await World.open({ trace: false });
     const client = await world.client();
     const queue = client.queue<number>('q', limits);
@@ -39,6 +41,7 @@ it.each<[string, WorkOptions, Pick<QueueOptions, 'maxRunning'>]>([
 );
 
 it.each([0, 10])('claims stay full and do not wait for validation, with prefetch %i', async (prefetch) => {
+  if (prefetch > 0) notInFormat2Yet('prefetch');
   await using world = await World.open({ trace: false });
   const client = await world.client();
   await enqueue(world, client.queue<number>('q'), 300);
@@ -59,7 +62,8 @@ it.each([0, 10])('claims stay full and do not wait for validation, with prefetch
   await world.advance(500);
   expect(validating.size).toBe(300);
   await world.run(working);
-  expect(claims.size).toBe(8); // the first claims are smaller, because the size of the values is unknown
+  // In format 1, the first claims are smaller, because the size of the values is unknown.
+  expect(claims.size).toBe(byFormat(8, 3));
 });
 
 it('a runner that starts late has the context of its own work call', async () => {

@@ -9,7 +9,9 @@ import {
 } from '../../../src/index.js';
 import { World } from '../../../src/testing/index.js';
 import { outcome } from '../../lock/observe.js';
+import { isFormat2 } from '../../support/queue-format.js';
 import { isReclaim, isSettlement } from '../requests.js';
+import { deleteClaim } from '../stored.js';
 
 interface Harness {
   readonly worker: Conclave;
@@ -38,7 +40,8 @@ describe('an ack', () => {
     await world.expireSession(worker);
     const again = await world.run(next);
 
-    expect(await world.run(acked)).toBeInstanceOf(OutcomeUnknownError);
+    // In format 2, the receipt shows that the ack was not applied.
+    expect(await world.run(acked)).toBeInstanceOf(isFormat2() ? HoldLostError : OutcomeUnknownError);
     expect(again.attempt).toBe(2);
     await again.ack();
   });
@@ -53,7 +56,7 @@ describe('an ack', () => {
       world.dropRequest(worker, { method: 'txn', where: isSettlement });
 
       const acked = outcome(delivery.ack());
-      await world.store.remove(delivery.key);
+      await deleteClaim(world, delivery);
       const again = next && (await world.run(next));
 
       expect(await world.run(acked)).toBeInstanceOf(HoldLostError);

@@ -2,6 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { type Conclave, type Delivery, prefix, type Queue } from '../../../src/index.js';
 import { type RequestTo, World } from '../../../src/testing/index.js';
 import { outcome } from '../../lock/observe.js';
+import { assertsFormat1, isFormat2, notInFormat2Yet } from '../../support/queue-format.js';
 import { isClaim, isEnqueue, isSettlement } from '../requests.js';
 
 const ids = (count: number): string[] => Array.from({ length: count }, (_, i) => `job-${i}`);
@@ -45,14 +46,17 @@ describe('a claim', () => {
     const queue = client.queue('q');
     const mine = Promise.all(ids(50).map(() => queue.receive()));
     await world.advance(50);
-    const theirs = await other.queue('q').receive();
+    const theirs = await world.run(other.queue('q').receive());
 
     const received = (await world.run(mine)).map(({ id }) => id);
 
-    expect([theirs.id, ...received]).toEqual(ids(51));
+    // In format 2, the other worker may have to wait for the delayed request.
+    if (!isFormat2()) expect(theirs.id).toBe('job-0');
+    expect(received).toEqual(ids(51).filter((id) => id !== theirs.id));
   });
 
   it('does not take a job that another worker took while it expected contention', async () => {
+    assertsFormat1('spares');
     await using world = await World.open();
     const [client, other] = [await world.client(), await world.client()];
     const queue = client.queue('q');
@@ -108,6 +112,7 @@ describe('a claim', () => {
   });
 
   it('stops trying while the queue is paused', async () => {
+    notInFormat2Yet('pauses');
     await using world = await World.open();
     const client = await world.client({ sessionTtlMs: 60_000 });
     const queue = client.queue('q');

@@ -2,6 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { Conclave, type Delivery, prefix, type Queue } from '../../../src/index.js';
 import { TransportError } from '../../../src/store/transport.js';
 import { World } from '../../../src/testing/index.js';
+import { assertsFormat1, byFormat, notInFormat2Yet } from '../../support/queue-format.js';
 
 /** One value takes 0.8 s, and all of them take longer than any timeout. */
 const large = 'x'.repeat(200_000);
@@ -60,7 +61,7 @@ describe('large values on a slow link', () => {
     await queue.enqueueAll(ids.map((id) => ({ id: `${id}b`, value: large })));
     await world.advance(45_000);
     expect(started).toEqual([...ids, ...ids.map((id) => `${id}b`)]);
-    expect(slow.link.aborted).toBe(1);
+    expect(slow.link.aborted).toBe(byFormat(1, 0)); // format 2 knows the sizes in advance
   });
 
   it('return to the queue unread if the worker stops', async () => {
@@ -76,6 +77,7 @@ describe('large values on a slow link', () => {
   });
 
   it('are not delivered under a claim that was deleted before they were read', async () => {
+    assertsFormat1('a first claim that is too large');
     await using world = await World.open({ trace: false });
     const queue = await filledQueue(world, large);
     await using slow = slowClient(world, 550);
@@ -91,6 +93,7 @@ describe('large values on a slow link', () => {
   });
 
   it('can be listed, cleared, and listed as dead letters', async () => {
+    notInFormat2Yet('jobs, clear');
     await using world = await World.open({ trace: false });
     const queue = await filledQueue(world, large);
     await using slow = slowClient(world);

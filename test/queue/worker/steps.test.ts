@@ -2,6 +2,8 @@ import { describe, expect, it, vi } from 'vitest';
 import { type Delivery, UnstorableResultError } from '../../../src/index.js';
 import { World } from '../../../src/testing/index.js';
 import { outcome } from '../../lock/observe.js';
+import { notInFormat2Yet } from '../../support/queue-format.js';
+import { deleteClaim } from '../stored.js';
 
 describe('a step of a job', () => {
   it('runs once, even if later attempts in other processes reach it again', async () => {
@@ -53,6 +55,7 @@ describe('a step of a job', () => {
   it.each(['work', 'workBatches'])(
     'whose name is repeated in a loop fails the job under %s',
     async (method) => {
+      if (method === 'workBatches') notInFormat2Yet('workBatches');
       await using world = await World.open();
       const queue = (await world.client()).queue('q', { attempts: 2 });
       await queue.enqueue('x', { id: 'job' });
@@ -152,7 +155,7 @@ describe('a step of a job', () => {
     const [client, other] = [await world.client(), await world.client()];
     await client.queue('q').enqueue('x', { id: 'job' });
     const lost = await client.queue('q').receive();
-    await world.store.remove(lost.key);
+    await deleteClaim(world, lost);
     const next = await world.run(other.queue('q').receive());
     expect(await outcome(lost.step('charge', () => 'late'))).toMatchObject({ code: 'HOLD_LOST' });
     expect(lost.signal.aborted).toBe(true);

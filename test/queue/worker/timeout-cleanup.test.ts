@@ -2,6 +2,7 @@ import { once } from 'node:events';
 import { describe, expect, it } from 'vitest';
 import { type Delivery, put, type QueueOptions, type WorkOptions } from '../../../src/index.js';
 import { World } from '../../../src/testing/index.js';
+import { notInFormat2Yet } from '../../support/queue-format.js';
 
 const timeoutMs = 1_000;
 
@@ -50,6 +51,8 @@ describe.each<[string, Scenario]>([
   ['a stored concurrency', { storesLimit: 'before' }],
   ['a concurrency that was stored after its start', { storesLimit: 'after' }],
 ])('a timed-out job under %s', (_, scenario) => {
+  if (!scenario.group || scenario.isBatched || scenario.work)
+    notInFormat2Yet('limits, workBatches, prefetch');
   it.each([
     { cleanupMs: 2_000, drainTimeoutMs: undefined, waitMs: 2_000 },
     { cleanupMs: 30_000, drainTimeoutMs: undefined, waitMs: 10_000 },
@@ -117,6 +120,7 @@ describe('during the cleanup', () => {
   });
 
   describe.each<Scenario>([{ group: 'g' }, { queue: { maxRunning: 1 } }])('under %j', (scenario) => {
+    if (!scenario.group) notInFormat2Yet('maxRunning');
     it.each([
       ['close', 0, 100],
       ['close', 1_000, 1_100],

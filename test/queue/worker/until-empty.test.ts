@@ -2,6 +2,7 @@ import { inspect } from 'node:util';
 import { describe, expect, it } from 'vitest';
 import type { Delivery, Queue, ScheduleOptions, WorkOptions } from '../../../src/index.js';
 import { World } from '../../../src/testing/index.js';
+import { notInFormat2Yet } from '../../support/queue-format.js';
 import { mark } from '../pair.js';
 
 type Start = (queue: Queue, handler: (job: Delivery) => Promise<void>, options: WorkOptions) => Promise<void>;
@@ -19,7 +20,9 @@ describe.each<[string, Start]>([
     (queue, handler, options) => queue.workBatches((jobs) => Promise.all(jobs.map(handler)), options),
   ],
 ])('%s with untilEmpty', (way, start) => {
+  if (way !== 'work') notInFormat2Yet('prefetch, workBatches');
   it('runs retries, groups, flows and next runs, and ignores dead letters and schedules', async () => {
+    notInFormat2Yet('flows');
     await using world = await World.open();
     const queue = (await world.client()).queue('q');
     await queue.schedule('yearly', '0 0 1 7 *', 'scheduled');
@@ -44,6 +47,7 @@ describe.each<[string, Start]>([
   });
 
   it('resolves once every remaining job is held behind a dead letter', async () => {
+    notInFormat2Yet('flows');
     await using world = await World.open();
     const queue = (await world.client()).queue('q', { keepMs: 1_000 });
     await queue.enqueueFlow([
@@ -68,6 +72,7 @@ describe.each<[string, Start]>([
   }
 
   describe.each([0, 1, 30, 200])('at a latency of %i ms', (ms) => {
+    notInFormat2Yet('schedules');
     it.each<[ScheduleOptions, number]>([
       [{}, 1],
       [{ group: 'g' }, 1],
@@ -87,6 +92,7 @@ describe.each<[string, Start]>([
   });
 
   it('runs a missed occurrence although etcd is unreachable at first', async () => {
+    notInFormat2Yet('schedules');
     await using world = await World.open({ trace: false });
     await missOccurrences(world);
     const client = await world.client();
@@ -103,6 +109,7 @@ describe.each<[string, Start]>([
   });
 
   it('stops if etcd has no space for a missed occurrence', async () => {
+    notInFormat2Yet('schedules');
     await using world = await World.open({ trace: false });
     await missOccurrences(world);
     const queue = (await world.client()).queue('q');
@@ -114,6 +121,7 @@ describe.each<[string, Start]>([
   });
 
   it('fires nothing by its own clock while another process runs maintenance', async () => {
+    notInFormat2Yet('schedules');
     await using world = await World.open({ trace: false });
     await (await world.client()).queue('q').schedule('s', { everyMs: hourMs }, 1);
     await world.advance(100);
@@ -127,6 +135,7 @@ describe.each<[string, Start]>([
   });
 
   it('stops between the occurrences of a frequent schedule', async () => {
+    notInFormat2Yet('schedules');
     await using world = await World.open({ trace: false });
     const client = await world.client();
     world.latency(client, { requestMs: 20, replyMs: 20 });
@@ -140,6 +149,7 @@ describe.each<[string, Start]>([
   });
 
   it('runs a chain of next jobs', async () => {
+    notInFormat2Yet('next jobs');
     await using world = await World.open();
     const queue = (await world.client()).queue('q');
     await queue.enqueue(1);
@@ -221,6 +231,7 @@ it('counts a large backlog less often', async () => {
 });
 
 describe('untilEmpty after a failure in a flow', () => {
+  notInFormat2Yet('flows');
   it.each(['released', 'dead-lettered'])('waits for a job that is about to be %s', async (fate) => {
     await using world = await World.open();
     const leader = await world.client({ sessionTtlMs: 10 * minute });
