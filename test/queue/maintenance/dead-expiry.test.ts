@@ -498,8 +498,8 @@ describe('a dependent', () => {
     await failNext(world, queue);
     await world.store.remove(`${start}expiry/died/a`); // as if `c` had been retried after the sweep
 
-    const { client, layout } = Queue.contextOf(queue);
-    const context = { client, layout, signal: new AbortController().signal } as MaintenanceContext;
+    const { client, layout, form } = Queue.contextOf(queue);
+    const context = { client, layout, form, signal: new AbortController().signal } as MaintenanceContext;
     const graph = new DependencyGraph(layout);
     const key = layout.heldOf('c');
     graph.apply({ key, kv: (await world.store.get(key)).kvs[0] });
