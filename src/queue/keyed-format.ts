@@ -31,8 +31,8 @@ const form: StoredForm = {
     const slicer = new Slicer(context.layout);
     return () => inspectQueue(context, slicer);
   },
-  cancelWaiting({ client, layout }, from, end) {
-    const to = { kind: 'cancelled', at: client.runtime.wallNow(), lease: end?.lease } as const;
+  cancelWaiting({ layout }, from, end) {
+    const to = { kind: 'cancelled', at: end?.at ?? 0, lease: end?.lease } as const;
     return transition(layout, { cause: 'cancel', from, to, recent: end?.recent });
   },
   afterCancel,
@@ -104,13 +104,15 @@ async function retryDead(
 ): Promise<boolean> {
   const bodies = jobs.flatMap(({ from }) => from.letter?.body ?? []);
   const floors = await readFloors(client.store, lanesOf(layout, bodies), { signal });
-  const moves = jobs.map(({ from, after }, index) => {
+  const moves = [];
+  for (const [index, { from, readUnresolved }] of jobs.entries()) {
+    const after = await readUnresolved();
     const to: JobTarget =
       after.length > 0
         ? { kind: 'held', after, runAt: undefined, index }
         : { kind: 'lane', position: floors.at(index) };
-    return transition(layout, { cause: 'retryDead', from, to });
-  });
+    moves.push(transition(layout, { cause: 'retryDead', from, to }));
+  }
   const { isDone } = await commitExactlyOnceAcrossSessions(client, combineMoves([floors, ...moves]), signal);
   if (!isDone) pinFloors(client, floors.if);
   return isDone;

@@ -3,7 +3,6 @@ import type { ExactlyOnceParts, ExactlyOnceResult } from '../../core/commit/exac
 import type { Witness } from '../../core/session/receipts.js';
 import type { GetOp } from '../../store/model/operations.js';
 import type { GetResult } from '../../store/model/results.js';
-import type { Reading } from '../../store/read/read-batcher.js';
 import { readTogether } from '../../store/read/read-together.js';
 import { type Move, noMove } from '../model/batch.js';
 import type { QueueContext } from '../model/context.js';
@@ -22,6 +21,8 @@ export interface JobOutcome {
   /** Set if the job's replacement failed, which it does independently of the other jobs. */
   readonly failure?: { readonly error: unknown };
 }
+
+export type ExistingJobs = readonly (KnownJobState | undefined)[];
 
 /** The part of an enqueue that depends on how jobs are stored. */
 export interface EnqueueFormat {
@@ -49,6 +50,8 @@ export abstract class EnqueueTransaction<Batch extends JobBatch> {
   /** The jobs of the current draft, whose ids are distinct. */
   protected jobs: readonly PreparedJob[] = [];
   protected sizeGuard: Move = noMove;
+  /** The reads that `read` runs before those of the size limit. */
+  protected firstReads: readonly GetOp[] = [];
   /** The latest results of the reads of the size limit. */
   #size: readonly GetResult[] = [];
 
@@ -67,9 +70,12 @@ export abstract class EnqueueTransaction<Batch extends JobBatch> {
     return this.strategy.limit !== undefined;
   }
 
-  /** Reads the size of the queue, if that is limited. */
+  /** Runs `firstReads`, and reads the size of the queue if that is limited. */
   async read(signal: AbortSignal): Promise<void> {
-    await this.readWithSize([], signal);
+    const reads = [...this.firstReads, ...(this.strategy.limit?.readsFor(jobsOf(this.batches)) ?? [])];
+    const { revision, results } = await readTogether(this.context.client.store, reads, { signal });
+    this.see?.(revision, results);
+    this.#size = results.slice(this.firstReads.length);
   }
 
   /** Chooses the jobs to send, and rejects the batches for which the queue has no room. */
@@ -90,7 +96,9 @@ export abstract class EnqueueTransaction<Batch extends JobBatch> {
   /** Gives each job its outcome. A duplicate, which was not sent, finds what the first job with its id left. */
   async outcomes(applied: ExactlyOnceResult): Promise<readonly [Batch, readonly JobOutcome[]][]> {
     const sent = this.jobs;
-    const existing = await this.existing(applied);
+    const found = this.existing(applied);
+    const existing = found instanceof Promise ? await found : found;
+    this.recordCommit?.();
     let next = 0;
     const outcomeOf = (job: PreparedJob): JobOutcome => {
       if (job !== sent[next])
@@ -103,17 +111,14 @@ export abstract class EnqueueTransaction<Batch extends JobBatch> {
   }
 
   /** Returns, for each job that was sent, the state of the job that already had its id. */
-  protected abstract existing(applied: ExactlyOnceResult): Promise<readonly (KnownJobState | undefined)[]>;
+  protected abstract existing(applied: ExactlyOnceResult): ExistingJobs | Promise<ExistingJobs>;
+
+  /** @param results starts with the responses to `firstReads` */
+  protected see?(revision: bigint, results: readonly GetResult[]): void;
+
+  protected recordCommit?(): void;
 
   protected groupsToPromote?(job: PreparedJob, index: number, applied: ExactlyOnceResult): readonly string[];
-
-  /** Runs some reads together with those of the size limit. */
-  protected async readWithSize(first: readonly GetOp[], signal: AbortSignal): Promise<Reading> {
-    const reads = [...first, ...(this.strategy.limit?.readsFor(jobsOf(this.batches)) ?? [])];
-    const reading = await readTogether(this.context.client.store, reads, { signal });
-    this.#size = reading.results.slice(first.length);
-    return reading;
-  }
 
   /** Awaits a read that follows the commit. Any other error would imply that nothing was enqueued. */
   protected readOutcome<T>(reading: Promise<T>): Promise<T> {

@@ -3,7 +3,7 @@ import { flatMap, weakMemo } from '../../base/collections.js';
 import type { ExactlyOnceParts, ExactlyOnceResult } from '../../core/commit/exactly-once.js';
 import type { ClientContext } from '../../core/context/client-context.js';
 import type { Witness } from '../../core/session/receipts.js';
-import { compare, get, type GetOp, prefix, txn } from '../../store/model/operations.js';
+import { compare, get, prefix, txn } from '../../store/model/operations.js';
 import type { GetResult, KeyValue, OpResult } from '../../store/model/results.js';
 import { readTogether } from '../../store/read/read-together.js';
 import { defaultMaxOps } from '../../store/request/txn-limit.js';
@@ -24,7 +24,7 @@ import { type KnownJobState, knownStateIn, knownStateReads } from '../model/loca
 import { type JobBatch, jobsOf, type PreparedJob } from '../model/prepare-job.js';
 import { type JobTarget, whenDue } from '../model/target.js';
 import { transition } from '../model/transition.js';
-import { type EnqueueFormat, EnqueueTransaction } from './enqueue-transaction.js';
+import { type EnqueueFormat, EnqueueTransaction, type ExistingJobs } from './enqueue-transaction.js';
 import { floorsOfGroup, idleFloorsOf, type LaneFloor, noneWaiting } from './idle-groups.js';
 import { type EnqueueStrategy, isPlain, type RevisionSource } from './strategy.js';
 
@@ -61,8 +61,6 @@ export const laneEnqueue: EnqueueFormat = {
 class LaneEnqueue<Batch extends JobBatch> extends EnqueueTransaction<Batch> {
   readonly #source: RevisionSource;
   readonly #lanes: readonly Lane[];
-  /** The reads of the floors of the ready lanes, and of all floors of the groups. They also run after a conflict. */
-  readonly #floorReads: readonly GetOp[];
   /** The latest results of `#floorReads`. */
   #seen:
     | { readonly floors: Floors; readonly kvs: readonly KeyValue[]; readonly revision: bigint }
@@ -78,7 +76,8 @@ class LaneEnqueue<Batch extends JobBatch> extends EnqueueTransaction<Batch> {
     const groups = new Set(flatMap(bodies, ({ group }) => (group === undefined ? [] : [group])));
     this.#source = strategy.nextSource();
     this.#lanes = lanesOf(layout, bodies);
-    this.#floorReads = [
+    // The floors of the ready lanes, and all floors of the groups. These reads also run after a conflict.
+    this.firstReads = [
       ...floorReads(this.#lanes.filter((lane) => lane.prefix.startsWith(layout.ready.prefix))),
       ...[...groups].map((group) => get(prefix(layout.group(group).floors))),
     ];
@@ -88,15 +87,8 @@ class LaneEnqueue<Batch extends JobBatch> extends EnqueueTransaction<Batch> {
     return this.#source === 'read';
   }
 
-  /** Also reads the current revision and floors. */
-  override async read(signal: AbortSignal): Promise<void> {
-    const { revision, results } = await this.readWithSize(this.#floorReads, signal);
-    this.#see(revision, results);
-  }
-
-  /** @param results starts with the responses to `#floorReads` */
-  #see(revision: bigint, results: readonly GetResult[]): void {
-    const kvs = results.slice(0, this.#floorReads.length).flatMap((result) => result.kvs);
+  protected override see(revision: bigint, results: readonly GetResult[]): void {
+    const kvs = results.slice(0, this.firstReads.length).flatMap((result) => result.kvs);
     const byKey = new Map(kvs.map((kv) => [toText(kv.key), [kv]]));
     const ofLanes = this.#lanes.map(({ floorKey }) => ({ kvs: byKey.get(floorKey) ?? [] }));
     this.#seen = { floors: floorsIn(this.#lanes, ofLanes, revision), kvs, revision };
@@ -132,7 +124,7 @@ class LaneEnqueue<Batch extends JobBatch> extends EnqueueTransaction<Batch> {
     return {
       if: move.if,
       then: move.then,
-      else: witness ? [...this.#floorReads, get(witness.key, { keysOnly: true })] : this.#floorReads,
+      else: witness ? [...this.firstReads, get(witness.key, { keysOnly: true })] : this.firstReads,
       waitsForBatch: true,
       unordered: prefix(layout.ready.prefix),
     };
@@ -218,30 +210,28 @@ class LaneEnqueue<Batch extends JobBatch> extends EnqueueTransaction<Batch> {
   override recordConflict({ revision, responses }: ExactlyOnceResult): void {
     const results = responses as readonly GetResult[];
     const before = this.#seen;
-    this.#see(revision, results);
+    this.see(revision, results);
     if (before) pinFloors(this.context.client, before.floors.if);
     // A missing floor is not contention.
     else if (this.#seen?.floors.then.length === 0)
-      this.strategy.onConflict(this.jobs.length, results[this.#floorReads.length]?.count === 0);
+      this.strategy.onConflict(this.jobs.length, results[this.firstReads.length]?.count === 0);
   }
 
-  protected async existing({
-    revision,
-    responses,
-  }: ExactlyOnceResult): Promise<readonly (KnownJobState | undefined)[]> {
-    const existing = this.#isFlat
-      ? []
-      : (responses?.slice(0, this.jobs.length).map(existingIn) ?? (await this.#readExisting(revision)));
+  protected existing({ revision, responses }: ExactlyOnceResult): ExistingJobs | Promise<ExistingJobs> {
+    if (this.#isFlat) return [];
+    return responses?.slice(0, this.jobs.length).map(existingIn) ?? this.#readExisting(revision);
+  }
+
+  protected override recordCommit(): void {
     if (!this.#seen) this.strategy.onCommit();
     latestEnqueue(this.context.client).at = this.context.client.runtime.now();
-    return existing;
   }
 
   /**
    * Returns, for each job, the state of the job that already had its id, after the response was lost. The jobs
    * that this transaction created are identified by their create revision.
    */
-  async #readExisting(revision: bigint): Promise<readonly (KnownJobState | undefined)[]> {
+  async #readExisting(revision: bigint): Promise<ExistingJobs> {
     const { client, layout } = this.context;
     const jobs = this.jobs;
     if (!jobs.some(({ body }) => body.isNamed)) return [];

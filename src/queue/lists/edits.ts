@@ -31,7 +31,7 @@ export function cancelWaiting(
   const { entry, key, modRevision, body, record } = from;
   const { name, stretch, content } = entry;
   const keys = listKeysOf(context.layout);
-  const to = { kind: 'cancelled', at: context.client.runtime.wallNow(), lease: end?.lease } as const;
+  const to = { kind: 'cancelled', at: end?.at ?? 0, lease: end?.lease } as const;
   const finish = finishOps(keys, entry, { from: 'ready', body, record, to });
   const exists = compare.createRevision(keys.body(name), '=', BigInt(stretch.born));
   // Without `arrivals`, a reader of the history checks the entries and the runs. See `events.ts`.

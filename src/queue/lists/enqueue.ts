@@ -11,7 +11,7 @@ import type { ExactlyOnceParts, ExactlyOnceResult } from '../../core/commit/exac
 import { compare, get, type Op, prefix, put, txn } from '../../store/model/operations.js';
 import type { GetResult } from '../../store/model/results.js';
 import { readInBatches } from '../../store/read/read-together.js';
-import { type EnqueueFormat, EnqueueTransaction } from '../enqueue/enqueue-transaction.js';
+import { type EnqueueFormat, EnqueueTransaction, type ExistingJobs } from '../enqueue/enqueue-transaction.js';
 import { packed } from '../model/batch.js';
 import type { QueueContext } from '../model/context.js';
 import { ifReadable } from '../model/if-readable.js';
@@ -140,10 +140,7 @@ class ListEnqueue<Batch extends JobBatch> extends EnqueueTransaction<Batch> {
   }
 
   /** Whether a job is running shows only in the runs, so a taken id costs a read at the revision of the transaction. */
-  protected async existing({
-    revision,
-    responses,
-  }: ExactlyOnceResult): Promise<readonly (KnownJobState | undefined)[]> {
+  protected async existing({ revision, responses }: ExactlyOnceResult): Promise<ExistingJobs> {
     onEnqueued(this.context, revision);
     const chosen = this.jobs.filter(({ body }) => body.isNamed);
     const taken = chosen.filter((_, i) => responses?.[i]?.kind !== 'txn' || !responses[i].succeeded);

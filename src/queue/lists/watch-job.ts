@@ -35,6 +35,8 @@ export async function* untilMoved(
   signal: AbortSignal,
 ): AsyncGenerator<KeyValue | AtRevision<MovedTo>, void, undefined> {
   const { location, revision } = from;
+  const { store } = context.client;
+  const { generation } = store;
   const stop = new AbortController();
   const forget = abortOn(stop, [signal]);
   const moving = nextMove(context, from, stop.signal);
@@ -59,7 +61,7 @@ export async function* untilMoved(
       for await (const {
         kvs: [kv],
         readAt,
-      } of mirror(context.client.store, progressKey(context, from), options)) {
+      } of mirror(store, progressKey(context, from), options)) {
         const isNew = kv !== undefined && kv.modRevision > seen;
         if (readAt !== undefined && (isNew || last !== undefined)) return;
         if (!isNew) continue;
@@ -76,7 +78,8 @@ export async function* untilMoved(
     stop.abort();
   }
   const move = await moving;
-  if (move && seen >= move.lastReport) yield move;
+  // etcd may be restored while the consumer handles a report.
+  if (move && seen >= move.lastReport && store.generation === generation) yield move;
 }
 
 /** @returns undefined if the history does not show the move */

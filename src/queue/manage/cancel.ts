@@ -78,9 +78,10 @@ async function removeWaiting(
   signal: AbortSignal,
 ): Promise<boolean> {
   const { client, form, retention, recent } = context;
+  const at = client.runtime.wallNow();
   try {
     const lease = await retention.select(from.body).leaseIfRetained();
-    const move = form.cancelWaiting(context, from, { lease, recent: recent?.next() });
+    const move = form.cancelWaiting(context, from, { at, lease, recent: recent?.next() });
     const { isDone } = await commitExactlyOnceAcrossSessions(client, move, signal);
     if (isDone) recent?.trimSoon();
     return isDone;

@@ -88,12 +88,13 @@ export interface LastState {
 
 /** What is retained of a job that is canceled while it waits. */
 export interface CancelledEnd {
+  readonly at: number;
   readonly lease: bigint | undefined;
   readonly recent: RecentStamp | undefined;
 }
 
 export interface RetriedJob {
   readonly from: DeadLocation;
-  /** The dependencies that it has to wait for. */
-  readonly after: readonly Dependency[];
+  /** Reads the dependencies that it has to wait for. */
+  readonly readUnresolved: () => Promise<readonly Dependency[]>;
 }

@@ -40,9 +40,9 @@ export async function finishedWithin(
   const resultKey = layout.result(id);
   const revision = span.from;
   const bodies = form.bodyKeys(layout, id).map((key) => get(key, { revision, keysOnly: true }));
-  const found = await readHistory(context, [get(resultKey, { revision }), ...bodies], signal);
-  const result = found?.[0].kvs[0];
-  const [body] = kvsOf(found?.slice(1) ?? []);
+  const found = await readHistory(context, [...bodies, get(resultKey, { revision })], signal);
+  const [body] = kvsOf(found?.slice(0, -1) ?? []);
+  const result = found?.at(-1)?.kvs[0];
   if (body) {
     const key = toText(body.key);
     return finishedAt(context, { id, key, revision: await deletionOf(context, key, span, signal) }, signal);
@@ -56,8 +56,8 @@ export async function finishedWithin(
 }
 
 /**
- * Returns how a job finished, given the key of its body and the revision at which that was deleted. If no outcome was stored, the
- * previous revision decides: the job completed if it was running and not marked as canceled.
+ * Returns how a job finished, given the key of its body and the revision at which that was deleted. If no outcome was
+ * stored, the previous revision decides: the job completed if it was running and not marked as canceled.
  *
  * @returns undefined if the history is compacted, if a restore has undone the deletion, or if it is known that another
  *   application deleted the body of a running job
@@ -74,13 +74,14 @@ export async function finishedAt(
     get(layout.result(id), { revision }),
     get(layout.deadOf(id), { revision }),
     get(layout.heldOf(id), { revision }),
-    get(layout.cancelOf(id), { revision: revision - 1n, keysOnly: true }),
     ...last.reads,
+    get(layout.cancelOf(id), { revision: revision - 1n, keysOnly: true }),
   ];
   const past = await readHistory(context, reads, signal);
   const body = past && deletedIn(past);
   if (!body) return undefined;
-  const [result, dead, held, wasCancelled, ...others] = past.slice(2).map(({ kvs }) => kvs[0]);
+  const [result, dead, held, ...others] = past.slice(2).map(({ kvs }) => kvs[0]);
+  const wasCancelled = others.pop();
   const run = { nextRun: nextRunIn(held), createRevision: body.createRevision, deleteRevision: revision };
   if (result) return { ...outcomeAt(result), ...run };
   if (dead) return { ...deadAt(dead), ...run };

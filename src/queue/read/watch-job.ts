@@ -58,7 +58,7 @@ async function* eventsAfter(
       if ('location' in step) next = step;
       else yield serializable({ revision: step.modRevision, ...progressEvent(location.id, step) });
     }
-    if (!next || isRestored()) return 'missed';
+    if (!next) return 'missed';
     const event = eventBetween(location, next.location, next.revision);
     if (event) yield serializable(event);
     ({ location, revision } = next);
