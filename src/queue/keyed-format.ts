@@ -7,7 +7,7 @@ import { encodeMessage } from '../core/session/release-message.js';
 import { readContent } from '../core/wait-queue/ticket-value.js';
 import { compare, type Op, prefix, put } from '../store/model/operations.js';
 import { laneEnqueue } from './enqueue/transaction.js';
-import { keyTasks, QueueMaintenance } from './maintenance/maintenance.js';
+import { QueueMaintenance } from './maintenance/maintenance.js';
 import { GroupPromotion } from './maintenance/promote-grouped.js';
 import { afterCancel } from './manage/trailing-floors.js';
 import { combineMoves } from './model/batch.js';
@@ -56,11 +56,7 @@ export const keyedFormat: QueueFormat = {
   enqueue: laneEnqueue,
   open(context, options, onGroup) {
     const groups = new GroupPromotion({ ...context, client: backgroundClient(context.client) }, options);
-    const maintenance = new QueueMaintenance(context, {
-      maxCrashes: options.maxCrashes,
-      groups,
-      tasks: keyTasks,
-    });
+    const maintenance = new QueueMaintenance(context, { maxCrashes: options.maxCrashes, groups });
     return {
       groups,
       maintenance,

@@ -1,5 +1,4 @@
 import { QueueMaintenance } from '../maintenance/maintenance.js';
-import { GroupPromotion } from '../maintenance/promote-grouped.js';
 import type { StoredForm } from '../model/context.js';
 import type { QueueFormat } from '../queue-format.js';
 import { ListConsumer } from './consumer.js';
@@ -35,8 +34,7 @@ export const listFormat: QueueFormat = {
   open(context, options) {
     const { maxRunning, groupRate, keepRecent } = options;
     rejectOptions(context.layout.title, { maxRunning: maxRunning < Infinity, groupRate, keepRecent });
-    const groups = new GroupPromotion(context, options); // only the tasks of format 1 call it
-    const maintenance = new QueueMaintenance(context, { maxCrashes: options.maxCrashes, groups, tasks: [] });
+    const maintenance = new QueueMaintenance(context);
     return { maintenance, consumer: new ListConsumer(context, options, maintenance) };
   },
 };

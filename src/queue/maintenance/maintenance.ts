@@ -20,12 +20,17 @@ import { readById } from './read-by-id.js';
 import { keepLimits } from './keep-limits.js';
 import { ResultSweeper } from './kept-results.js';
 import { promoteDelayed } from './promote-delayed.js';
-import { type MaintenanceContext, type MaintenanceTask, reconcile, type TaskLoop } from './reconcile.js';
+import {
+  type MaintenanceContext,
+  type MaintenanceTask,
+  reconcile,
+  type TaskLoop,
+  type TermContext,
+} from './reconcile.js';
 import { rescueOrphans } from './rescue-orphans.js';
 import { resolveDependencies, sweepOnce } from './resolve-dependencies.js';
 
-/** The tasks of format 1. In format 2, the workers' dispatcher does the work of the first three. */
-export const keyTasks: readonly MaintenanceTask[] = [
+const tasks: readonly MaintenanceTask[] = [
   rescueOrphans,
   promoteDelayed,
   checkGroups,
@@ -48,7 +53,7 @@ interface Candidacy {
   recent: QueueContext['recent'];
   readonly stop: AbortController;
   readonly campaigns: Campaign[];
-  readonly catchUp: MaintenanceCatchUp;
+  readonly catchUp: MaintenanceCatchUp | undefined;
   /** The `groupRate` in each of its tickets for limit keeper. */
   readonly groupRates: (Rate | undefined)[];
 }
@@ -64,17 +69,13 @@ const candidaciesOf = weakMemo<ClientContext, Map<string, Candidacy>>(() => new 
  * results.
  */
 export class QueueMaintenance {
-  readonly #context: Omit<MaintenanceContext, 'signal'>;
-  readonly #tasks: readonly MaintenanceTask[];
+  readonly #context: QueueContext;
+  readonly #taskContext: Omit<MaintenanceContext, 'signal'> | undefined;
 
-  constructor(
-    context: QueueContext,
-    {
-      tasks,
-      ...options
-    }: Pick<MaintenanceContext, 'maxCrashes' | 'groups'> & { readonly tasks: readonly MaintenanceTask[] },
-  ) {
-    this.#tasks = tasks;
+  /** @param options without them, it runs no tasks, and only expires outcomes */
+  constructor(context: QueueContext, options?: Pick<MaintenanceContext, 'maxCrashes' | 'groups'>) {
+    this.#context = context;
+    if (!options) return;
     const onError = (error: unknown): void => this.#resignIfRejected(error);
     const onReady = (): void => this.catchUp?.noteReady();
     options.groups.onError = onError;
@@ -82,7 +83,7 @@ export class QueueMaintenance {
     const { client, layout } = context;
     const recentWriter = (): QueueContext['recent'] => candidaciesOf(client).get(layout.prefix)?.recent;
     const dueBy = (): number => client.runtime.wallNow();
-    this.#context = { ...context, ...options, onError, onReady, recentWriter, dueBy };
+    this.#taskContext = { ...context, ...options, onError, onReady, recentWriter, dueBy };
   }
 
   /** Undefined unless this client takes part in the queue's maintenance, as it does during a `use`. */
@@ -98,6 +99,7 @@ export class QueueMaintenance {
    */
   use(): () => void {
     const { client, layout } = this.#context;
+    const shared = this.#taskContext;
     const candidacies = candidaciesOf(client);
     const candidacy = candidacies.get(layout.prefix) ?? {
       uses: 0,
@@ -106,20 +108,21 @@ export class QueueMaintenance {
       stop: new AbortController(),
       campaigns: [],
       groupRates: [],
-      catchUp: new MaintenanceCatchUp({ ...this.#context, signal: client.closing }),
+      catchUp: shared && new MaintenanceCatchUp({ ...shared, signal: client.closing }),
     };
     candidacy.recent ??= this.#context.recent;
     if (!candidacies.has(layout.prefix)) {
       candidacies.set(layout.prefix, candidacy);
       QueueLimits.open(this.#context, candidacy.stop.signal);
-      const { loops } = candidacy.catchUp;
+      const loops = candidacy.catchUp?.loops;
       this.#campaign(candidacy, {
         prefix: layout.maintenance,
         spec: exclusive,
         work: (signal) => {
-          const context = this.#termContext(signal);
+          if (!shared || !loops) return expireOutcomes(inTerm(this.#context, signal));
+          const context = inTerm(shared, signal);
           return Promise.all([
-            ...this.#tasks.map((task) => reconcile(context, task, loops)),
+            ...tasks.map((task) => reconcile(context, task, loops)),
             expireOutcomes(context),
           ]);
         },
@@ -142,15 +145,16 @@ export class QueueMaintenance {
   keepLimits(): void {
     const { client, layout } = this.#context;
     const candidacy = candidaciesOf(client).get(layout.prefix);
-    const rate = this.#context.groups.defaults.groupRate;
-    if (!candidacy || candidacy.groupRates.some((each) => isSameRate(each, rate))) return;
+    const shared = this.#taskContext;
+    const rate = shared?.groups.defaults.groupRate;
+    if (!shared || !candidacy?.catchUp || candidacy.groupRates.some((each) => isSameRate(each, rate))) return;
     candidacy.groupRates.push(rate);
     candidacy.catchUp.limitLoops ??= new Map<MaintenanceTask, TaskLoop>();
     const loops = candidacy.catchUp.limitLoops;
     this.#campaign(candidacy, {
       prefix: layout.limitKeepers,
       spec: rate ? withSpecFields(exclusive, { rate }) : exclusive,
-      work: (signal) => keepLimits(this.#termContext(signal), loops),
+      work: (signal) => keepLimits(inTerm(shared, signal), loops),
     });
   }
 
@@ -177,16 +181,13 @@ export class QueueMaintenance {
 
   /** Never rejects: the next process that runs maintenance deletes what remains. */
   async #sweep(): Promise<void> {
-    const { client, layout } = this.#context;
+    const shared = this.#taskContext;
+    if (!shared) return;
+    const { client, layout } = shared;
     const wait = Wait.start(client.runtime, { timeoutMs: lastSweepMs }, `${layout.title}: maintenance`);
     wait.abortOn(client.closed);
-    await wait.race(sweepOnce({ ...this.#context, signal: wait.signal })).catch(() => {});
+    await wait.race(sweepOnce({ ...shared, signal: wait.signal })).catch(() => {});
     wait.end();
-  }
-
-  /** All workers depend on the work of a role. A catch-up serves only its caller, and waits like any other call. */
-  #termContext(signal: AbortSignal): MaintenanceContext {
-    return { ...this.#context, client: backgroundClient(this.#context.client), signal };
   }
 
   /** Never rejects. */
@@ -227,4 +228,9 @@ export class QueueMaintenance {
     const { client, layout } = this.#context;
     for (const campaign of candidaciesOf(client).get(layout.prefix)?.campaigns ?? []) campaign.resign(error);
   }
+}
+
+/** All workers depend on the work of a role. A catch-up serves only its caller, and waits like any other call. */
+function inTerm<Context extends QueueContext>(context: Context, signal: AbortSignal): Context & TermContext {
+  return { ...context, client: backgroundClient(context.client), signal };
 }

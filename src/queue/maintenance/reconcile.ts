@@ -12,10 +12,13 @@ import type { QueueContext } from '../model/context.js';
 import { MaintenanceBackoff } from './backoff.js';
 import type { GroupPromotion } from './promote-grouped.js';
 
-/** What all tasks of one queue share. */
-export interface MaintenanceContext extends QueueContext {
+export interface TermContext extends QueueContext {
   /** Aborts when this process stops running maintenance. */
   readonly signal: AbortSignal;
+}
+
+/** What all tasks of one queue share. */
+export interface MaintenanceContext extends TermContext {
   /** Applies to an orphan whose worker did not record its own limit. */
   readonly maxCrashes: number;
   readonly groups: GroupPromotion;
@@ -133,7 +136,7 @@ export function fillIfUnknown(
 
 /** Publishes an error after which maintenance continues. @throws the signal's reason if it has aborted */
 export function reportRetry(
-  { client, layout, signal }: MaintenanceContext,
+  { client, layout, signal }: TermContext,
   subject: string,
   error: unknown,
   attempt = 1,

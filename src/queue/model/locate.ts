@@ -22,8 +22,6 @@ import {
 } from './location.js';
 import { bodyIn } from './records.js';
 
-export type { AtRevision };
-
 /** The part of a `QueueContext` that `locate` needs. */
 export interface LocateContext extends Pick<QueueContext, 'layout'> {
   readonly client: Pick<QueueContext['client'], 'store' | 'closing'>;

@@ -3,8 +3,7 @@ import { commitExactlyOnceAcrossSessions } from '../../core/commit/exactly-once.
 import { combineMoves } from './batch.js';
 import type { QueueContext } from './context.js';
 import { lanesOf, type LanePosition, pinFloors, readFloors } from './floors.js';
-import type { AtRevision } from './locate.js';
-import type { WaitingLocation } from './location.js';
+import type { AtRevision, WaitingLocation } from './location.js';
 import type { HeldRecord, Routing } from './records.js';
 import { type JobTarget, whenDue } from './target.js';
 import { type Transition, transition } from './transition.js';

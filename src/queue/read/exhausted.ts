@@ -7,7 +7,7 @@ import { dependenciesIn, holdsWhileDead, readStatuses } from '../model/dependenc
 import { ifReadable } from '../model/if-readable.js';
 import { idIn } from '../model/lane.js';
 import { type Dependency, recordIn } from '../model/records.js';
-import type { QueueState } from './inspect.js';
+import type { QueueState } from '../model/queue-state.js';
 import { remaining } from './observe.js';
 
 /**

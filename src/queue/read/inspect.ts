@@ -16,8 +16,6 @@ import { GroupReader } from './group-reader.js';
 import { runningJobOf } from './job-info.js';
 import { readQueues, Slicer } from './slicer.js';
 
-export type { QueueState };
-
 /**
  * Only a job that was canceled while running leaves a deleted marker. More slices would cost a queue with two
  * priorities another request.

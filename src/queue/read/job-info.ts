@@ -26,8 +26,6 @@ import type { JobState } from '../model/state.js';
 import { originOf, type ScheduleOrigin } from '../schedule/schedule.js';
 import { letterAt, type ReadableDeadLetter, type UnreadableDeadLetter } from './dead-letter.js';
 
-export type { RunningJob };
-
 /** Details of an unfinished job. */
 export interface JobInfo<Value = unknown> extends ScheduleOrigin {
   readonly id: string;

@@ -5,7 +5,7 @@ import { type KeyValue, kvsOf } from '../../../store/model/results.js';
 import { readTogether } from '../../../store/read/read-together.js';
 import { decode, encode } from '../../model/records.js';
 import { finestSlices } from '../read-by-id.js';
-import { type MaintenanceContext, reportRetry } from '../reconcile.js';
+import { reportRetry, type TermContext } from '../reconcile.js';
 import { type Age, olderBy, thinned, withRevision } from './ages.js';
 import { type CountedRange, RestartedLeases, runningMsOf, type Sweep } from './restarted-leases.js';
 
@@ -27,7 +27,7 @@ interface AgesRecord extends Sweep {
  * age without any wall clock, as described in `docs/internals/queues.md`. Runs until the signal aborts, and never
  * rejects.
  */
-export async function expireOutcomes(context: MaintenanceContext): Promise<void> {
+export async function expireOutcomes(context: TermContext): Promise<void> {
   const { client, retention, keepDeadMs, signal } = context;
   const { runtime } = client;
   const expiry = new Expiry(context);
@@ -55,7 +55,7 @@ export async function expireOutcomes(context: MaintenanceContext): Promise<void>
 }
 
 class Expiry {
-  readonly #context: MaintenanceContext;
+  readonly #context: TermContext;
   readonly #restarted: RestartedLeases;
   readonly #generation: number;
   /** This process's setting, or 0 if it has none. */
@@ -67,7 +67,7 @@ class Expiry {
   /** The lease of the latest known record, and a monotonic time at which its ages were already true. */
   #known: { readonly lease: bigint; readonly at: number } | undefined;
 
-  constructor(context: MaintenanceContext) {
+  constructor(context: TermContext) {
     this.#keepDeadMs = context.keepDeadMs === Infinity ? 0 : context.keepDeadMs;
     this.#context = context;
     this.#restarted = new RestartedLeases(context);

@@ -3,7 +3,7 @@ import type { LeaseStatus } from '../../../store/lease/lease.js';
 import type { KeyRange } from '../../../store/model/operations.js';
 import { scan } from '../../../store/read/scan.js';
 import { isDenied } from '../../../store/request/rejections.js';
-import { type MaintenanceContext, reportRetry } from '../reconcile.js';
+import { reportRetry, type TermContext } from '../reconcile.js';
 import { type Age, ageOf } from './ages.js';
 
 /** A lease that is late by less than this is left to etcd, which reports whole seconds. */
@@ -43,12 +43,12 @@ export function runningMsOf({ grantedTtlSeconds, ttlSeconds }: LeaseStatus): num
  * than its TTL. It would have expired by then, so that is also safe for other queues that share it.
  */
 export class RestartedLeases {
-  readonly #context: MaintenanceContext;
+  readonly #context: TermContext;
   #leases = new Map<bigint, KnownLease>();
   /** The Raft term in which `#leases` was listed. No lease restarts within a term. */
   #term: number | undefined;
 
-  constructor(context: MaintenanceContext) {
+  constructor(context: TermContext) {
     this.#context = context;
   }
 
