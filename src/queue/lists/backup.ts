@@ -39,9 +39,10 @@ interface Heads {
 }
 
 /**
- * Finds out when a worker without a mirror has to open one. No guarantee but progress depends on it.
+ * Finds out when a worker without a mirror has to open one. Only progress depends on it, and no safety guarantee.
  *
- * - The oldest workers keep mirrors. Every other worker watches as many of its predecessors, so that an exit wakes few.
+ * - The two oldest workers, the *seniors*, keep mirrors. Every other worker watches its two predecessors, so that an
+ *   exit wakes at most two.
  * - If all mirrors stall or crash, their keys remain for a while. A starving worker then notices that a turn is pending,
  *   although its own last write or the next enqueue was a while ago.
  */

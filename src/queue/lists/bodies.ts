@@ -1,9 +1,12 @@
 import { toText } from '../../base/bytes.js';
 import { get, type GetOp } from '../../store/model/operations.js';
 import { type GetResult, type KeyValue, kvsOf } from '../../store/model/results.js';
+import { readInBatches } from '../../store/read/read-together.js';
+import type { QueueContext } from '../model/context.js';
 import { ifReadable } from '../model/if-readable.js';
 import { freshRecord, type JobRecord, recordIn } from '../model/records.js';
-import type { ListKeys } from './keys.js';
+import type { ListedJob } from './change.js';
+import { type ListKeys, listKeysOf } from './keys.js';
 import { namesOf, slice, type Stretch } from './stretch.js';
 
 /** A job of a list, with what is stored about it. */
@@ -32,7 +35,7 @@ export function withBodies<Job extends { readonly name: string; readonly stretch
   jobs: readonly Job[],
   results: readonly GetResult[],
 ): readonly WithBody<Job>[] {
-  const kvs = new Map(kvsOf(results).map((kv) => [toText(kv.key), kv]));
+  const kvs = byKey(results);
   return jobs.map((job) => {
     const { name, stretch } = job;
     const body = kvs.get(keys.body(name));
@@ -43,4 +46,24 @@ export function withBodies<Job extends { readonly name: string; readonly stretch
       record: (record && ifReadable(() => recordIn(record))) ?? freshRecord,
     };
   });
+}
+
+/** Splits stretches into their jobs, and omits those whose entry was not valid at a revision. It reads only keys. */
+export async function validJobs<Part extends { readonly stretch: Stretch }>(
+  { client, layout }: QueueContext,
+  parts: readonly Part[],
+  { revision, signal }: { readonly revision: bigint; readonly signal: AbortSignal | undefined },
+): Promise<readonly (Part & ListedJob)[]> {
+  const keys = listKeysOf(layout);
+  const withoutRecords = parts.map(({ stretch }) => ({ ...stretch, attemptsMade: undefined }));
+  const reads = bodyReads(keys, withoutRecords).map((read) => ({ ...read, revision, keysOnly: true }));
+  const results = await readInBatches(client.store, reads, signal);
+  const jobs = parts.flatMap((part) =>
+    namesOf(part.stretch).map((name, i) => ({ ...part, name, stretch: slice(part.stretch, i, i + 1) })),
+  );
+  return withBodies(keys, jobs, results).flatMap(({ job, body }) => (body ? [job] : []));
+}
+
+export function byKey(results: readonly GetResult[]): ReadonlyMap<string, KeyValue> {
+  return new Map(kvsOf(results).map((kv) => [toText(kv.key), kv]));
 }

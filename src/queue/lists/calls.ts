@@ -22,13 +22,11 @@ interface Call extends Recipient {
   readonly resolve: (delivery: Delivery) => void;
   readonly reject: (error: unknown) => void;
   link: Link<Call> | undefined;
-  /** The transaction of the worker that was built first after the call. It is 0 for a runner, which needs none. */
+  /** The number of the transaction that announces the call. It is 0 for a runner, which needs no announcement. */
   announcement: number;
   /** For a call with `timeoutMs: 0`: the `ask` whose answer ends it. */
   ask: number | undefined;
 }
-
-const noEnd = (): void => {};
 
 /**
  * The calls that wait for a job of one worker, oldest first. They outlast its session.
@@ -38,7 +36,7 @@ const noEnd = (): void => {};
  */
 export class Calls {
   /** Set by the worker that serves them. */
-  onChange: () => void = noEnd;
+  onChange: () => void = () => {};
   /** The claims whose jobs are being read. Their calls may become pending again. */
   readonly delivering: Set<Promise<unknown>> = new Set();
   readonly #context: QueueContext;
@@ -111,13 +109,15 @@ export class Calls {
   countAnnounced(max: number): number {
     if (this.#receives.size === 0) return Math.min(max, this.size);
     let count = 0;
-    this.#pending.find(
-      ({ value }) => count === max || value.announcement > this.#announced || (count += 1) < 0,
-    );
+    this.#pending.find(({ value }) => {
+      if (count === max || value.announcement > this.#announced) return true;
+      count++;
+      return false;
+    });
     return count;
   }
 
-  /** Says what the next transaction has to announce. @param served the number of calls that it claims a job for */
+  /** Counts a new transaction, and returns what it has to announce. @param served the calls that it claims a job for */
   announce(served: number): { readonly hasNewCall: boolean; readonly ask: number | undefined } {
     this.#built++;
     const unserved = this.#receives.size > 0 ? this.#pending.values().slice(served) : [];
@@ -134,7 +134,7 @@ export class Calls {
     this.#announced = this.#built;
   }
 
-  /** Makes the calls wait for the first transaction of a new worker. */
+  /** Drops the `ask` of the previous worker, unless a call needs the answer. */
   onNewWorker(): void {
     this.#isProbing = false;
   }
@@ -148,7 +148,7 @@ export class Calls {
     for (const call of this.#receives) if ((call.ask ?? Infinity) <= answered) this.#timeOut(call);
   }
 
-  /** Rejects all calls, unless the error may pass. It then only ends those with `timeoutMs: 0`. */
+  /** Rejects all calls if the error is permanent. A transient error only times out the calls with `timeoutMs: 0`. */
   onError(error: unknown): void {
     const { client, layout } = this.#context;
     if (!isTransient(client, error, 'COMPACTED', 'FUTURE_REVISION')) {
@@ -168,7 +168,7 @@ export class Calls {
     for (const { wait } of this.#receives) wait?.clearReason();
   }
 
-  /** Passes each job to the oldest call, and returns the jobs for which no call is left. */
+  /** Passes each job to the oldest call. A job for which no call is left goes back to the queue. */
   deliver(jobs: readonly WithBody<RunClaim>[], pace: Pace): void {
     const claimedAt = this.#context.client.runtime.now();
     const { roundTripMs } = pace;

@@ -36,7 +36,7 @@ export interface Destination {
 }
 
 /** How a job finishes. */
-export interface Finish {
+interface Finish {
   readonly from: 'ready' | 'running';
   readonly body: JobBody | undefined;
   /** The record after the last attempt. */
@@ -45,8 +45,8 @@ export interface Finish {
 }
 
 /**
- * Collects a transaction that changes keys in `live/`. Every such transaction is built here, except an enqueue, so that
- * a mirror can tell from `ListKeys.moves` whether it has missed one, or a part of one.
+ * Collects a transaction that changes keys in `live/`. It writes `ListKeys.moves`, from which a mirror detects that it
+ * has missed a transaction, or a part of one. Only enqueues and deletions over quota are built elsewhere.
  *
  * The caller must `expect` every list that it takes a job from, and may write each key only once.
  */
@@ -105,7 +105,7 @@ export class ListChange {
     this.change(list.stretches.length > 0 ? put(key, encodeValue(list)) : remove(key));
   }
 
-  /** Stores waiting jobs at their key. */
+  /** Stores a stretch as a list of waiting jobs. */
   wait(stretch: StoredStretch & Pick<Stretch, 'born'>): void {
     this.change(put(this.keys.listOf(stretch), encodeValue({ stretches: [stretch] })));
   }

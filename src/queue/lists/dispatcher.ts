@@ -15,7 +15,7 @@ const toleranceMs = 1_000;
 const maxIdleMs = 10_000;
 /** The share of `turnMs` after which a standby first checks for work, if turns have just stopped. */
 const firstCheckShare = 0.2;
-/** A plan is refused this often for the same view before the view counts as wrong. */
+/** The number of plans from the same view whose comparisons fail before the view counts as wrong. */
 const maxRefusals = 3;
 
 /** The worker that a dispatcher runs in. */
@@ -43,7 +43,7 @@ export interface Recovery {
 /**
  * Keeps a mirror, and decides when to plan from it. The worker that took the latest turn is *active*, or the oldest if
  * that worker is gone. Any other is a *standby*, which takes over if the active worker leaves work undone, or is farther
- * from etcd. Both may plan at once, because only one of two plans for the same turn is applied.
+ * from etcd. Both may plan concurrently, because only one of two plans for the same turn is applied.
  */
 export class Dispatcher {
   readonly #client: ClientContext;
@@ -85,7 +85,7 @@ export class Dispatcher {
     return active?.name === this.#host.name || (active?.entry?.patienceMs ?? 0) > this.#host.patienceMs;
   }
 
-  /** Whether it could plan once an event has arrived that is already on its way. */
+  /** Whether it is active, and only waits for an event that is already in flight. */
   get isBehind(): boolean {
     return this.isActive && (this.#mirror.view?.revision ?? 0n) < this.#known;
   }

@@ -22,7 +22,7 @@ import type { Listed } from './locate.js';
 import { blockIn, blockOf, namesFor, offsetOf, positionIn, slice, type Stretch } from './stretch.js';
 import { encodeValue } from './values.js';
 
-/** See `StoredForm`, as for `retryDead`. */
+/** See `StoredForm.cancelWaiting`. */
 export function cancelWaiting(
   context: QueueContext,
   from: Listed<WaitingLocation>,
@@ -59,7 +59,7 @@ export function cancelWaiting(
   return { if: [exists, ...isStillListed], then: [...finish, txn({ ...split, else: [unannounced] })] };
 }
 
-/** Returns some stretches with others in place of one job. */
+/** Returns `stretches` with `others` in place of one job. */
 export function replacing(
   stretches: readonly Stretch[],
   { name, stretch: { born } }: { readonly name: string; readonly stretch: Stretch },
@@ -77,7 +77,7 @@ function valueStartAt(position: string): string {
   return encodeValue({ stretches: [{ position } as Stretch] }).slice(0, -'"}]}'.length);
 }
 
-/** A retried job arrives like one with a chosen id, because its old neighbors may be deleted as a range. */
+/** Enqueues each job like a job with a chosen id, because its old neighbors may be deleted as a range. */
 export async function retryDead(
   context: QueueContext,
   jobs: readonly RetriedJob[],

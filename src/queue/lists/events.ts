@@ -6,19 +6,18 @@
  *     finished    its body is deleted. Without a stored outcome, it has completed if a run named it until then.
  *
  * Nothing is derived from an earlier value of a list, so it does not matter when a reader starts, or how often a run is
- * rewritten. A transaction that deletes a body without a `ListChange` also deletes `arrivals`, which spares the reads
- * of bodies and runs: an entry that is no older than that key is valid, and while it exists, `moves` shows whether the
- * deleted jobs were running.
+ * rewritten. A transaction that deletes a body without a `ListChange` also deletes `arrivals`. A reader therefore rarely
+ * needs the bodies or the runs: an entry that is no older than `arrivals` is valid, and while that key exists, `moves`
+ * shows whether the deleted jobs were running.
  */
 import { toText } from '../../base/bytes.js';
 import { get } from '../../store/model/operations.js';
 import type { KeyValue, StoreEvent } from '../../store/model/results.js';
-import { readInBatches } from '../../store/read/read-together.js';
 import type { LastState, QueueContext } from '../model/context.js';
 import { fromHistory, readHistory } from '../model/history.js';
 import type { ChangeDecoder, JobChanges } from '../model/job-changes.js';
 import { freshRecord, recordIn } from '../model/records.js';
-import { bodyReads, withBodies } from './bodies.js';
+import { validJobs } from './bodies.js';
 import { settlementMark } from './change.js';
 import { type ListKeys, listKeysOf } from './keys.js';
 import { readWithAssigned } from './locate.js';
@@ -30,14 +29,14 @@ interface Past {
   readonly signal: AbortSignal;
 }
 
-/** See `StoredForm`. */
+/** See `StoredForm.changeDecoder`. */
 export function changeDecoder(context: QueueContext, signal: AbortSignal): ChangeDecoder {
   const keys = listKeysOf(context.layout);
   /** The create revision of `arrivals`, or Infinity while there is none. */
   let validSince: number | undefined;
   const createdAt = (kv: KeyValue | undefined): number => Number(kv?.createRevision ?? Infinity);
   return async (revision, events) => {
-    const { jobs, runs, counters } = sort(keys, events);
+    const { jobs, runs, counters } = classify(keys, events);
     const arrivals = counters.get(keys.arrivals);
     if (arrivals) validSince = createdAt(arrivals.type === 'put' ? arrivals.kv : undefined);
     const finished = new Map(jobs.entries().filter(([, changes]) => lacksOutcome(changes)));
@@ -73,7 +72,7 @@ export function changeDecoder(context: QueueContext, signal: AbortSignal): Chang
   };
 }
 
-/** See `StoredForm`. */
+/** See `StoredForm.lastState`. */
 export function lastState(context: QueueContext, _: string, revision: bigint): LastState {
   const keys = listKeysOf(context.layout);
   return {
@@ -88,8 +87,8 @@ export function lastState(context: QueueContext, _: string, revision: bigint): L
   };
 }
 
-/** Sorts the events of a revision by job. It does not find out what a job was doing if it `lacksOutcome`. */
-function sort(
+/** Groups the events of a revision by job. It leaves `left` unset for a job that `lacksOutcome`. */
+function classify(
   keys: ListKeys,
   events: readonly StoreEvent[],
 ): { jobs: Map<string, JobChanges>; runs: Run[]; counters: Map<string, StoreEvent> } {
@@ -158,13 +157,7 @@ async function validIds(
   stretches: readonly Stretch[],
   past: Past,
 ): Promise<ReadonlySet<string> | undefined> {
-  const { revision, signal } = past;
-  const keys = listKeysOf(context.layout);
-  const jobs = stretches.flatMap((stretch) => namesOf(stretch).map((name) => ({ name, stretch })));
-  const reads = bodyReads(keys, stretches).map((read) => ({ ...read, revision, keysOnly: true }));
-  const results = await fromHistory(context, past, () => readInBatches(context.client.store, reads, signal));
-  return (
-    results &&
-    new Set(withBodies(keys, jobs, results).flatMap(({ job, body }) => (body ? idOf(job.name) : [])))
-  );
+  const parts = stretches.map((stretch) => ({ stretch }));
+  const jobs = await fromHistory(context, past, () => validJobs(context, parts, past));
+  return jobs && new Set(jobs.map(({ name }) => idOf(name)));
 }

@@ -4,7 +4,7 @@ import { encodeName } from '../../base/keys.js';
 import { serializable } from '../../base/serializable.js';
 import { get, prefix } from '../../store/model/operations.js';
 import type { KeyValue } from '../../store/model/results.js';
-import { readInBatches, readTogether } from '../../store/read/read-together.js';
+import { readTogether } from '../../store/read/read-together.js';
 import { scan } from '../../store/read/scan.js';
 import type { QueueContext } from '../model/context.js';
 import { ifReadable } from '../model/if-readable.js';
@@ -12,10 +12,10 @@ import type { QueueState } from '../model/queue-state.js';
 import { freshRecord } from '../model/records.js';
 import { letterIn } from '../read/dead-letter.js';
 import { runningJobOf } from '../read/job-info.js';
-import { bodyReads, withBodies } from './bodies.js';
+import { byKey, validJobs } from './bodies.js';
 import { listKeysOf } from './keys.js';
-import { byKey, type Entry, locationOf } from './locate.js';
-import { countOf, namesOf, slice } from './stretch.js';
+import { type Entry, locationOf } from './locate.js';
+import { countOf } from './stretch.js';
 import { listIn, workerIn } from './values.js';
 
 type Counts = Pick<QueueState, 'ready' | 'delayed' | 'grouped' | 'dead'>;
@@ -76,34 +76,18 @@ interface Scope {
 }
 
 /** Returns the jobs of some offers or runs, except those that the list has outlived. */
-async function validEntries(
-  { client, layout }: QueueContext,
+function validEntries(
+  context: QueueContext,
   lists: readonly KeyValue[],
-  { group, revision, signal }: Scope,
+  scope: Scope,
 ): Promise<readonly Entry[]> {
-  const keys = listKeysOf(layout);
+  const { group } = scope;
   const stretches = lists.flatMap((kv) => {
     const content = listIn(kv) ?? { stretches: [] };
     const all = content.stretches.map((stretch) => ({ kv, content, stretch }));
     return all.filter(({ stretch }) => group === undefined || stretch.group === group);
   });
-  const entries = stretches.flatMap((each) =>
-    namesOf(each.stretch).map((name, offset) => ({
-      ...each,
-      name,
-      stretch: slice(each.stretch, offset, offset + 1),
-    })),
-  );
-  const reads = bodyReads(
-    keys,
-    stretches.map(({ stretch }) => ({ ...stretch, attemptsMade: undefined })),
-  );
-  const results = await readInBatches(
-    client.store,
-    reads.map((read) => ({ ...read, revision, keysOnly: true })),
-    signal,
-  );
-  return withBodies(keys, entries, results).flatMap(({ job, body }) => (body ? [job] : []));
+  return validJobs(context, stretches, scope);
 }
 
 /** Reads the lists of one group, and the delayed and dead jobs of all groups. */

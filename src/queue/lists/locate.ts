@@ -3,7 +3,7 @@ import { weakMemo } from '../../base/collections.js';
 import { isConclaveError } from '../../base/errors.js';
 import { raceSignal } from '../../base/wait.js';
 import { get, type GetOp, prefix, range } from '../../store/model/operations.js';
-import { type GetResult, type KeyValue, kvsOf } from '../../store/model/results.js';
+import type { GetResult, KeyValue } from '../../store/model/results.js';
 import { readTogether } from '../../store/read/read-together.js';
 import type { CallOptions } from '../../store/request/caller.js';
 import type { Store } from '../../store/store.js';
@@ -19,6 +19,7 @@ import {
 } from '../model/location.js';
 import { bodyIn, freshRecord, type JobBody, type JobRecord, recordIn } from '../model/records.js';
 import type { WaitingState } from '../model/state.js';
+import { byKey } from './bodies.js';
 import type { ListedJob } from './change.js';
 import { type ListKeys, listKeysOf } from './keys.js';
 import { blockIn, firstPositionOf, idOf, namesFor, offsetOf, slice, type Stretch } from './stretch.js';
@@ -33,11 +34,11 @@ export interface Entry extends ListedJob {
 /** A location that `locate` has returned for an unfinished job. */
 export type Listed<Location> = Location & { readonly entry: Entry };
 
-/** When to read the offers and runs. */
-export interface AssignedScope {
+/** The revision at which to read the offers and runs, and which of them. */
+interface AssignedScope {
   readonly revision: bigint;
   readonly signal: AbortSignal | undefined;
-  /** Limits the read to the keys with this prefix that the revision wrote. Workers then seem to be gone. */
+  /** Limits the read to the keys with this prefix that the revision wrote. The keys of the workers are then not read. */
   readonly movedWithin?: string;
 }
 
@@ -200,8 +201,4 @@ export function locationOf(
 function waitingStateOf(keys: ListKeys, key: string, { dueAt }: Stretch): WaitingState {
   if (dueAt !== undefined) return 'delayed';
   return key.startsWith(keys.grouped) ? 'grouped' : 'ready';
-}
-
-export function byKey(results: readonly GetResult[]): ReadonlyMap<string, KeyValue> {
-  return new Map(kvsOf(results).map((kv) => [toText(kv.key), kv]));
 }

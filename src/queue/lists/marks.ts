@@ -38,7 +38,7 @@ interface Mark {
 /** By the key of the run. */
 const batchers = perClient<Batcher<Mark, boolean>>();
 
-/** See `StoredForm`, as for `forceRelease`. */
+/** See `StoredForm.requestStop`. */
 export async function requestStop(
   context: QueueContext,
   { location: { id, entry } }: AtRevision<Listed<RunningLocation>>,
@@ -53,6 +53,7 @@ export async function requestStop(
   return mark(context, { entry, apply }, wait);
 }
 
+/** See `StoredForm.forceRelease`. */
 export function forceRelease(
   context: QueueContext,
   { id, message }: { id: string; message: ReleaseMessage },
@@ -94,7 +95,7 @@ function mark(context: QueueContext, request: Mark, wait: Wait): Promise<boolean
   );
 }
 
-/** Marks the jobs that a run has as they were located, and resolves their calls. @returns false after a conflict */
+/** Marks the jobs that are unchanged since they were located, and resolves their calls. @returns false on a conflict */
 async function commitMarks(
   { client, layout }: QueueContext,
   { batch, kv }: { readonly batch: readonly Batched<Mark, boolean>[]; readonly kv: KeyValue },

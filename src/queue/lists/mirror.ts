@@ -3,14 +3,15 @@
  *
  * 1. Watch `live/`, and read it at the revision at which the watch started. Of `ready/` and `delayed/`, read only the
  *    first keys (window.ts).
- * 2. Apply the events of each revision together, so that the view is always the state at one revision.
+ * 2. Apply the events of each revision together, so that the planner never sees a part of a transaction.
  * 3. Check that no event is missing, because some etcd versions drop events. Every transaction writes `arrivals` or
- *    `moves`, so their versions must have no gap, and their values say how many other events the revision has.
- * 4. Start again after a gap, a compaction or a reconnect, which may hide a restore.
+ *    `moves`, so their versions must have no gap, and their values count the other events of the revision. Only the
+ *    expiry of a lease and the writes of other applications have no counter (`needsNoCounter`).
+ * 4. Start again after a gap, a deleted counter, a compaction, or a reconnect, which may hide a restore.
  *
  * A gap shows only in the next write of the same counter, so a view can lack the latest enqueues or the latest moves,
- * but never one that a known one follows. The planner's transaction compares `turn`, and nothing else adds to the offers
- * and runs, so such a view cannot exceed a limit. If no later write comes, the periodic resync shows the gap (`expect`).
+ * but never one that a known one follows. The planner's transaction compares `turn`, and only a turn assigns further
+ * jobs, so a plan from such a view cannot exceed a limit. If no later write comes, the periodic resync shows the gap.
  */
 import { toBytes, toText } from '../../base/bytes.js';
 import { isConclaveError } from '../../base/errors.js';
@@ -34,10 +35,10 @@ const stableMs = 1_000;
 const reloadBackoff = { minMs: 5, maxMs: 30_000, jitter: 'half' } as const;
 const missedEvents = new Error('the watch may have missed events');
 
-export interface MirrorListener {
+interface MirrorListener {
   /** Called after the view has changed, or has been loaded. */
   changed(view: QueueView): void;
-  /** Called with each list with a due time that the watch reports. @returns its right due time, if it has another */
+  /** Called with each list with a due time that the watch reports. @returns the right due time, if that differs */
   correct(list: Waiting): number | undefined;
   /** Called with each error after which the mirror starts again. */
   failed(error: unknown): void;

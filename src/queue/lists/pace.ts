@@ -4,7 +4,7 @@ const maxPatienceMs = 8_000;
 const minPromptMs = 10;
 /** A claim follows its offer within two round trips, if the worker has a request in flight. */
 const roundTripsOfPatience = 4;
-/** Handlers count as short from below the first mean until above the second. */
+/** Handlers count as short once their mean duration is under `below`, and until it reaches `until`. */
 const fastMs = { below: 80, until: 100 };
 
 /** Measures how fast a worker is, in steps so coarse that it rarely has to announce a change. */
@@ -13,7 +13,7 @@ export class Pace {
   #roundTrips: readonly number[] = [];
   #meanMs = fastMs.until;
 
-  /** The shortest of the latest round trips, because an outage or a blocked event loop says nothing about distance. */
+  /** The shortest of the latest round trips, because an outage or a blocked event loop does not show the distance. */
   get roundTripMs(): number {
     return this.#roundTrips.length > 0 ? Math.min(...this.#roundTrips) : 0;
   }

@@ -2,11 +2,15 @@
  * The *planner* decides who gets which job. It is a pure function from a view and the time to one transaction:
  *
  *     if   `turn` and every list that it takes from are as in the view, and no new offer exists yet
- *     then put `turn`, and do the first of these that has anything to do:
- *          1. Take back the offers that their workers cannot use.
+ *     then put `turn`, and:
+ *          1. Take back the offers that their workers cannot use. If there are any, the other steps wait for the
+ *             next plan, which offers those jobs first.
  *          2. Move delayed jobs whose time has come or is wrong, and offer waiting jobs: first for the free slots of
  *             all workers in equal shares, and then ahead to workers whose handlers are short.
- *          3. If a worker is still starving, take back another's surplus for it, or report that there is no job.
+ *          3. If a worker is still *starving*, with a free slot and no job for it, take back another's surplus. If
+ *             it has asked and no job is left, answer with an empty offer.
+ *
+ * If no step has anything to do, there is no transaction, except to record in `turn` that nothing waits (backup.ts).
  *
  * Comparing the lists keeps each job in exactly one list, whatever the view has missed. Comparing `turn` shows that no
  * other decision has added to the offers and runs of the view, so the limits that the planner counts from them hold.
@@ -30,7 +34,7 @@ export const maxOffers = 8;
 const aheadFactor = 2;
 /** The share of a worker's patience after which jobs that it has no room for go to a worker that has. */
 const idleShare = 0.1;
-/** The share of its patience that the dispatcher lets pass before it takes a turn only to say that nothing waits. */
+/** The share of its patience that the dispatcher lets pass before it takes a turn only to record that nothing waits. */
 const quietShare = 0.4;
 
 /** What the dispatcher's own worker can take in the same transaction. */
@@ -144,7 +148,7 @@ class Planner {
     this.#writeLists();
     const served = this.#recipients.filter(({ isOwn, count }) => !isOwn && count > 0);
     for (const { member, stretches } of served) this.#offer(member, { stretches });
-    this.#hasBacklog ||= this.#recipients.every(({ room }) => room <= 0); // no list was looked at
+    this.#hasBacklog ||= this.#recipients.every(({ room }) => room <= 0); // no list was checked
     const hasMore = this.#hasBacklog || this.#moved.size > 0 || clock.now >= delayedBound || isRecovering;
     if (!hasMore) this.#takeBackSurplus();
     // A job in an offer is still waiting, and may be taken back.
@@ -358,7 +362,7 @@ class Planner {
     return true;
   }
 
-  /** Checks a monotonic time, and asks for another plan at that time if it is still ahead. */
+  /** Checks whether a monotonic time has passed. If not, it requests another plan at that time. */
   #hasElapsed(at: number): boolean {
     const waitMs = at - this.#situation.now;
     if (waitMs > 0) this.#idleMs = Math.min(this.#idleMs, waitMs);

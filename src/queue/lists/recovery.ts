@@ -2,7 +2,7 @@
  * Recovery returns the *orphans* of a view: the jobs of a run whose worker is gone, and those with the mark `lost`.
  *
  *     if   the run is as mirrored, and its worker's key is gone unless the jobs have the mark
- *     then shorten or delete the run, and return, delay, dead-letter or end each job
+ *     then shorten or delete the run, and return, delay, dead-letter or cancel each job
  *
  * It is not a part of the planner, because it reads bodies, records and interruption markers. It only takes jobs out of
  * runs, so it needs no turn, and every mirror may run it.
@@ -32,7 +32,7 @@ import { idOf, namesOf, slice, type Stretch } from './stretch.js';
 import type { Run } from './values.js';
 import type { Member, QueueView, Stored } from './view.js';
 
-/** A dead letter has its job's body. */
+/** The limits of one transaction, in which each dead letter contains the body of its job. */
 const maxBytes = 512 * 1024;
 const maxJobs = 100;
 /** How long to wait for the view to change, or for interruption markers, before checking again. */

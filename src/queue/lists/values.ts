@@ -56,7 +56,7 @@ export function encodeValue(content: List<StoredStretch> | Offer | Run | WorkerE
   return `{"v":${format},${JSON.stringify(content).slice(1)}`;
 }
 
-/** Like `decode`, as are the other decoders in this file. */
+/** Decodes a list, offer or run. Like `decode`, each decoder here returns undefined for another application's value. */
 export function listIn<Content extends List = List>(kv: KeyValue): Content | undefined {
   const content: Partial<List<Partial<Stretch>>> | undefined = decode(kv, format);
   const stretches = content?.stretches;

@@ -33,7 +33,7 @@ export interface Member {
   activeAt: number;
 }
 
-/** The keys of `live/` at one revision, indexed for the planner. Of `ready/` and `delayed/`, it may have only the first. */
+/** The keys of `live/` at one revision, indexed for the planner. It may lack the ends of `ready/` and `delayed/`. */
 export class QueueView {
   readonly keys: ListKeys;
   revision = 0n;

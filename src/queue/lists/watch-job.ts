@@ -28,7 +28,7 @@ interface Condition {
   readonly holds: (kv: KeyValue | undefined) => boolean;
 }
 
-/** See `StoredForm`. */
+/** See `StoredForm.untilMoved`. */
 export async function* untilMoved(
   context: QueueContext,
   from: Unfinished,
