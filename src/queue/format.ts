@@ -1,4 +1,4 @@
-/** The key of the global that selects format 2 for the queues that are created while it is 2. It is only for tests. */
+/** The key of a global for tests and benchmarks. A `Queue` that is created while its value is 2 uses format 2. */
 export const formatSwitch: unique symbol = Symbol.for('conclave.queueFormat');
 
 export function selectedFormat(): 1 | 2 {

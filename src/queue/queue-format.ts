@@ -9,7 +9,7 @@ import type { JobSource } from './worker/run-jobs.js';
 export interface QueueFormat {
   readonly form: StoredForm;
   readonly enqueue: EnqueueFormat;
-  /** Makes the methods of a queue fail that the format lacks. */
+  /** Replaces each method of a queue that the format lacks with a method that fails. */
   restrict?(queue: object, title: string): void;
   /** Performs no I/O. @param onGroup called after a write that may let a job of that group start */
   open(

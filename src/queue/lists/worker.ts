@@ -7,11 +7,13 @@
  *     claim     if   each offer is as seen, and the new run does not exist
  *               then shorten or delete the offers, put the run, read the bodies
  *     dispatch  the planner's transaction, whose jobs for this worker go straight into that run
- *     announce  put the worker's key, on the session's lease
+ *     announce  put the worker's key on the session's lease, or delete it after a minute without calls or jobs
  *
- * Every transaction compares that the worker's key exists, so each run has an owner. A run has no lease: once that key
- * is gone, recovery returns its jobs. A refusal reads the worker's keys again, and the next transaction omits the plan,
- * so that a contended list cannot starve a settlement.
+ * The first transaction creates the worker's key, and every later one compares it, so each run has an owner. A run has
+ * no lease: once that key is gone, recovery returns its jobs. If a comparison fails, the transaction reads the worker's
+ * keys instead, and the next one omits the plan, so that a contended list cannot starve a settlement.
+ *
+ * Steps and progress reports (claim.ts), and an acknowledgment over quota (settlement.ts), are sent outside the loop.
  */
 import { toText } from '../../base/bytes.js';
 import { Cancellation, whenAborted } from '../../base/cancellation.js';
@@ -55,7 +57,7 @@ import { Role } from './role.js';
 import { blockOf, countOf, type Stretch } from './stretch.js';
 import { encodeValue, type WorkerEntry, type WorkerSettings } from './values.js';
 
-/** Every member loads the bodies of a claim while writes wait. */
+/** Every etcd member loads the bodies of a claim while writes wait. */
 const maxClaimBytes = 512 * 1024;
 /** How long a worker without calls or jobs stays, so that a loop of `receive` calls keeps its key and its mirror. */
 const lingerMs = 60_000;
@@ -107,7 +109,9 @@ export class Worker implements Assignee {
   /** A request was denied, so the worker's role may lack the usual receipts. */
   #hasSessionReceipt = false;
   #failures = 0;
-  /** Until when a settlement waits for the mirror, so that its request can also claim. */
+  /** The estimate of `--max-txn-ops` after the latest request that had too many operations. */
+  #maxOps = Infinity;
+  /** Set while a settlement waits for the mirror, so that its request can also claim. */
   #lag: { readonly timer: Timer; isOver: boolean } | undefined;
   #linger: { readonly timer: Timer; isOver: boolean } | undefined;
   #unmark: (() => void) | undefined;
@@ -411,8 +415,6 @@ export class Worker implements Assignee {
     this.#failures++;
     return restartDelayMs(client.runtime, this.#failures - 1, error, isRejected ? undefined : fastBackoff);
   }
-
-  #maxOps = Infinity;
 
   // Observing
 

@@ -205,7 +205,7 @@ export const queueMutants: readonly Mutant[] = [
   {
     name: 'queue: a dead-letter job is not stored',
     file: 'src/queue/model/target.ts',
-    find: 'return [put(layout.deadOf(this.#id), encodeDead({ ...letter, keepDeadMs }), { lease }), ...tombstone];',
+    find: 'return [put(layout.deadOf(from.id), encodeDead({ ...letter, keepDeadMs }), { lease }), ...tombstone];',
     replace: 'return [];',
     simulation: { workload: 'retry-queue', size: 'micro', rule: 'I5' },
   },
