@@ -123,10 +123,16 @@ export class RunRecovery implements Recovery {
     const afterwards: (() => Promise<void> | void)[] = [];
     for (const job of jobs) {
       const loss = losses.get(job.job.name);
+      // Steps may have enlarged the body since the claim.
+      const bytes = Math.max(job.job.stretch.bytes, job.body?.value.length ?? 0);
       if (!job.body) change.add(...forgetOps(keys, job.job));
-      else if (loss) afterwards.push(await this.#addJob(change, job, { loss, run }));
-      else rest.push(job.job.stretch);
-      if (!job.body || loss) change.add(remove(keys.progressOf(job.job.name, run.createRevision)));
+      else if (loss && (!loss.isDead || fittingIn(maxBytes, change.bytes, bytes) > 0))
+        afterwards.push(await this.#addJob(change, job, { loss, run }));
+      else {
+        rest.push({ ...job.job.stretch, bytes });
+        continue;
+      }
+      change.add(remove(keys.progressOf(job.job.name, run.createRevision)));
     }
     if (afterwards.length === 0 && jobs.every(({ body }) => body)) return false;
     change.expect(run.key, run.modRevision);

@@ -85,3 +85,19 @@ it('a job that was acknowledged over quota runs again if a restore revives it', 
   await using second = await world.run(queue.receive({ timeoutMs: 30_000 }));
   expect(second.id).toBe(first.id);
 });
+
+it('recovery dead-letters the jobs of a run whose steps have outgrown a request', async () => {
+  await using world = await World.open({ trace: false });
+  const crashed = await world.client({ sessionTtlMs: 3_000 });
+  const queue = (await world.client()).queue('q');
+  const jobs = await queue.enqueueAll([1, 2, 3, 4].map((value) => ({ value })));
+  const own = crashed.queue('q', { maxCrashes: 1 });
+  for (const job of await world.run(Promise.all(jobs.map(() => own.receive()))))
+    await world.run(job.step('large', () => 'x'.repeat(400_000)));
+  world.crash(crashed);
+
+  await expect(world.run(queue.receive({ timeoutMs: 20_000 }))).rejects.toMatchObject({
+    code: 'WAIT_TIMEOUT',
+  });
+  expect(await queue.inspect()).toMatchObject({ dead: 4, running: [] });
+});
