@@ -109,6 +109,7 @@ export class Mirror {
         (view) =>
           (view.moves?.modRevision ?? 0n) >= (moves?.kvs[0]?.modRevision ?? 0n) &&
           (view.arrivals?.modRevision ?? 0n) >= (arrivals?.kvs[0]?.modRevision ?? 0n) &&
+          (arrivals?.count !== 0 || !view.arrivals || view.arrivals.createRevision > revision) &&
           view.members
             .values()
             .every((each) => !each.entry || each.registeredAt > revision || present.has(each.name)),
@@ -211,6 +212,7 @@ class Copy {
       if (key === keys.moves || key === keys.arrivals) {
         const previous = key === keys.moves ? view.moves : view.arrivals;
         if (kv.version !== (previous?.version ?? 0n) + 1n) throw missedEvents;
+        if (previous && previous.createRevision !== kv.createRevision) throw missedEvents;
         unseen += Number(toText(kv.value));
       } else unseen--;
       this.#set(key, value);

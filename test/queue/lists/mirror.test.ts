@@ -198,6 +198,25 @@ describe('a mirror whose watch drops', () => {
     expect(rig.views.size).toBe(2);
   });
 
+  it.each(['a resync', 'an enqueue'])(
+    'an enqueue and the deletion of its counter catches up after %s',
+    async (next) => {
+      await using rig = await Rig.open();
+      rig.enqueue(1);
+      await rig.start();
+      rig.faults.drops = () => true;
+      if (next === 'a resync') rig.enqueue(1);
+      await rig.world.store.do(remove(keys.arrivals));
+      if (next === 'an enqueue') rig.enqueue(1);
+      await rig.world.advance(5);
+      rig.faults.drops = () => false;
+      if (next === 'an enqueue') rig.enqueue(1); // its counter has the version that the mirror expects
+      await (next === 'a resync' ? rig.resync() : rig.world.advance(50));
+
+      rig.expectCurrent();
+    },
+  );
+
   it('events at random shows only offers and runs that existed together', async () => {
     await using rig = await Rig.open();
     const { world } = rig;
