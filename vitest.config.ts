@@ -74,7 +74,7 @@ const scaled = [
   'test/contract/{bounded-calls,bursts,timeout-messages}.test.ts',
   'test/size/*.test.ts',
   'test/queue/manage/bulk-faults.test.ts',
-  'test/queue/lists/{dispatcher,mirror,planner}.test.ts',
+  'test/queue/lists/{dispatcher,events,mirror,planner}.test.ts',
   'test/cli/limits.realtime.test.ts',
   'test/shared-state/membership/scale.test.ts',
   ...clusterTests('transport/memory/differential'),

@@ -1,6 +1,7 @@
 import { describe, expect, it, vi } from 'vitest';
 import { type Conclave, FailJob, prefix, type Queue, toText } from '../../../src/index.js';
 import { World } from '../../../src/testing/world.js';
+import { isFullSize } from '../../support/full-size.js';
 
 interface Event {
   readonly kind: string;
@@ -73,8 +74,9 @@ describe('events in format 2', () => {
     const { viewer, seen, queue } = await open(world, { keepMs });
     const all = collect(seen.events());
     await world.settle();
-    const ids = await enqueueMany(queue, 70);
-    const chosen = Array.from({ length: 14 }, (_, i) => ({
+    const ids = await enqueueMany(queue, isFullSize ? 70 : 12);
+    const cancelled = [ids[7]!, ids.at(-1)!];
+    const chosen = Array.from({ length: isFullSize ? 14 : 7 }, (_, i) => ({
       id: `=${i}/`,
       value: i,
       ...(i % 2 === 0 ? { group: `g${i % 3}` } : { delayMs: 10 * i }),
@@ -88,7 +90,7 @@ describe('events in format 2', () => {
     world.latency(viewer, { replyMs: 3 });
 
     const expected = new Map(ids.map((id) => [id, ['enqueued']]));
-    for (const id of [ids[7]!, ids[69]!]) {
+    for (const id of cancelled) {
       await queue.cancel(id);
       expected.get(id)!.push('cancelled');
     }
@@ -125,7 +127,7 @@ describe('events in format 2', () => {
           }
           kinds.push('completed');
         },
-        { concurrency: i === 0 ? 50 : 5, signal: stop.signal, onError: () => {} },
+        { concurrency: i === 0 ? Math.floor(0.6 * ids.length) : 5, signal: stop.signal, onError: () => {} },
       ),
     );
     await world.advance(10);
