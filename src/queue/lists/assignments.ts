@@ -80,7 +80,10 @@ export class Assignments {
   observe(key: string, revision: bigint, kv: KeyValue | undefined): Offer | undefined {
     if (revision <= (this.#seenAt.get(key) ?? 0n)) return undefined;
     this.#seenAt.set(key, revision);
-    if (this.#worker.keys.assignmentIn(key).isRun) return void this.#observeRun(key, revision, kv);
+    if (this.#worker.keys.assignmentIn(key).isRun) {
+      this.#observeRun(key, revision, kv);
+      return undefined;
+    }
     if (kv?.modRevision === this.offers.get(key)?.modRevision) return undefined;
     const content = kv && ifReadable(() => listIn<Offer>(kv));
     if (content) this.offers.set(key, { key, modRevision: kv.modRevision, content });
@@ -108,11 +111,11 @@ export class Assignments {
     this.#effects = [];
     const batch = new SettlementBatch(change, block);
     for (const run of this.#due) {
-      if (change.if.length >= maxRuns || batch.isFull) break;
+      if (change.if.length >= maxRuns || !batch.hasRoom()) break;
       if (run.yielding) continue;
       const rest = batch.takeFrom(run.claims);
       if (rest.length === run.claims.length && !run.isStale) {
-        if (!batch.isFull) this.#due.delete(run);
+        if (batch.hasRoom()) this.#due.delete(run);
         continue;
       }
       const isAbandoned = (claim: RunClaim): boolean => claim.state === 'abandoned';
@@ -296,7 +299,7 @@ class SettlementBatch implements Settling {
   readonly finishing: string[] = [];
   count = 0;
   isAlone = false;
-  isFull = false;
+  #isFull = false;
   readonly #change: ListChange;
   readonly #newBlock: () => string;
   #block: string | undefined;
@@ -307,6 +310,10 @@ class SettlementBatch implements Settling {
     this.#newBlock = newBlock;
   }
 
+  hasRoom(): boolean {
+    return !this.#isFull;
+  }
+
   /** Settles the claims that are due, as far as they fit. @returns the other claims */
   takeFrom(claims: readonly RunClaim[]): RunClaim[] {
     const change = this.#change;
@@ -314,7 +321,7 @@ class SettlementBatch implements Settling {
     const deleted: RunClaim[] = [];
     for (const claim of claims) {
       const { settlement, state, stretch } = claim;
-      if (this.isFull || (state !== 'gone' && !settlement?.isReady)) rest.push(claim);
+      if (this.#isFull || (state !== 'gone' && !settlement?.isReady)) rest.push(claim);
       else if (state === 'gone') change.add(...forgetOps(change.keys, claim));
       else if (!settlement || !this.#add(settlement)) rest.push(claim);
       else if (settlement.onlyDeletes) deleted.push(claim);
@@ -324,7 +331,7 @@ class SettlementBatch implements Settling {
     for (const [first, last] of spansOf(deleted))
       change.add(remove(change.keys.bodies(first.name, last.name)));
     this.count += claims.length - rest.length;
-    this.isFull ||= change.size > 4 * maxWrittenJobs;
+    this.#isFull ||= change.size > 4 * maxWrittenJobs;
     return rest;
   }
 
@@ -338,15 +345,15 @@ class SettlementBatch implements Settling {
       settlement.addTo(own, positionIn(this.#block, this.#written));
       isLarge = change.bytes + own.bytes > maxSettledBytes;
     }
-    this.isFull = isLarge || settlement.mustGoAlone;
-    if (this.isFull && this.settlements.length > 0) return false;
-    this.isAlone = this.isFull;
+    this.#isFull = isLarge || settlement.mustGoAlone;
+    if (this.#isFull && this.settlements.length > 0) return false;
+    this.isAlone = this.#isFull;
     this.settlements.push(settlement);
     change.isSettlement = true;
     if (!own) return true;
     change.include(own);
     this.#written++;
-    this.isFull ||= this.#written === maxWrittenJobs;
+    this.#isFull ||= this.#written === maxWrittenJobs;
     return true;
   }
 }
@@ -363,7 +370,8 @@ function summaryOf(stretches: readonly Stretch[]): string {
 }
 
 function byFirstJob({ content: a }: Stored<Offer>, { content: b }: Stored<Offer>): number {
-  const [first, second] = [a.stretches[0], b.stretches[0]];
+  const [first] = a.stretches;
+  const [second] = b.stretches;
   return first && second
     ? inOrder(first, second)
     : Number(first !== undefined) - Number(second !== undefined);

@@ -226,7 +226,10 @@ export class Calls {
         if (call.ended.aborted)
           call = this.#take((next) => next.context.options.schema === context.options.schema);
         const isExpired = context.client.runtime.wallNow() > (read.job.body.expiresAt ?? Infinity);
-        if (call && claim.state === 'held' && !isExpired) return call.resolve(deliveryOf(call, read, onEnd));
+        if (call && claim.state === 'held' && !isExpired) {
+          call.resolve(deliveryOf(call, read, onEnd));
+          return;
+        }
         await claim.settle(read.job, { kind: 'returned' });
       }
     } catch (error) {

@@ -203,9 +203,11 @@ export class Settlement {
     if (!isPreparing()) return;
     this.#state = 'open';
     const wasCancelled = this.#claim.stretch.cancel && verdict.kind === 'dead';
-    if (wasCancelled) return this.prepare();
-    this.isReady = true;
-    run.markDue();
+    if (wasCancelled) this.prepare();
+    else {
+      this.isReady = true;
+      run.markDue();
+    }
   }
 
   #finalTarget(at: number): FinalTarget | undefined {
@@ -277,7 +279,10 @@ export class Settlement {
       const isDeleted = bodyKv?.createRevision !== BigInt(listed.stretch.born);
       this.#state = 'open';
       this.mayBeApplied ||= wasSent && (isDeleted || !sessionKv);
-      if (!succeeded && !(wasSent && isInRun && isDeleted)) return this.#giveUp();
+      if (!succeeded && !(wasSent && isInRun && isDeleted)) {
+        this.#giveUp();
+        return;
+      }
       // A restore may revive the body before there is space, so recovery has to check it.
       if (claim.state === 'held') claim.state = 'abandoned';
       run.markDue();

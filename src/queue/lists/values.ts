@@ -57,6 +57,7 @@ export function encodeValue(content: List<StoredStretch> | Offer | Run | WorkerE
 }
 
 /** Decodes a list, offer or run. Like `decode`, each decoder here returns undefined for another application's value. */
+// oxlint-disable-next-line typescript/no-unnecessary-type-parameters -- the key decides the kind of list
 export function listIn<Content extends List = List>(kv: KeyValue): Content | undefined {
   const content: Partial<List<Partial<Stretch>>> | undefined = decode(kv, format);
   const stretches = content?.stretches;

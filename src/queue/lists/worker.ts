@@ -166,15 +166,16 @@ export class Worker implements Assignee {
     const session = this.#session;
     const forgets = [session.signal, client.closed].map((each) => whenAborted(each, () => this.#stop()));
     const resync = resyncOf(client).add({ resyncRead: () => this.#resyncRead() });
+    const isStopped = (): boolean => this.#stopped.aborted;
     this.#openWatch();
     try {
-      while (!this.#stopped.aborted) {
-        if (!this.#isAwake) await new Promise<void>((resolve) => (this.#resume = resolve));
-        if (this.#stopped.aborted) break;
+      while (!isStopped()) {
+        if (!this.#isAwake) await this.#untilWoken();
+        if (isStopped()) break;
         // Lets the settlements and calls until then join the transaction. A closing client must leave no timer.
         await (client.closing.aborted ? undefined : client.store.untilNextBatch());
         this.#isAwake = false;
-        const request = session.isAlive() && !this.#stopped.aborted ? this.#build() : undefined;
+        const request = session.isAlive() && !isStopped() ? this.#build() : undefined;
         if (!request) continue;
         const sending = this.#send(request);
         session.runInBackground(sending.then(() => {})); // `close` waits for a claim, and then for the return of its jobs
@@ -193,12 +194,19 @@ export class Worker implements Assignee {
     }
   }
 
+  #untilWoken(): Promise<void> {
+    return new Promise((resolve) => {
+      this.#resume = resolve;
+    });
+  }
+
   // Building
 
   #build(): Request | undefined {
     const { keys, context } = this;
     const { store, runtime } = context.client;
-    const [assignments, calls] = [this.#assignments, this.#calls];
+    const assignments = this.#assignments;
+    const calls = this.#calls;
     if (this.#waitsForMirror() || (!this.#isWatching && this.#registeredAt === 0n)) return undefined;
     const change = new ListChange(keys);
     const budget = store.txnLimit.scale(maxCompares);
@@ -262,10 +270,19 @@ export class Worker implements Assignee {
     const { keys } = this;
     const session = this.#session;
     const isUnused = capacity === 0 && claimed.length === 0;
-    if (isUnused && this.#registeredAt === 0n) return void this.#stop();
+    if (isUnused && this.#registeredAt === 0n) {
+      this.#stop();
+      return undefined;
+    }
     if (isUnused) this.#linger ??= this.#startTimer(lingerMs, { background: true });
-    else this.#linger = void this.#linger?.timer.cancel();
-    if (this.#linger?.isOver) return void change.change(remove(this.#key));
+    else {
+      this.#linger?.timer.cancel();
+      this.#linger = undefined;
+    }
+    if (this.#linger?.isOver) {
+      change.change(remove(this.#key));
+      return undefined;
+    }
 
     const { hasNewCall, ask } = this.#calls.announce(countOf(claimed));
     const { isFast, patienceMs } = this.#pace;
@@ -356,7 +373,10 @@ export class Worker implements Assignee {
       const results = responses ? readsIn(responses) : await this.#readAgain(request.reads);
       this.#readInbox();
       this.#calls.deliver(withBodies(this.keys, claims, results), this.#pace);
-    } else if (this.#assignments.running === 0) this.#unmark = void this.#unmark?.();
+    } else if (this.#assignments.running === 0) {
+      this.#unmark?.();
+      this.#unmark = undefined;
+    }
   }
 
   #onRegistered(revision: bigint): void {
