@@ -299,8 +299,8 @@ export class Worker implements Assignee {
     const entry = encodeValue(content);
     if (entry === this.#entry && !hasNewCall) return entry;
     change.change(put(this.#key, entry, { lease: session.leaseId }));
-    // A mirror that has missed the latest enqueue notices the gap before it answers.
-    if (ask !== undefined) change.add(put(keys.arrivals, ''));
+    // A mirror that has missed the latest enqueue notices the gap before it answers or serves the call.
+    if (ask !== undefined || hasNewCall) change.add(put(keys.arrivals, ''));
     return entry;
   }
 
