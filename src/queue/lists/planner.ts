@@ -40,7 +40,7 @@ const quietShare = 0.4;
 /** What the dispatcher's own worker can take in the same transaction. */
 export interface Demand {
   readonly jobs: number;
-  /** The bytes that the bodies may have. The first job is exempt. */
+  /** The bytes that the bodies may have. The first job is exempt, unless this is 0. */
   readonly bytes: number;
   /** The groups of the jobs that the transaction finishes, once for each job. */
   readonly finishing: readonly string[];
@@ -428,7 +428,7 @@ function withJobs({ offers }: Member): readonly Stored<Offer>[] {
   return [...offers.values()].filter(({ content }) => content.stretches.length > 0);
 }
 
-/** Returns how many jobs of one size a claim can add. Its first job always fits. */
+/** Returns how many jobs of one size a claim can add. Its first job fits any limit above 0. */
 export function fittingIn(maxBytes: number, usedBytes: number, bytes: number): number {
-  return Math.max(Number(usedBytes === 0), Math.floor((maxBytes - usedBytes) / bytes));
+  return Math.max(Number(usedBytes === 0 && maxBytes > 0), Math.floor((maxBytes - usedBytes) / bytes));
 }

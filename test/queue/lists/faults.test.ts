@@ -101,3 +101,23 @@ it('recovery dead-letters the jobs of a run whose steps have outgrown a request'
   });
   expect(await queue.inspect()).toMatchObject({ dead: 4, running: [] });
 });
+
+it('a worker that takes over while it claims an offer keeps the limit on the size of a claim', async () => {
+  await using world = await World.open({ trace: false });
+  const [first, second] = [await world.client(), await world.client()];
+  const queue = (await world.client()).queue('q');
+  await queue.enqueue('first');
+  await world.run((await world.run(first.queue('q').receive())).ack());
+  const receiving = Promise.all([1, 2].map(() => second.queue('q').receive()));
+  await world.advance(10);
+  world.pause(second);
+  await queue.enqueue('x'.repeat(400_000));
+  await world.advance(10);
+  await world.run(first.close());
+  await queue.enqueue('y'.repeat(400_000));
+  world.resume(second);
+
+  const jobs = await world.run(receiving);
+  await world.run(Promise.all(jobs.map((job) => job.ack())));
+  expect(new Set(jobs.map(({ fencingToken }) => fencingToken)).size).toBe(2);
+});
