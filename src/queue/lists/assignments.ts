@@ -199,6 +199,7 @@ export class Assignments {
   #observeRun(key: string, revision: bigint, kv: KeyValue | undefined): void {
     const known = this.#runs.get(key);
     if (kv?.modRevision === known?.modRevision) return;
+    this.#worker.wake(); // its capacity may change
     const stored = kv && ifReadable(() => listIn<Run>(kv));
     const isSame = stored !== undefined && kv?.createRevision === known?.token;
     if (known && !isSame) {

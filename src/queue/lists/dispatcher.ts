@@ -107,6 +107,8 @@ export class Dispatcher {
   }
 
   resyncRead(): ResyncRead {
+    // Without `arrivals`, no read shows a missed enqueue. An ask creates the key again.
+    if (this.isActive && !this.#mirror.view?.arrivals) this.#host.ask();
     return this.#mirror.resyncRead();
   }
 

@@ -7,7 +7,7 @@
  * 3. Check that no event is missing, because some etcd versions drop events. Every transaction writes `arrivals` or
  *    `moves`, so their versions must have no gap, and their values count the other events of the revision. Only the
  *    expiry of a lease and the writes of other applications have no counter (`needsNoCounter`).
- * 4. Start again after a gap, a deleted counter, a compaction, or a reconnect, which may hide a restore.
+ * 4. Start again after a gap, a deleted or recreated counter, a compaction, or a reconnect, which may hide a restore.
  *
  * A gap shows only in the next write of the same counter, so a view can lack the latest enqueues or the latest moves,
  * but never one that a known one follows. The planner's transaction compares `turn`, and only a turn assigns further
@@ -212,7 +212,9 @@ class Copy {
       if (key === keys.moves || key === keys.arrivals) {
         const previous = key === keys.moves ? view.moves : view.arrivals;
         if (kv.version !== (previous?.version ?? 0n) + 1n) throw missedEvents;
-        if (previous && previous.createRevision !== kv.createRevision) throw missedEvents;
+        // An earlier `arrivals` may have come and gone unseen, so a new one proves nothing.
+        const expected = previous?.createRevision ?? (key === keys.moves && kv.createRevision);
+        if (kv.createRevision !== expected) throw missedEvents;
         unseen += Number(toText(kv.value));
       } else unseen--;
       this.#set(key, value);

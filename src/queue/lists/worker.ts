@@ -299,8 +299,9 @@ export class Worker implements Assignee {
     const entry = encodeValue(content);
     if (entry === this.#entry && !hasNewCall) return entry;
     change.change(put(this.#key, entry, { lease: session.leaseId }));
-    // A mirror that has missed the latest enqueue notices the gap before it answers or serves the call.
-    if (ask !== undefined || hasNewCall) change.add(put(keys.arrivals, ''));
+    // A mirror that has missed the latest enqueue notices the gap before it answers or serves the call. A mirror
+    // that is loaded without this key would have to be loaded again.
+    if (ask !== undefined || hasNewCall || this.#registeredAt === 0n) change.add(put(keys.arrivals, ''));
     return entry;
   }
 
@@ -523,6 +524,8 @@ export class Worker implements Assignee {
     this.#role.onOffer(offer);
     if (offer.answers !== undefined) this.#calls.onAnswer(offer.answers);
     else if (offer.stretches.length === 0) this.#pace.recordStall();
+    // Its capacity may include a run whose deletion the watch has dropped.
+    else if (this.#calls.size === 0 && !this.#pace.isFast) void this.#refresh();
     this.wake();
   }
 

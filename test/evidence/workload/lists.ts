@@ -1,3 +1,4 @@
+import { prefix } from '../../../src/index.js';
 import { burstQueue } from './burst-queue.js';
 import { reachedInLists } from './check-lists.js';
 import { priorityQueue } from './priority-queue.js';
@@ -7,6 +8,8 @@ import { spreadQueue } from './spread.js';
 import { quietWorkQueue, strictWorkQueue, threadedWorkQueue, workQueue } from './work-queue.js';
 import type { Workload, WorkloadContext } from './workload.js';
 
+/** Longer than the longest session TTL of a plan. */
+const maxCleanupMs = 18_000;
 const takeovers = ['takeover', 'takeover from a live worker', 'offer taken back'];
 const faults = ['events dropped', 'mirror reloaded', 'stall begins', 'restored'];
 
@@ -38,7 +41,17 @@ function onLists(workload: Workload, sometimes: readonly string[]): Workload {
     runRound: (context) => workload.runRound(listed(context)),
     async finish(context) {
       await workload.finish?.(listed(context));
-      await context.pause(2_000); // lets the dispatcher clean up after the other workers
+      await awaitCleanup(context);
     },
   };
+}
+
+/** Lets the dispatcher clean up. It may have to wait for a lost response, or for the lease of a crashed worker. */
+async function awaitCleanup(context: WorkloadContext): Promise<void> {
+  const { store, namespace } = context.conclave;
+  for (let waitedMs = 0; waitedMs < maxCleanupMs; waitedMs += 2_000) {
+    await context.pause(2_000);
+    const { kvs } = await store.get(prefix(`${namespace}/queue/`), { keysOnly: true });
+    if (!kvs.some(({ key }) => Buffer.from(key).includes('/live/assigned/'))) return;
+  }
 }

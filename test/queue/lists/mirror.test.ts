@@ -54,6 +54,7 @@ class Rig implements AsyncDisposable {
         }),
     });
     world.allowKeys(keys.live);
+    await world.store.put(keys.arrivals, ''); // as a worker does before it starts a mirror
     const client = await world.client({ name: 'lossy' });
     world.latency(client, { requestMs: 1, replyMs: 1 });
     return new Rig(world, client, faults);
