@@ -62,7 +62,7 @@ it.each([
     for (const value of later) await producer.enqueue(value);
     await world.advance(30_000);
 
-    await using delivery = await Promise.race([receiving, undefined]);
+    await using delivery = await Promise.race([receiving, Promise.resolve(undefined)]);
     expect(delivery?.value).toBe('missed');
   },
 );
