@@ -36,8 +36,8 @@ const parts = new Map([
   ['drill', { setup: [etcd, newerEtcd, promtool] }],
   ['bench', { setup: [etcd, newerEtcd, 'node scripts/ensure-postgres.js', 'node scripts/ensure-redis.js'] }],
   ['chaos-rig', { setup: [etcd, newerEtcd, chaosTools] }],
-  ['full-size', { setup: [etcd] }],
   ['queue-format-2', { setup: [etcd] }],
+  ['full-size', { setup: [etcd] }],
   ['simulation', { setup: [chaosTools], command: 'npm run simulate --', report: 'simulate' }],
   ['mutants', { setup: [], command: 'node --no-warnings scripts/evidence.js mutants' }],
 ]);

@@ -11,7 +11,7 @@ import { forgetOps, ListChange } from './change.js';
 import { type ClaimedRun, RunClaim } from './claim.js';
 import { firstUnused, type ListKeys } from './keys.js';
 import { fittingIn, maxOffers } from './planner.js';
-import type { Settlement } from './settlement.js';
+import type { RunSettlement } from './settlement.js';
 import { countOf, inOrder, namesOf, offsetOf, positionIn, slice, type Stretch } from './stretch.js';
 import { listIn, type Offer, type Run } from './values.js';
 import type { Stored } from './view.js';
@@ -36,7 +36,7 @@ export interface Assignee {
 
 /** The part of a transaction that rewrites runs. */
 export interface Settling {
-  readonly settlements: readonly Settlement[];
+  readonly settlements: readonly RunSettlement[];
   /** The number of jobs that leave the runs. */
   readonly count: number;
   /** The groups of the jobs that finish. */
@@ -296,7 +296,7 @@ class OwnRun implements ClaimedRun {
 
 /** The settlements of one transaction. */
 class SettlementBatch implements Settling {
-  readonly settlements: Settlement[] = [];
+  readonly settlements: RunSettlement[] = [];
   readonly finishing: string[] = [];
   count = 0;
   isAlone = false;
@@ -336,7 +336,7 @@ class SettlementBatch implements Settling {
     return rest;
   }
 
-  #add(settlement: Settlement): boolean {
+  #add(settlement: RunSettlement): boolean {
     const change = this.#change;
     let isLarge = false;
     let own: ListChange | undefined;

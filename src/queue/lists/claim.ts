@@ -12,7 +12,7 @@ import { encode, type JobBody, type JobRun } from '../model/records.js';
 import type { JobClaim, JobVerdict, OwnedJob, SettlementEnd } from '../worker/verdict.js';
 import type { ListedJob } from './change.js';
 import type { ListKeys } from './keys.js';
-import { type SettledClaim, Settlement } from './settlement.js';
+import { type SettledClaim, RunSettlement } from './settlement.js';
 import { hex, idOf, positionAt, revisionDigits, slice, type Stretch } from './stretch.js';
 
 /** A run of this worker, as its jobs see it. */
@@ -43,7 +43,7 @@ export class RunClaim implements JobClaim, SettledClaim {
   context: QueueContext;
   /** `gone`: the body is deleted, so the run only has to forget the job. `abandoned`: recovery has to return it. */
   state: 'held' | 'gone' | 'abandoned' | 'lost' = 'held';
-  settlement: Settlement | undefined;
+  settlement: RunSettlement | undefined;
   hasProgress = false;
   onLost: (() => void) | undefined;
 
@@ -107,7 +107,7 @@ export class RunClaim implements JobClaim, SettledClaim {
   }
 
   settle(job: OwnedJob, verdict: JobVerdict, onEnd?: (end: SettlementEnd) => void): Promise<boolean> {
-    const settlement = new Settlement(this, job, verdict, onEnd);
+    const settlement = new RunSettlement(this, job, verdict, onEnd);
     this.settlement = settlement;
     this.onLost = undefined; // a claim may be in the old generation, and would keep the delivery alive
     if (this.state === 'held') settlement.prepare();

@@ -42,7 +42,7 @@ export interface SettledClaim {
 }
 
 /** A verdict, from when a job gets it until etcd has stored it. The worker's next request carries it once it `isReady`. */
-export class Settlement {
+export class RunSettlement {
   /** See `JobClaim.settle`. */
   readonly result: Promise<boolean>;
   /** It has the lease that it needs, if any. */
