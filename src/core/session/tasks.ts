@@ -6,7 +6,7 @@ import type { Runtime } from '../../base/runtime.js';
 import { StopSequence, stopTimes } from './stop-sequence.js';
 
 /** Work that `close` waits for: a user's callback, or the library's own work, such as a pending release. */
-export interface Task {
+export class Task {
   /** Describes a user's callback. Undefined for the library's own work, for which a drain does not wait. */
   readonly title: string | undefined;
   readonly client: Tasks;
@@ -14,16 +14,23 @@ export interface Task {
   /** Aborts with `ended`, or later if the task ended without waiting for its callback. */
   returned: Cancellation;
   /** Aborts at the last step of a `StopSequence`. Nothing waits for the task from then on. */
-  readonly givenUp: Cancellation;
+  readonly givenUp: Cancellation = new Cancellation();
   /** Set if `close` waits for the holds of this task although it was given up. */
-  isReprieved: boolean;
+  isReprieved = false;
   /** The signal that aborts the callback, at step 2 of a `StopSequence`. */
   signal: Signal | undefined;
   /** Set for the callback of a job or a leader, which another process takes over if it is aborted. */
-  isResumable: boolean;
+  isResumable = false;
   /** Set for the callback of a call such as `run`, whose caller needs it to finish, outside any resumable one. */
-  isAwaited: boolean;
-  readonly isListener?: boolean;
+  isAwaited = false;
+  isListener = false;
+
+  constructor(client: Tasks, title: string | undefined, ended: Cancellation) {
+    this.title = title;
+    this.client = client;
+    this.ended = ended;
+    this.returned = ended;
+  }
 }
 
 /**
@@ -121,7 +128,7 @@ export class Tasks {
   /** Calls `start` as a task, which ends when the returned promise settles. */
   run<T>(start: (task: Task) => Promise<T>, title?: string): Promise<T> {
     const ended = new Cancellation();
-    const task = this.#newTask(title, ended);
+    const task = new Task(this, title, ended);
     const work = this.#start(task, () => start(task));
     const onEnd = (): void => ended.abort(undefined);
     work.then(onEnd, onEnd);
@@ -130,22 +137,9 @@ export class Tasks {
 
   /** Calls a user's listener as a task. It runs under no hold, so calling `close` ends the task too. */
   runListener(listener: () => unknown, title: string, ended: Cancellation): unknown {
-    return this.#start({ ...this.#newTask(title, ended), isListener: true }, listener);
-  }
-
-  #newTask(title: string | undefined, ended: Cancellation): Task {
-    const givenUp = new Cancellation();
-    return {
-      title,
-      client: this,
-      ended,
-      returned: ended,
-      givenUp,
-      isReprieved: false,
-      signal: undefined,
-      isResumable: false,
-      isAwaited: false,
-    };
+    const task = new Task(this, title, ended);
+    task.isListener = true;
+    return this.#start(task, listener);
   }
 
   #start<T>(task: Task, start: () => T): T {

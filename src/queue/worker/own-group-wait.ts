@@ -37,7 +37,7 @@ export function detectGroupDeadlock(layout: QueueLayout, id: string): Disposable
 async function monitor(attempt: RunningAttempt, id: string, waiting: Cancellation): Promise<void> {
   const { client } = attempt.context;
   const ended = new Cancellation();
-  const forget = abortOn(ended, [waiting, attempt.job.over, client.closing]);
+  const forget = abortOn(ended, [waiting, attempt.over, client.closing]);
   for (let isDone = false; !isDone && !ended.aborted;) {
     try {
       await sleep(client.runtime, awaitingAfterMs, { signal: ended, background: true });
@@ -51,9 +51,8 @@ async function monitor(attempt: RunningAttempt, id: string, waiting: Cancellatio
 
 /** Keeps a ticket until the signal aborts, if the awaited job is in the same group. @returns false to be repeated */
 async function check(attempt: RunningAttempt, awaits: string, signal: AbortSignal): Promise<boolean> {
-  const { context, job } = attempt;
+  const { context, id, group = '', limits } = attempt;
   const { client, layout } = context;
-  const { id, group = '' } = job;
   const state = stateOf(attempt);
   const isCovered = (): boolean => state.hasTicket;
   if (isCovered()) return false;
@@ -65,7 +64,7 @@ async function check(attempt: RunningAttempt, awaits: string, signal: AbortSigna
   const session = await raceSignal(client.session(), signal);
   if (isCovered()) return false;
 
-  const { concurrency } = groupLimitsOf(job.limits, overridesIn(also));
+  const { concurrency } = groupLimitsOf(limits, overridesIn(also));
   const record: AwaitingRecord = { id, group, awaits, concurrency, since: client.runtime.wallNow() };
   const { title } = layout;
   const waitQueue = new WaitQueue({ prefix: layout.awaitingOf(group), title });

@@ -151,12 +151,13 @@ export function withoutBody(claimed: ClaimedJob, options: RetryOptions): OwnedJo
 }
 
 function withBody(
-  { id, record: stored, ticket, claim }: ClaimedJob,
+  claimed: ClaimedJob,
   body: JobBody,
   { attempts: workerAttempts, backoff }: RetryOptions,
 ): OwnedJob {
+  const stored = claimed.record;
   const record = stored.workerAttempts === workerAttempts ? stored : { ...stored, workerAttempts };
-  return { id, body, record, backoff: backoffOf(body, backoff), ticket, claim };
+  return { ...claimed, body, record, backoff: backoffOf(body, backoff) };
 }
 
 interface UndeliveredJob {

@@ -1,5 +1,5 @@
 import { AsyncResource } from 'node:async_hooks';
-import { inOwnContext, outsideCallbacks } from '../../base/callback-context.js';
+import { inOwnContext } from '../../base/callback-context.js';
 import { isConclaveError } from '../../base/errors.js';
 import { sleep } from '../../base/runtime.js';
 import type { WaitOptions } from '../../base/wait.js';
@@ -50,13 +50,12 @@ export async function runJobs(worker: Worker, markBusy: () => void): Promise<voi
   const runner: Runner = { token, onError, stop: signal, listener: { claimed: markBusy } };
   /** The next job, requested while the previous one is being settled, so that one request does both. */
   let next: Promise<Delivery> | undefined;
+  const outsideJobs = new AsyncResource('conclave:runner');
   const requestNext = (): void => {
     if (isStopped()) return;
-    outsideCallbacks(() => {
-      next = receive({ signal }, runner);
-    });
+    next = outsideJobs.runInAsyncScope(receive, undefined, { signal }, runner);
     // The next iteration handles errors, but it may never start: the settlement retries rejected credentials.
-    next?.catch((error: unknown) => {
+    next.catch((error: unknown) => {
       if (isAwaitingCredentials(error)) supervisor.stopOrReport(error);
     });
   };
@@ -116,14 +115,13 @@ export async function runJobs(worker: Worker, markBusy: () => void): Promise<voi
  *   when an unsettled delivery is disposed of.
  * - If the job is canceled, lost or timed out, `delivery.signal` aborts, and the handler has `graceMs` to finish.
  */
-async function runAndSettle(worker: Worker, delivery: Delivery, onHandled: () => void): Promise<void> {
+function runAndSettle(worker: Worker, delivery: Delivery, onHandled: () => void): Promise<void> {
   const { supervisor, handler } = worker;
   const run = (): unknown => inOwnContext(() => handler(delivery));
-  const handling = { stop: supervisor.drain, graceMs: supervisor.drainTimeoutMs, onHandled };
   // `onError` is called before the callback ends, so that a drain cannot finish in between.
-  await supervisor.drain.run(
+  return supervisor.drain.run(
     () =>
-      delivery.handle(run, handling).then(
+      delivery.handle(run, { stop: supervisor.drain, graceMs: supervisor.drainTimeoutMs, onHandled }).then(
         (problem) => {
           if (problem) supervisor.report(problem.error, delivery);
         },

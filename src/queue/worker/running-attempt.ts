@@ -2,6 +2,7 @@ import { CallbackContext } from '../../base/callback-context.js';
 import { type Cancellation, whenAborted } from '../../base/cancellation.js';
 import { weakMemo } from '../../base/collections.js';
 import { durationText } from '../../base/format.js';
+import { LinkedList } from '../../base/linked-list.js';
 import type { Timer } from '../../base/runtime.js';
 import type { QueueContext } from '../model/context.js';
 import type { QueueLayout } from '../model/keys.js';
@@ -10,7 +11,18 @@ import { type ProfileOptions, WorkerStats } from './worker-stats.js';
 /** The shortest time without progress that is reported, and the shortest time between the reports of a queue. */
 const hungMs = 3_600_000;
 
-const latestReportOf = weakMemo<QueueLayout, { at: number }>(() => ({ at: -Infinity }));
+/** The attempts of a queue that have no timeout. They share a timer, because most end within milliseconds. */
+interface HungCheck {
+  readonly attempts: LinkedList<RunningAttempt>;
+  timer: Timer | undefined;
+  reportedAt: number;
+}
+
+const hungCheckOf = weakMemo<QueueLayout, HungCheck>(() => ({
+  attempts: new LinkedList(),
+  timer: undefined,
+  reportedAt: -Infinity,
+}));
 const enclosing = new CallbackContext<readonly RunningAttempt[]>();
 
 interface AttemptFacts {
@@ -25,16 +37,18 @@ interface AttemptFacts {
 /** An attempt that has started in this process. It warns once if it is stuck, because no error would show that. */
 export class RunningAttempt {
   readonly context: QueueContext;
-  readonly job: AttemptFacts;
+  readonly id: string;
+  readonly group: string | undefined;
+  readonly limits: ProfileOptions;
+  readonly over: Cancellation;
   #activeAt: number;
-  #timer: Timer | undefined;
   #hasWarned = false;
 
   /** Calls the handler of these attempts, so that `around` returns those with a group. */
   static run<T>(attempts: readonly (RunningAttempt | undefined)[], handler: () => T): T {
-    const grouped = attempts.filter((each): each is RunningAttempt => each?.job.group !== undefined);
+    const grouped = attempts.filter((each): each is RunningAttempt => each?.group !== undefined);
     if (grouped.length === 0) return handler();
-    return enclosing.run(() => (grouped.some(({ job }) => !job.over.aborted) ? grouped : undefined), handler);
+    return enclosing.run(() => (grouped.some(({ over }) => !over.aborted) ? grouped : undefined), handler);
   }
 
   /** Returns the attempts with a group whose handlers enclose the caller. */
@@ -42,13 +56,21 @@ export class RunningAttempt {
     return enclosing.around().flat();
   }
 
-  constructor(context: QueueContext, job: AttemptFacts) {
+  constructor(context: QueueContext, { id, group, timeoutMs, limits, over }: AttemptFacts) {
     this.context = context;
-    this.job = job;
+    this.id = id;
+    this.group = group;
+    this.limits = limits;
+    this.over = over;
     this.#activeAt = context.client.runtime.now();
-    if (job.timeoutMs < Infinity) return;
-    this.#checkAfter(hungMs);
-    whenAborted(job.over, () => this.#timer?.cancel());
+    if (timeoutMs < Infinity) return;
+    const check = hungCheckOf(context.layout);
+    if (check.attempts.isEmpty) RunningAttempt.#checkAfter(context, hungMs);
+    const link = check.attempts.add(this);
+    whenAborted(over, () => {
+      check.attempts.remove(link);
+      if (check.attempts.isEmpty) check.timer?.cancel();
+    });
   }
 
   recordProgress(): void {
@@ -60,24 +82,35 @@ export class RunningAttempt {
     const { client, layout } = this.context;
     if (this.#hasWarned) return;
     this.#hasWarned = true;
-    client.reporter.warn(`${layout.title}: job ${JSON.stringify(this.job.id)} ${problem}`);
+    client.reporter.warn(`${layout.title}: job ${JSON.stringify(this.id)} ${problem}`);
   }
 
-  #checkAfter(ms: number): void {
-    this.#timer = this.context.client.runtime.setTimer(ms, () => this.#check(), { background: true });
+  static #checkAfter(context: QueueContext, ms: number): void {
+    const check = hungCheckOf(context.layout);
+    const checkAll = (): void => {
+      let nextMs = hungMs;
+      check.attempts.forEach((each) => {
+        const remainingMs = each.#remainingMs();
+        if (remainingMs > 0) nextMs = Math.min(nextMs, Math.ceil(remainingMs));
+        else each.#reportHung(check);
+      });
+      if (!check.attempts.isEmpty) RunningAttempt.#checkAfter(context, nextMs);
+    };
+    check.timer?.cancel();
+    check.timer = context.client.runtime.setTimer(ms, checkAll, { background: true });
   }
 
-  #check(): void {
+  #remainingMs(): number {
+    const { longestMs = 0 } = WorkerStats.of(this.context).profile(this.limits);
+    return this.#activeAt + Math.max(hungMs, 2 * longestMs) - this.context.client.runtime.now();
+  }
+
+  #reportHung(check: HungCheck): void {
     const now = this.context.client.runtime.now();
-    const idleMs = now - this.#activeAt;
-    const { longestMs = 0 } = WorkerStats.of(this.context).profile(this.job.limits);
-    const remainingMs = Math.max(hungMs, 2 * longestMs) - idleMs;
-    if (remainingMs > 0) return this.#checkAfter(Math.ceil(remainingMs));
-    const latest = latestReportOf(this.context.layout);
-    if (this.#hasWarned || now - latest.at < hungMs) return;
-    latest.at = now;
+    if (this.#hasWarned || now - check.reportedAt < hungMs) return;
+    check.reportedAt = now;
     this.warnOnce(
-      `has made no progress for ${durationText(idleMs)}, and keeps its worker's slot until it finishes. ` +
+      `has made no progress for ${durationText(now - this.#activeAt)}, and keeps its worker's slot until it finishes. ` +
         'Find out what its handler awaits, and cancel the job. Set timeoutMs to stop hung jobs, or call progress() in long ones.',
     );
   }

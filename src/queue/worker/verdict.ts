@@ -107,9 +107,11 @@ export interface Completion extends StoredResult {
 }
 
 const resultOfJob = 'the result of a job (ack, or the return value of its handler)';
+const withoutResult: Completion = { kind: 'completed', result: undefined };
 
 /** Copies the result, because the caller may mutate it before it is sent. @throws TypeError, RangeError */
 export function completed(original: unknown): Completion {
+  if (original === undefined) return withoutResult;
   const { result, erased } = copyResult(original, resultOfJob);
   return erased ? { kind: 'completed', result, isResultIncomplete: true } : { kind: 'completed', result };
 }
