@@ -149,17 +149,16 @@ export class RunClaim implements JobClaim, SettledClaim {
 
 /** Lets a `Hold` rest on one job of a run, whose key it shares with others. */
 class RunTicket extends Ticket {
-  override readonly messages: TicketMessages;
   readonly #claim: RunClaim;
   readonly #title: string;
 
   constructor(claim: RunClaim, title: string) {
     const { ticketRequest, ticketEntries, token } = claim.run;
-    super(ticketRequest, ticketEntries, { createRevision: token, gotResponse: false });
+    const messages = new TicketMessages(title);
+    messages.setCreateRevision(token);
+    super(ticketRequest, ticketEntries, { createRevision: token, gotResponse: false, messages });
     this.#claim = claim;
     this.#title = title;
-    this.messages = new TicketMessages(title);
-    this.messages.setCreateRevision(token);
   }
 
   override get title(): string {
