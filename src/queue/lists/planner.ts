@@ -143,8 +143,9 @@ class Planner {
     const { members, delayedBound } = this.#view;
     const { clock, isRecovering } = this.#situation;
     this.#moveDelayed();
-    this.#distribute(({ free, room }) => Math.min(free, room));
-    this.#distribute(({ room }) => room);
+    this.#distribute(0, equalShares);
+    // A small offer costs its worker as much as a large one, and no slot is waiting for these jobs.
+    for (let ahead = 1; ahead <= aheadFactor; ahead++) this.#distribute(ahead, wholeShares);
     this.#writeLists();
     const served = this.#recipients.filter(({ isOwn, count }) => !isOwn && count > 0);
     for (const { member, stretches } of served) this.#offer(member, { stretches });
@@ -216,18 +217,19 @@ class Planner {
   }
 
   /**
-   * Deals the first startable jobs in equal shares. Workers may disagree on the limit of a group, and each gets only
-   * the jobs that its own limit allows.
+   * Deals the first startable jobs. Workers may disagree on the limit of a group, and each gets only the
+   * jobs that its own limit allows.
    *
-   * @param totalOf how many jobs a recipient may have afterwards
+   * @param ahead how many times its capacity a recipient may have afterwards, beyond its free slots
    */
-  #distribute(totalOf: (recipient: Recipient) => number): void {
-    const wantOf = (recipient: Recipient): number => totalOf(recipient) - recipient.count;
+  #distribute(ahead: number, divide: typeof equalShares): void {
+    const wantOf = ({ entry, free, room, count }: Recipient): number =>
+      Math.min(room, free + ahead * entry.capacity) - count;
     const wanting = this.#recipients.filter((each) => wantOf(each) > 0);
     for (const [limit, recipients] of Map.groupBy(wanting, ({ entry }) => entry.groupConcurrency)) {
       const wants = recipients.map(wantOf);
       const lists = this.#firstStartable(sum(wants), limit).reverse();
-      const shares = equalShares(sum(lists.map((list) => this.#leftIn(list))), wants);
+      const shares = divide(sum(lists.map((list) => this.#leftIn(list))), wants);
       for (const [i, recipient] of recipients.entries()) this.#give(recipient, shares[i] ?? 0, lists);
       this.#hasBacklog ||= lists.length > 0;
     }
@@ -410,6 +412,16 @@ function equalShares(total: number, wants: readonly number[]): readonly number[]
     }
   }
   return shares;
+}
+
+/** Satisfies the wants in their order, as far as a total lasts. */
+function wholeShares(total: number, wants: readonly number[]): readonly number[] {
+  let left = total;
+  return wants.map((want) => {
+    const share = Math.min(want, left);
+    left -= share;
+    return share;
+  });
 }
 
 function sum(numbers: readonly number[]): number {

@@ -52,10 +52,13 @@ export class Role implements DispatcherHost, BackupHost {
     return this.#host.pace.patienceMs;
   }
 
-  /** If handlers block the event loop, each dispatcher stalls with its own job, and the next has to follow quickly. */
+  /**
+   * If handlers block the event loop, each dispatcher stalls with its own job, and the next has to follow quickly. A
+   * worker with short handlers has jobs ahead instead, and its takeovers would only add to the load of a busy machine.
+   */
   get turnMs(): number {
-    const { patienceMs, promptMs } = this.#host.pace;
-    return this.#now() - this.#lateOfferAt < impatientMs ? promptMs : patienceMs;
+    const { patienceMs, promptMs, isFast } = this.#host.pace;
+    return !isFast && this.#now() - this.#lateOfferAt < impatientMs ? promptMs : patienceMs;
   }
 
   get isStarving(): boolean {
