@@ -25,7 +25,7 @@ export interface BackupHost {
   /** Whether its latest offer had a job of a group, whose end may let the next one start. */
   readonly hadGroup: boolean;
   /** Requests an offer, and opens a mirror unless it gets one. */
-  ask(): void;
+  poll(): void;
   /** Called once, when fewer than `seniors` older workers are left. */
   becomeSenior(): void;
   onError(error: unknown): void;
@@ -111,7 +111,7 @@ export class Backup {
       if (revisionsOf(seen?.kvs ?? []) !== this.#watched.revisions) this.#watched.ended.abort(0n);
       const { turn, isTurnPending, isWatcher } = this.#headsIn(heads);
       if (!this.#host.isStarving || !isWatcher) return;
-      if ((turn.content?.dueAt ?? Infinity) < this.#client.runtime.wallNow()) this.#host.ask();
+      if ((turn.content?.dueAt ?? Infinity) < this.#client.runtime.wallNow()) this.#host.poll();
       else if (isTurnPending || !this.#checking) this.#expectTurn(revision + 1n);
     };
     return { reads, keyCount: reads.length + seniors, onResult };
@@ -134,7 +134,7 @@ export class Backup {
     else void this.#checkTurns().catch(() => {});
   }
 
-  /** Runs until the worker asks, is no longer starving, or leaves the watch to others. */
+  /** Runs until the worker polls, is no longer starving, or leaves the watch to others. */
   async #checkTurns(): Promise<void> {
     const { runtime } = this.#client;
     const host = this.#host;
@@ -154,13 +154,13 @@ export class Backup {
     }
   }
 
-  /** Asks if no turn has followed a revision although one is pending, or else expects the next turn. */
+  /** Polls if no turn has followed a revision although one is pending, or else expects the next turn. */
   async #checkTurn(since: bigint, checking: Cancellation): Promise<void> {
     const { revision, results } = await this.#read(this.#heads);
     const { turn, isTurnPending, isWatcher } = this.#headsIn(results);
     const isUnblocked = this.#host.hadGroup && turn.content?.waiting === 'blocked';
     if (checking.aborted) return;
-    if ((isTurnPending || isUnblocked) && turn.modRevision < since) this.#host.ask();
+    if ((isTurnPending || isUnblocked) && turn.modRevision < since) this.#host.poll();
     else if (isTurnPending) this.#expectTurn(turn.modRevision + 1n, this.#host.turnMs / 2);
     else if (isWatcher) {
       const arrivals = [{ key: this.#keys.arrivals }];

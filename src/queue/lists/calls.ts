@@ -24,8 +24,8 @@ interface Call extends Recipient {
   link: Link<Call> | undefined;
   /** The number of the transaction that announces the call. It is 0 for a runner, which needs no announcement. */
   announcement: number;
-  /** For a call with `timeoutMs: 0`: the `ask` whose answer ends it. */
-  ask: number | undefined;
+  /** For a call with `timeoutMs: 0`: the `poll` whose response ends it. */
+  poll: number | undefined;
 }
 
 /**
@@ -46,8 +46,8 @@ export class Calls {
   /** The numbers of the latest transaction that was built, and of the latest that was applied. */
   #built = 0;
   #announced = 0;
-  #ask = 0;
-  /** The worker has asked without a call that has `timeoutMs: 0`. */
+  #poll = 0;
+  /** The worker has polled without a call that has `timeoutMs: 0`. */
   #isProbing = false;
   #hasOnlyRunners = true;
   /** The transient error of the latest request, if it failed. */
@@ -66,8 +66,8 @@ export class Calls {
     return this.#hasOnlyRunners && this.#receives.size === 0;
   }
 
-  get isAsking(): boolean {
-    return this.#isProbing || this.#receives.values().some(({ ask }) => ask !== undefined);
+  get isPolling(): boolean {
+    return this.#isProbing || this.#receives.values().some(({ poll }) => poll !== undefined);
   }
 
   /** Resolves with the next job that is left for this call. */
@@ -88,20 +88,20 @@ export class Calls {
         },
         link: undefined,
         announcement: runner ? 0 : this.#built + 1,
-        ask: undefined,
+        poll: undefined,
       };
       const forget = whenAborted(ended, () => this.#reject(call, ended.reason));
-      if (wait?.immediate) call.ask = this.#nextAsk();
+      if (wait?.immediate) call.poll = this.#nextPoll();
       if (this.#failure) noteRetry(call, this.#context.layout.title, this.#failure);
       this.#hasOnlyRunners = runner !== undefined;
       this.#link(call, this.#pending.add(call));
     });
   }
 
-  /** Requests an answer from the dispatcher. */
-  ask(): void {
+  /** Requests a response from the dispatcher. */
+  poll(): void {
     this.#isProbing = true;
-    this.#nextAsk();
+    this.#nextPoll();
     this.onChange();
   }
 
@@ -118,14 +118,14 @@ export class Calls {
   }
 
   /** Counts a new transaction, and returns what it has to announce. @param served the calls that it claims a job for */
-  announce(served: number): { readonly hasNewCall: boolean; readonly ask: number | undefined } {
+  announce(served: number): { readonly hasNewCall: boolean; readonly poll: number | undefined } {
     this.#built++;
     const unserved = this.#receives.size > 0 ? this.#pending.values().slice(served) : [];
-    const isAsking = (this.#isProbing && served === 0) || unserved.some(({ ask }) => ask !== undefined);
+    const isPolling = (this.#isProbing && served === 0) || unserved.some(({ poll }) => poll !== undefined);
     if (served > 0) this.#isProbing = false;
     return {
       hasNewCall: unserved.some(({ announcement }) => announcement > this.#announced),
-      ask: isAsking ? this.#ask : undefined,
+      poll: isPolling ? this.#poll : undefined,
     };
   }
 
@@ -134,7 +134,7 @@ export class Calls {
     this.#announced = this.#built;
   }
 
-  /** Drops the `ask` of the previous worker, unless a call needs the answer. */
+  /** Drops the `poll` of the previous worker, unless a call needs the response. */
   onNewWorker(): void {
     this.#isProbing = false;
   }
@@ -143,9 +143,9 @@ export class Calls {
     this.#isProbing = false;
   }
 
-  /** Times out the calls that had asked by then, because there is no job for them. */
-  onAnswer(answered: number): void {
-    for (const call of this.#receives) if ((call.ask ?? Infinity) <= answered) this.#timeOut(call);
+  /** Times out the calls that had polled by then, because there is no job for them. */
+  onEmptyResponse(poll: number): void {
+    for (const call of this.#receives) if ((call.poll ?? Infinity) <= poll) this.#timeOut(call);
   }
 
   /** Rejects all calls if the error is permanent. A transient error only times out the calls with `timeoutMs: 0`. */
@@ -158,7 +158,7 @@ export class Calls {
     this.#failure = error;
     for (const call of this.#pending.values()) {
       noteRetry(call, layout.title, error);
-      if (call.ask !== undefined && !isConclaveError(error, 'SESSION_LOST')) this.#timeOut(call);
+      if (call.poll !== undefined && !isConclaveError(error, 'SESSION_LOST')) this.#timeOut(call);
     }
   }
 
@@ -268,9 +268,9 @@ export class Calls {
     this.#reject(call, call.wait?.timeout());
   }
 
-  #nextAsk(): number {
-    this.#ask++;
-    return this.#ask;
+  #nextPoll(): number {
+    this.#poll++;
+    return this.#poll;
   }
 }
 

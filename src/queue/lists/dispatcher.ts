@@ -27,7 +27,7 @@ export interface DispatcherHost {
   /** Makes the worker call `decide` soon. */
   wake(): void;
   /** Requests an offer, so that a live dispatcher takes a turn. */
-  ask(): void;
+  poll(): void;
   onError(error: unknown): void;
 }
 
@@ -107,8 +107,8 @@ export class Dispatcher {
   }
 
   resyncRead(): ResyncRead {
-    // Without `arrivals`, no read shows a missed enqueue. An ask creates the key again.
-    if (this.isActive && !this.#mirror.view?.arrivals) this.#host.ask();
+    // Without `arrivals`, no read shows a missed enqueue. A poll creates the key again.
+    if (this.isActive && !this.#mirror.view?.arrivals) this.#host.poll();
     return this.#mirror.resyncRead();
   }
 
@@ -152,12 +152,12 @@ export class Dispatcher {
     if (now >= check.at) {
       const planned = this.#plan(view, demand, activeIn(view));
       if (planned && check.hadWork) return planned;
-      const isAsking = view.members.get(name)?.entry?.ask !== undefined;
-      check.hadWork = planned !== undefined || (check.hadWork && isAsking);
+      const isPolling = view.members.get(name)?.entry?.poll !== undefined;
+      check.hadWork = planned !== undefined || (check.hadWork && isPolling);
       if (!planned) return undefined;
       check.at = now + (1 - firstCheckShare) * turnMs;
       // The work may only follow from this worker's clock or lag, and a turn corrects both.
-      if (view.skewed.size > 0 || (!this.#clock && view.delayed.size > 0)) this.#host.ask();
+      if (view.skewed.size > 0 || (!this.#clock && view.delayed.size > 0)) this.#host.poll();
     }
     this.#wakeAt(check.at);
     return undefined;

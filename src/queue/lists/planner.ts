@@ -8,7 +8,7 @@
  *          2. Move delayed jobs whose time has come or is wrong, and offer waiting jobs: first for the free slots of
  *             all workers in equal shares, and then ahead to workers whose handlers are short.
  *          3. If a worker is still *starving*, with a free slot and no job for it, take back another's surplus. If
- *             it has asked and no job is left, answer with an empty offer.
+ *             it has polled and no job is left, respond with an empty offer.
  *
  * If no step has anything to do, there is no transaction, except to record in `turn` that nothing waits (backup.ts).
  *
@@ -76,7 +76,7 @@ export function plan(view: QueueView, situation: Situation): Plan {
   return new Planner(view, situation).plan();
 }
 
-/** A registered worker that has room for jobs, or waits for an answer. */
+/** A registered worker that has room for jobs, or waits for a response. */
 interface Recipient {
   readonly member: Member;
   readonly entry: WorkerEntry;
@@ -154,7 +154,7 @@ class Planner {
     if (!hasMore) this.#takeBackSurplus();
     // A job in an offer is still waiting, and may be taken back.
     const isDrained = !hasMore && served.length === 0 && members.values().every(({ offered }) => !offered);
-    for (const each of this.#recipients) if (isDrained || each.free <= 0) this.#answer(each);
+    for (const each of this.#recipients) if (isDrained || each.free <= 0) this.#respond(each);
     return isDrained;
   }
 
@@ -334,10 +334,10 @@ class Planner {
     }
   }
 
-  /** Reports to a worker that has asked that there is no job for it. */
-  #answer({ member, entry: { ask }, count }: Recipient): void {
-    if (ask === undefined || count > 0 || member.offers.size > 0 || this.#isClaiming(member)) return;
-    if (this.#spend(1)) this.#offer(member, { stretches: [], answers: ask });
+  /** Reports to a worker that has polled that there is no job for it. */
+  #respond({ member, entry: { poll }, count }: Recipient): void {
+    if (poll === undefined || count > 0 || member.offers.size > 0 || this.#isClaiming(member)) return;
+    if (this.#spend(1)) this.#offer(member, { stretches: [], respondsTo: poll });
   }
 
   /** Checks whether a starving worker without a mirror would conclude from `turn` that no dispatcher is left. */
@@ -372,7 +372,7 @@ class Planner {
   }
 }
 
-/** Returns the workers in the order in which they are served: those that wait for an answer, and then the idlest. */
+/** Returns the workers in the order in which they are served: those that wait for a response, and then the idlest. */
 function recipientsIn(view: QueueView, { worker, jobs, stalled }: Situation): readonly Recipient[] {
   const recipients: Recipient[] = [];
   for (const member of view.members.values()) {
@@ -382,7 +382,7 @@ function recipientsIn(view: QueueView, { worker, jobs, stalled }: Situation): re
     const free = isOwn ? jobs : entry.capacity - running - offered;
     const isBlocked = !isOwn && (offers.size >= maxOffers || withJobs(member).length < offers.size);
     const room = isBlocked ? 0 : Math.min(maxJobsPerList, isOwn ? free : free + aheadOf(entry));
-    if (room > 0 || entry.ask !== undefined)
+    if (room > 0 || entry.poll !== undefined)
       recipients.push({ member, entry, isOwn, free, room, stretches: [], count: 0 });
   }
   const loadOf = ({ free, entry }: Recipient): number => 1 - Math.min(1, free / (entry.capacity || 1));
@@ -391,7 +391,7 @@ function recipientsIn(view: QueueView, { worker, jobs, stalled }: Situation): re
     recipients.length > 1 && view.candidates().next().value?.content.attemptsMade !== undefined;
   return recipients.sort(
     (a, b) =>
-      Number(b.entry.ask !== undefined) - Number(a.entry.ask !== undefined) ||
+      Number(b.entry.poll !== undefined) - Number(a.entry.poll !== undefined) ||
       loadOf(a) - loadOf(b) ||
       (isRepeat ? a.member.activeAt - b.member.activeAt : Number(b.isOwn) - Number(a.isOwn)) ||
       a.entry.patienceMs - b.entry.patienceMs ||

@@ -24,7 +24,7 @@ interface RoleHost {
   readonly wake: () => void;
 }
 
-/** Decides whether a worker keeps a mirror: always as a senior, and otherwise after no dispatcher has answered it. */
+/** Decides whether a worker keeps a mirror: always as a senior, and otherwise after no dispatcher has responded to its poll. */
 export class Role implements DispatcherHost, BackupHost {
   readonly name: string;
   readonly wake: () => void;
@@ -34,7 +34,7 @@ export class Role implements DispatcherHost, BackupHost {
   readonly #session: Session;
   readonly #host: RoleHost;
   #backup: Backup | undefined;
-  /** Waits for an answer, or until a spare mirror is checked. */
+  /** Waits for a response, or until a spare mirror is checked. */
   #timer: Timer | undefined;
   /** The revision and the time of the worker's latest write. */
   #written = { revision: 0n, at: 0 };
@@ -85,8 +85,8 @@ export class Role implements DispatcherHost, BackupHost {
     this.#openMirror();
   }
 
-  ask(): void {
-    this.#host.calls.ask();
+  poll(): void {
+    this.#host.calls.poll();
   }
 
   onError(error: unknown): void {
@@ -113,7 +113,7 @@ export class Role implements DispatcherHost, BackupHost {
   onIdle(): void {
     const { calls } = this.#host;
     if (!this.#backup || this.dispatcher) return;
-    if (calls.isAsking) this.#timer ??= this.#after(this.turnMs, () => this.#replaceDispatcher());
+    if (calls.isPolling) this.#timer ??= this.#after(this.turnMs, () => this.#replaceDispatcher());
     else if (calls.size > 0) this.#backup.onStarving(this.#written.revision);
   }
 
@@ -122,7 +122,7 @@ export class Role implements DispatcherHost, BackupHost {
   }
 
   #replaceDispatcher(): void {
-    if (!this.#host.calls.isAsking) return;
+    if (!this.#host.calls.isPolling) return;
     const check = (): void => {
       if (this.dispatcher?.isActive) this.#timer = this.#after(spareMirrorMs, check);
       else this.#closeMirror();

@@ -11,8 +11,8 @@ export interface List<Entry = Stretch> {
 
 /** Jobs that are set aside for a worker. While it has an offer without jobs, the worker gets no other. */
 export interface Offer extends List {
-  /** In an offer without jobs: the `WorkerEntry.ask` for which there is no job. Otherwise, an offer was taken back. */
-  readonly answers?: number | undefined;
+  /** In an offer without jobs: the `WorkerEntry.poll` for which there is no job. Otherwise, an offer was taken back. */
+  readonly respondsTo?: number | undefined;
 }
 
 /** Jobs that a worker has claimed. The create revision of the key is their fencing token. */
@@ -34,7 +34,7 @@ export interface WorkerEntry {
   readonly patienceMs: number;
   readonly groupConcurrency: number;
   /** Requests an offer even if that has no jobs. Each new request has a higher number. */
-  readonly ask?: number | undefined;
+  readonly poll?: number | undefined;
 }
 
 /** The latest decision of a dispatcher. */

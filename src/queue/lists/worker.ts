@@ -297,7 +297,7 @@ export class Worker implements Assignee {
       return undefined;
     }
 
-    const { hasNewCall, ask } = this.#calls.announce(countOf(claimed));
+    const { hasNewCall, poll } = this.#calls.announce(countOf(claimed));
     const { isFast, patienceMs } = this.#pace;
     const { groupConcurrency } = this.#settings;
     const { holder } = session.options;
@@ -307,14 +307,14 @@ export class Worker implements Assignee {
       isFast: isFast && this.#calls.hasOnlyRunners,
       patienceMs,
       groupConcurrency,
-      ask,
+      poll,
     };
     const entry = encodeValue(content);
     if (entry === this.#entry && !hasNewCall) return entry;
     change.change(put(this.#key, entry, { lease: session.leaseId }));
-    // A mirror that has missed the latest enqueue notices the gap before it answers or serves the call. A mirror
+    // A mirror that has missed the latest enqueue notices the gap before it responds to the poll or call. A mirror
     // that is loaded without this key would have to be loaded again.
-    if (ask !== undefined || hasNewCall || this.#registeredAt === 0n) change.add(put(keys.arrivals, ''));
+    if (poll !== undefined || hasNewCall || this.#registeredAt === 0n) change.add(put(keys.arrivals, ''));
     return entry;
   }
 
@@ -536,7 +536,7 @@ export class Worker implements Assignee {
     if (!offer) return;
     this.#role.onOffer(offer);
     this.#hasBacklog ||= this.#assignments.offered > this.#calls.size;
-    if (offer.answers !== undefined) this.#calls.onAnswer(offer.answers);
+    if (offer.respondsTo !== undefined) this.#calls.onEmptyResponse(offer.respondsTo);
     else if (offer.stretches.length === 0) this.#pace.recordStall();
     // Its capacity may include a run whose deletion the watch has dropped.
     else if (this.#calls.size === 0 && !this.#pace.isFast) void this.#refresh();

@@ -90,8 +90,9 @@ function* checkSafety(
 function* checkPlan(state: State, view: QueueView, planned: Plan): Generator<string> {
   const before = state.jobs;
   const { workers } = state;
-  const answersOf = (name: string): number => offersOf(state, name).filter(({ answers }) => answers).length;
-  const unanswered = [...workers].filter(([name, { ask }]) => ask && answersOf(name) === 0);
+  const responsesOf = (name: string): number =>
+    offersOf(state, name).filter(({ respondsTo }) => respondsTo).length;
+  const pending = [...workers].filter(([name, { poll }]) => poll && responsesOf(name) === 0);
   const op = txn(planned.change?.toMove() ?? {});
   const written = keysIn(op.then);
   if (new Set(written).size < written.length) yield 'no key is written twice';
@@ -114,14 +115,14 @@ function* checkPlan(state: State, view: QueueView, planned: Plan): Generator<str
     if (name === own && jobs.length > 1 && bytes > 512 * 1024) yield 'the size of a claim';
   }
   const after = state.jobs;
-  for (const [name, entry] of unanswered) {
+  for (const [name, entry] of pending) {
     const hasRoom = entry.capacity > after.filter(({ worker }) => worker === name).length;
     if (
       hasRoom &&
-      answersOf(name) > 0 &&
+      responsesOf(name) > 0 &&
       after.some((job) => job.isOffered || isStartable(job, after, entry))
     )
-      yield 'no false empty answer';
+      yield 'no false empty response';
   }
 }
 
@@ -150,8 +151,8 @@ describe('on random states', () => {
         const isListening = offers.every(({ stretches }) => stretches.length > 0);
         if (isFree && isListening && jobs.some((job) => isStartable(job, jobs, entry)))
           yield 'work conservation';
-        if (entry.ask && offers.length === 0 && isFree && !jobs.some(({ isOffered }) => isOffered))
-          yield 'every ask is answered';
+        if (entry.poll && offers.length === 0 && isFree && !jobs.some(({ isOffered }) => isOffered))
+          yield 'every poll gets a response';
       }
     });
 
@@ -264,7 +265,7 @@ describe('a plan', () => {
 
   it('leaves the offers alone that its transaction claims', () => {
     const state = new State(world.engine, 1);
-    state.register(own, { capacity: 0, ask: 1 });
+    state.register(own, { capacity: 0, poll: 1 });
     state.put(keys.offer(own, 0), encodeValue({ stretches: [state.stretch()] }), 9_000);
     const view = state.view();
 
@@ -272,9 +273,9 @@ describe('a plan', () => {
     expect(plan(view, { ...state.situation(view), isClaiming: true }).change).toBeUndefined();
   });
 
-  it('gives no empty answer while due jobs may lie beyond the window', () => {
+  it('gives no empty response while due jobs may lie beyond the window', () => {
     const state = new State(world.engine, 1);
-    state.register(own, { ask: 1 });
+    state.register(own, { poll: 1 });
     state.enqueue({ dueAt: now - 5 });
     state.enqueue({ dueAt: now + 900, group: 'a', isFirst: true });
     const view = state.view(0);

@@ -133,7 +133,7 @@ export class State {
           isFast: this.pick(false, false, true),
           patienceMs: this.pick(250, 250, 2_000),
           groupConcurrency: this.pick(...limits),
-          ask: this.pick(undefined, undefined, 1),
+          poll: this.pick(undefined, undefined, 1),
         });
       for (let n = this.pick(0, 0, 0, 1, 2); n > 0; n--) {
         const stretches = Array.from({ length: this.pick(0, 1, 1, 2) }, () => this.stretch(fields()));
