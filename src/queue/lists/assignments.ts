@@ -81,6 +81,12 @@ export class Assignments {
     return this.#due.size > 0;
   }
 
+  /** The settlements that wait for a transaction, including those for which the current one has no room. */
+  get readySettlements(): readonly RunSettlement[] {
+    const claims = [...this.#due].flatMap((run) => run.claims);
+    return claims.flatMap(({ settlement }) => (settlement?.isReady ? [settlement] : []));
+  }
+
   /** Records the value of a key at a revision. @returns the offer, if it is a new one */
   observe(key: string, revision: bigint, kv: KeyValue | undefined): Offer | undefined {
     if (revision <= (this.#seenAt.get(key) ?? 0n)) return undefined;

@@ -436,11 +436,14 @@ export class Worker implements Assignee {
       this.#hasSessionReceipt = true;
       return 0;
     }
+    // No run can be rewritten over quota, so the first ones would keep the others out of every transaction.
+    if (isSpaceExceeded(error))
+      for (const each of new Set([...settlements, ...this.#assignments.readySettlements]))
+        each.onOverQuota(error);
     for (const settlement of settlements) {
       settlement.mayBeApplied ||= isUnknown && !isSpaceExceeded(error);
       settlement.mustGoAlone ||= isRejected;
       if (isConclaveError(error, 'NOT_FOUND')) settlement.forgetLease();
-      if (isSpaceExceeded(error)) settlement.onOverQuota(error);
       if (isRejected && isAlone) settlement.abandon(error);
       else settlement.prepare();
     }

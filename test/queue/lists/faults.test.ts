@@ -86,6 +86,23 @@ it('a job that was acknowledged over quota runs again if a restore revives it', 
   expect(second.id).toBe(first.id);
 });
 
+it('every ack succeeds over quota, even if the runs do not fit in one transaction', async () => {
+  await using world = await World.open({ trace: false });
+  const queue = (await world.client()).queue('q');
+  await queue.enqueueAll(Array.from({ length: 60 }, (_, value) => ({ value })));
+  const jobs = [];
+  while (jobs.length < 60) jobs.push(await world.run(queue.receive()));
+  world.engine.noSpace = true;
+
+  let acknowledged = 0;
+  for (const job of jobs) void job.ack().then(() => acknowledged++);
+  await world.advance(1_000);
+  world.engine.noSpace = false;
+
+  expect(acknowledged).toBe(60);
+  expect(await queue.inspect()).toMatchObject({ ready: 0, running: [] });
+});
+
 it('recovery dead-letters the jobs of a run whose steps have outgrown a request', async () => {
   await using world = await World.open({ trace: false });
   const crashed = await world.client({ sessionTtlMs: 3_000 });
