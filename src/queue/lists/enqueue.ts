@@ -92,8 +92,12 @@ class ListEnqueue<Batch extends JobBatch> extends EnqueueTransaction<Batch> {
     const generated: Op[] = [];
     const lists: Op[] = [];
     const stretches: { -readonly [Field in keyof StoredStretch]: StoredStretch[Field] }[] = [];
+    // Calls that were made together have the same revision, and a window has to hold all lists of one revision.
+    const isAllChosen = this.jobs.every(({ body }) => body.isNamed);
+    const block = isAllChosen && blockOf(client.store.context.highWater.latest.revision, client.runtime.id());
     for (const { id, body, runAt = now, delayMs, reusesId, origin } of this.jobs) {
-      const { position = '', seed, name: generatedName = '' } = origin ?? {};
+      const { seed, name: generatedName = '' } = origin ?? {};
+      const position = block ? positionIn(block, chosen.length) : (origin?.position ?? '');
       const { priority, group, isNamed } = body;
       const due = runAt > now && { dueAt: dueTimeOf(runAt), delayMs };
       const [name = '', ...lookalikes] = isNamed ? namesFor(id) : [generatedName];

@@ -359,11 +359,13 @@ describe('the windows', () => {
     expect(rig.views.size).toBe(1);
   });
 
-  it('stay small beside one large enqueueAll of chosen ids', async () => {
+  it.each(['one enqueueAll', 'concurrent enqueues'])('stay small beside %s of chosen ids', async (how) => {
     await using rig = await Rig.open();
     const queue = (await rig.world.client()).queue('q');
     const count = isFullSize ? 20_000 : 1_200;
-    await queue.enqueueAll(Array.from({ length: count }, (_, value) => ({ value, id: `id${value}` })));
+    const jobs = Array.from({ length: count }, (_, value) => ({ value, id: `id${value}` }));
+    if (how === 'one enqueueAll') await queue.enqueueAll(jobs);
+    else await Promise.all(jobs.map(({ value, id }) => queue.enqueue(value, { id })));
     await rig.start();
 
     expect(rig.mirror.view?.ready.size).toBeLessThanOrEqual(1_000);

@@ -294,6 +294,21 @@ describe('a plan', () => {
     expect(plan(view, state.situation(view)).change).toBeUndefined();
   });
 
+  it('offers jobs ahead in whole shares, to the worker with the fewest first', () => {
+    const state = new State(world.engine, 1);
+    for (const name of ['w1', 'w2', 'w3']) {
+      state.register(name, { capacity: 3, isFast: true });
+      state.put(keys.run(name, 0), encodeValue({ stretches: [1, 2, 3].map(() => state.stretch()) }));
+    }
+    state.put(keys.offer('w1', 0), encodeValue({ stretches: [state.stretch()] }));
+    for (let i = 0; i < 4; i++) state.enqueue();
+    const view = state.view();
+    state.apply(plan(view, state.situation(view)));
+
+    const offered = state.jobs.flatMap(({ worker, isOffered }) => (isOffered ? [worker] : []));
+    expect(offered.sort()).toEqual(['w1', 'w2', 'w2', 'w2', 'w3']);
+  });
+
   it('avoids an offer key that another application wrote', () => {
     const state = new State(world.engine, 1);
     state.register('w1', {});
