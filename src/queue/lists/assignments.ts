@@ -72,11 +72,6 @@ export class Assignments {
     return count;
   }
 
-  /** The number of jobs in the offers. */
-  get offered(): number {
-    return this.offers.values().reduce((sum, { content }) => sum + countOf(content.stretches), 0);
-  }
-
   get hasDueRuns(): boolean {
     return this.#due.size > 0;
   }

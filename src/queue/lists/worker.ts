@@ -111,9 +111,7 @@ export class Worker implements Assignee {
   #failures = 0;
   /** The estimate of `--max-txn-ops` after the latest request that had too many operations. */
   #maxOps = Infinity;
-  /** The worker was offered more jobs than it could start, and has not waited in vain since. */
-  #hasBacklog = false;
-  /** Set while settlements wait for jobs. */
+  /** Set while a settlement waits for the mirror, so that its request can also claim. */
   #lag: { readonly timer: Timer; isOver: boolean } | undefined;
   #linger: { readonly timer: Timer; isOver: boolean } | undefined;
   #unmark: (() => void) | undefined;
@@ -209,7 +207,7 @@ export class Worker implements Assignee {
     const { store, runtime } = context.client;
     const assignments = this.#assignments;
     const calls = this.#calls;
-    if (this.#waitsForJobs() || (!this.#isWatching && this.#registeredAt === 0n)) return undefined;
+    if (this.#waitsForMirror() || (!this.#isWatching && this.#registeredAt === 0n)) return undefined;
     const change = new ListChange(keys);
     const budget = store.txnLimit.scale(maxCompares);
     const block = (): string => blockOf(store.context.highWater.latest.revision, runtime.id());
@@ -252,27 +250,16 @@ export class Worker implements Assignee {
     return undefined;
   }
 
-  /** Holds back settlements while jobs are about to arrive, so that one request can also claim those. */
-  #waitsForJobs(): boolean {
+  /** A plan needs the event of the previous write, which usually arrives together with its response. */
+  #waitsForMirror(): boolean {
     const isUseful = this.#calls.size > 0 && !this.#wasRefused && this.#assignments.hasDueRuns;
-    const waitMs = isUseful ? this.#jobsExpectedInMs() : 0;
-    if (waitMs > 0) {
-      this.#lag ??= this.#startTimer(waitMs, { isLimit: true });
+    if (isUseful && this.#role.dispatcher?.isBehind) {
+      this.#lag ??= this.#startTimer(Math.max(1, this.#pace.roundTripMs), { isLimit: true });
       if (!this.#lag.isOver) return true;
-      this.#hasBacklog = false;
     }
     this.#lag?.timer.cancel();
     this.#lag = undefined;
     return false;
-  }
-
-  #jobsExpectedInMs(): number {
-    const { dispatcher, hadGroup } = this.#role;
-    const { roundTripMs, promptMs } = this.#pace;
-    // A plan needs the event of the previous write, which usually arrives together with its response.
-    if (dispatcher?.isActive) return dispatcher.isBehind ? Math.max(1, roundTripMs) : 0;
-    // The next job of a group may be waiting for this settlement.
-    return this.#hasBacklog && !hadGroup && this.#assignments.offers.size === 0 ? promptMs : 0;
   }
 
   /** Writes the worker's key if its value has changed, or deletes it. @returns the new value */
@@ -538,7 +525,6 @@ export class Worker implements Assignee {
     const offer = this.#assignments.observe(key, revision, kv);
     if (!offer) return;
     this.#role.onOffer(offer);
-    this.#hasBacklog ||= this.#assignments.offered > this.#calls.size;
     if (offer.respondsTo !== undefined) this.#calls.onEmptyResponse(offer.respondsTo);
     else if (offer.stretches.length === 0) this.#pace.recordStall();
     // Its capacity may include a run whose deletion the watch has dropped.
