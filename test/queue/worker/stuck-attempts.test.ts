@@ -104,6 +104,22 @@ describe('a job without progress', () => {
     expect(warnings).toEqual([about('stuck', 'timeoutMs')]);
   });
 
+  it('is reported an hour after its own start, even if an earlier job was running then', async () => {
+    const warnings = collectWarnings();
+    await using world = await World.open({ trace: false });
+    const { queue } = await open(world);
+    await queue.enqueueAll(['early', 'stuck'].map((id) => ({ id, value: id })));
+    const early = await queue.receive();
+    await world.advance(20 * minute);
+    await using _stuck = await queue.receive();
+    await early.ack();
+
+    await world.advance(hour - 1);
+    expect(warnings).toEqual([]);
+    await world.advance(1);
+    expect(warnings).toEqual([about('stuck')]);
+  });
+
   it('goes to the logger, in one line for the jobs that receive returned together', async () => {
     await using world = await World.open({ trace: false });
     const logger = new RecordingLogger();
