@@ -114,8 +114,10 @@ describe.each(['crash', 'stall'] as const)(
 );
 
 describe('blocked handlers, distance and slow commits', () => {
-  it('eight workers whose handlers block for 300 ms lose less than a fifth', async () => {
-    await using fleet = await Fleet.open({ workers: 8, handlerMs: 300, isBlocking: true });
+  it('eight workers whose handlers block for about 300 ms lose less than a fifth', async () => {
+    // Handlers of one duration would all end together, so that no worker waits for a blocked dispatcher.
+    const handlerMs = (job: number): number => 200 + ((job * 7_919) % 201);
+    await using fleet = await Fleet.open({ workers: 8, handlerMs, isBlocking: true });
     await fleet.enqueue(200);
     await fleet.world.advance(2_000);
     const before = fleet.starts.length;
