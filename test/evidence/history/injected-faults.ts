@@ -33,7 +33,10 @@ export const requestHit = 'request hit';
 export const rejectedAfterLoss = 'rejected after a loss';
 /** The note that etcd delays an event by `forMs`, because its watch started at a past revision. */
 export const lateEvent = 'late event';
-/** The note that etcd was restored from a snapshot of `savedAt`. The history omits the changes that this erased. */
+/**
+ * The note that etcd was restored from a snapshot of `savedAt`. The history omits the changes that this erased, which
+ * have the revisions after `keptUpTo`, up to `erasedUpTo`.
+ */
 export const restored = 'restored';
 
 /** These notes delay no request and stop no process that keeps running. */

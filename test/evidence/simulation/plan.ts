@@ -152,6 +152,7 @@ export function drawUnconfigured(workload: SimulatedWorkload, size: Size['name']
   if (workload.usesKeepRecent) plan = withKeepRecent(plan);
   if (workload.hasQueueFaults && !plan.isHarmless) plan = withQueueFaults(plan);
   if (workload.hasMildRuns) plan = withMildFaults(plan);
+  if (workload.hasOnlySilentFaults) plan = withSilentFaults(plan);
   return plan;
 }
 
@@ -211,6 +212,28 @@ function withMildFaults(plan: Plan): Plan {
   const far = plan.faults.flatMap((fault) => (fault.do === 'far' ? { ...fault, forMs: lengthMs } : []));
   const clockRates = plan.clockRates.map(() => 1);
   return { ...plan, lengthMs, clockRates, faults: [...far, ...faults].sort((a, b) => a.at - b.at) };
+}
+
+/** Replaces the faults with those that may leave a view stale. Dropped events include those of the last calls. */
+function withSilentFaults(plan: Plan): Plan {
+  const random = new Random(plan.seed ^ hashOf('silent faults'));
+  const lengthMs = 5_000;
+  const isTrue = (share: number): boolean => random.next() < share;
+  const period = (): { at: number; forMs: number } => {
+    const at = Math.floor(random.between(0, 1_200));
+    return { at, forMs: Math.floor(random.between(0, 3_000)) };
+  };
+  const faults = plan.faults.filter((fault) => fault.do === 'slow' && fault.at === 0);
+  const restores = isTrue(0.5);
+  if (restores) faults.push({ ...period(), do: 'restore', compacts: isTrue(0.5) });
+  if (!restores || isTrue(0.3)) {
+    const at = period().at + (isTrue(0.7) ? 2_000 : 0);
+    const [share, drops] = [isTrue(0.7) ? 1 : 0.3, isTrue(0.8) ? 'all' : 'deletes'] as const;
+    faults.push({ at, forMs: lengthMs - at, do: 'dropEvents', share, drops });
+  }
+  if (isTrue(0.3)) faults.push({ ...period(), do: 'noSpace' });
+  const clockRates = plan.clockRates.map(() => 1);
+  return { ...plan, lengthMs, quietMs: 0, clockRates, faults: faults.sort((a, b) => a.at - b.at) };
 }
 
 /** Gives the clients a `keepRecent` in half of the plans. The values are small, so that short runs trim. */

@@ -318,9 +318,10 @@ class Run {
     const world = this.#world;
     const [snapshot, revision, savedAt] = [world.engine.image(), world.revision, this.#moment()];
     return () => {
+      const erasedUpTo = Number(world.revision);
       restore(world, snapshot);
       this.#dump.rewind(world, revision);
-      this.#note(restored, { savedAt, forMs: 0 });
+      this.#note(restored, { savedAt, keptUpTo: Number(revision), erasedUpTo, forMs: 0 });
       for (const client of this.#all) client.onRestore();
     };
   }

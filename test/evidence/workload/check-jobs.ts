@@ -8,6 +8,7 @@ import { permitLossesIn } from '../history/lost-permits.js';
 import { type Note, notesOf, operationsOf, type Operation, type Violation } from '../history/record.js';
 import { checkHandlers } from './check-handlers.js';
 import { leakedKeys } from './check-lists.js';
+import { surviving, unnoticedLosses } from './check-restore.js';
 import { starvation } from './check-starvation.js';
 import { grouped } from './grouped.js';
 import { checkGroups, checkOrder } from './jobs-order.js';
@@ -52,34 +53,35 @@ export function checkJobs(
   const limits = { attempts, maxCrashes, maxRunning, groupConcurrency, strictGroupOrder };
   const faults = new InjectedFaults(entries);
   const all: JobsEvidence = { ...evidence, ...options, ...limits, operations, jobs, pauses, faults };
-  const leaks = [...leakedKeys(all)].map((what) => ({ rule: 'leak', what }));
   const restore = notesOf(entries).find(({ what }) => what === restored);
-  if (restore) {
-    // The calls have seen changes that the history lacks, so most checks cannot compare the two.
-    const problems = [...phases(all), ...survivors(all, restore), ...leftOver(all)];
-    return [...problems.map((what) => ({ rule: 'I5', what })), ...checkGroups(all), ...leaks];
-  }
+  if (!restore)
+    return [...checkHistory(all, lifetimes, [enqueues, ends, cancels, reportedOutcomes]), ...checkOrder(all)];
+  return [
+    ...checkHistory(surviving(all, restore), lifetimes, [() => survivors(all, restore)]),
+    ...checkGroups(all),
+    ...unnoticedLosses(all, restore).map((what) => ({ rule: 'handlers', what })),
+  ].map(({ rule, what }) => ({ rule, what: `${what}, in a run with a restore` }));
+}
+
+/** Runs the checks that hold with and without a restore. @param more further checks of I5 */
+function checkHistory(
+  all: JobsEvidence,
+  lifetimes: readonly Lifetime[],
+  more: readonly ((evidence: JobsEvidence) => Iterable<string>)[],
+): Violation[] {
+  const { jobs, namespace, queue, operations } = all;
   const listedClaims = jobs.flatMap(({ id, claims }) =>
     claims.flatMap(({ lifetime }) => (lifetime.key.includes('/live/') ? [[id, lifetime] as const] : [])),
   );
-  const problems = [
-    phases,
-    enqueues,
-    deliveries,
-    ends,
-    cancels,
-    running,
-    waits,
-    reportedOutcomes,
-    leftOver,
-  ].flatMap((check) => [...check(all)]);
+  const problems = [phases, deliveries, running, waits, ...more, leftOver].flatMap((check) => [
+    ...check(all),
+  ]);
   return [
     ...checkDelivery({ namespace, queue, operations, lifetimes, listedClaims }),
     ...problems.map((what) => ({ rule: 'I5', what })),
-    ...checkOrder(all),
     ...checkHandlers(all),
     ...starvation(all).map((what) => ({ rule: 'starvation', what })),
-    ...leaks,
+    ...leakedKeys(all).map((what) => ({ rule: 'leak', what })),
     ...checkUnexpectedErrors(operations),
   ];
 }

@@ -1,12 +1,15 @@
-/** The progress of queue format 2 while dispatchers stall or crash. */
-import { textOf } from '../history/facts.js';
-import { nemesis, type Period, stallsOf } from '../history/injected-faults.js';
+/** The progress of queue format 2 while dispatchers stall or crash, and after their mirrors have gone stale. */
+import { numberOf, textOf } from '../history/facts.js';
+import { healedAt, nemesis, type Period, stallsOf, stepMs } from '../history/injected-faults.js';
 import { notesOf } from '../history/record.js';
 import type { JobsEvidence } from './check-jobs.js';
+import { resyncMs } from './jobs-order.js';
 import type { StoredJob } from './stored-jobs.js';
 
-/** The faults that the bounds allow for. Runs with others are not checked. */
-const mild = /^(?:healed|crash|compact|breakStreams|far|stallDispatcher|stall begins)$/;
+/** The faults that the bounds allow for. */
+const mild = /^(?:healed|crash|compact|breakStreams|far|stallDispatcher|stall begins|late event)$/;
+/** The bounds apply again once a periodic resync has followed these faults. Runs with others are not checked. */
+const passing = /^(?:dropEvents|noSpace|restore|restored|slow|resend|reorder)$/;
 /** A worker detects within six times its patience that both dispatchers have failed. An offer then waits for one more. */
 const patiences = 8;
 const patienceMs = { near: 250, far: 2_000 };
@@ -16,9 +19,16 @@ export function* starvation(evidence: JobsEvidence): Generator<string> {
   const { jobs, entries, changes, clocks } = evidence;
   if (!changes.some(({ key }) => key.endsWith('/live/turn'))) return;
   const faults = notesOf(entries).filter(({ client }) => client === nemesis);
-  if (clocks?.maxRate !== 1 || faults.some(({ what }) => !mild.test(what))) return;
+  const others = faults.filter(({ what }) => !mild.test(what));
+  if (clocks?.maxRate !== 1 || others.some(({ what }) => !passing.test(what))) return;
+  const ends = others.map(({ at, facts }) =>
+    Math.min(at + numberOf(facts, 'forMs') + stepMs, healedAt(entries)),
+  );
+  const resyncedAt = Math.max(...ends) + resyncMs;
   const limitMs = patiences * patienceMs[faults.some(({ what }) => what === 'far') ? 'far' : 'near'];
-  const idle = idlePeriods(evidence).filter(({ from, to }) => to - from > limitMs);
+  const idle = idlePeriods(evidence)
+    .map((each) => ({ ...each, from: Math.max(each.from, resyncedAt) }))
+    .filter(({ from, to }) => to - from > limitMs);
   for (const job of jobs)
     for (const waited of mayStart(job, evidence)) {
       const shared = ({ from, to }: Period): number => Math.min(to, waited.to) - Math.max(from, waited.from);

@@ -5,7 +5,13 @@ import { priorityQueue } from './priority-queue.js';
 import { queue } from './queue.js';
 import { retryQueue } from './retry-queue.js';
 import { spreadQueue } from './spread.js';
-import { quietWorkQueue, strictWorkQueue, threadedWorkQueue, workQueue } from './work-queue.js';
+import {
+  quietWorkQueue,
+  silentWorkQueue,
+  strictWorkQueue,
+  threadedWorkQueue,
+  workQueue,
+} from './work-queue.js';
 import type { Workload, WorkloadContext } from './workload.js';
 
 /** Longer than the longest session TTL of a plan. */
@@ -24,6 +30,7 @@ export const listWorkloads: readonly Workload[] = [
   onLists(strictWorkQueue, takeovers),
   onLists(threadedWorkQueue, takeovers),
   onLists(quietWorkQueue, takeovers),
+  onLists(silentWorkQueue, ['events dropped', 'mirror reloaded', 'restored']),
 ];
 
 function onLists(workload: Workload, sometimes: readonly string[]): Workload {

@@ -1,7 +1,8 @@
-import { type Compare, type Conclave, type Delivery, put } from '../../../src/index.js';
+import { type Compare, type Conclave, type Delivery, isConclaveError, put } from '../../../src/index.js';
 import { checkJobs, type JobsOptions } from './check-jobs.js';
 import { guardedKey } from './check-handlers.js';
 import { factsOf, Jobs } from './jobs.js';
+import { resyncMs } from './jobs-order.js';
 import type { Workload, WorkloadContext } from './workload.js';
 
 /**
@@ -20,6 +21,46 @@ export const quietWorkQueue: Workload = {
   clients: 4,
   hasMildRuns: true,
   sometimes: [],
+};
+
+const silentOptions = { keepMs: 1_000 };
+const silentJobs = new Jobs('w', { ...silentOptions, backoff: { minMs: 40, maxMs: 200 } });
+/** Outlasts the faults, the resync after them, and the longest wait for a job. */
+const silenceMs = resyncMs + 9_000;
+
+/** Calls occur only during the faults, so that only a periodic resync repairs a stale view. Some handlers outlast it. */
+export const silentWorkQueue: Workload = {
+  name: 'silent-work-queue',
+  weight: 20,
+  clients: 4,
+  latencyMs: 10,
+  hasOnlySilentFaults: true,
+
+  async runRound(context) {
+    const { random } = context;
+    const stop = new AbortController();
+    const isWorker = random.next() < 0.7;
+    const working = isWorker && work(silentJobs, context, stop.signal, [0, 100, silenceMs]);
+    const calling = async (): Promise<void> => {
+      // The last enqueues find the workers idle, because any write would show a worker that its mirror is stale.
+      for (const ms of [0, 0, 0, ...(isWorker ? [] : [2_800])]) {
+        await context.pause(ms + random.between(0, 600));
+        await silentJobs
+          .enqueue(context, random.next() < 0.2 ? { group: 'g' } : {})
+          .catch((error: unknown) => {
+            if (!isConclaveError(error)) throw error;
+          });
+      }
+      await context.pause(silenceMs);
+      context.note('work stopped', silentJobs.name);
+      stop.abort(new Error('the worker stops'));
+    };
+    await Promise.all([working, calling()]);
+  },
+
+  finish: (context) => silentJobs.drain(context),
+
+  check: (evidence) => checkJobs(evidence, { queue: silentJobs.name, ...silentOptions }),
 };
 
 /** @param maxPauseMs the longest time between two calls of a client */
@@ -71,9 +112,15 @@ function workloadOf(
   };
 }
 
-async function work(jobs: Jobs, context: WorkloadContext, signal: AbortSignal): Promise<void> {
+/** @param handlerMs the choices for the longest time that this worker's handlers take */
+async function work(
+  jobs: Jobs,
+  context: WorkloadContext,
+  signal: AbortSignal,
+  handlerMs: readonly number[] = [0, 10, 10, 600],
+): Promise<void> {
   const concurrency = pick(context, [0, 1, 1, 2, 5, 20]);
-  const maxMs = pick(context, [0, 10, 10, 600]);
+  const maxMs = pick(context, handlerMs);
   if (concurrency === 0) return;
   const options = { concurrency, signal, drain: context.random.next() < 0.7, onError: () => {} };
   const handler = (delivery: Delivery): Promise<unknown> => handle(jobs, context, delivery, maxMs);

@@ -148,6 +148,12 @@ export interface Workload {
    */
   readonly hasMildRuns?: boolean;
   /**
+   * Whether the faults of simulated runs are only dropped watch events, a full quota, a restore and latency.
+   *
+   * @default false
+   */
+  readonly hasOnlySilentFaults?: boolean;
+  /**
    * The share of simulated runs whose wall clocks differ by seconds from the start.
    *
    * @default 0
