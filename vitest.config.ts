@@ -42,6 +42,7 @@ const verify = {
   drill: clusterTests('drill/*', 'cli/long-running'),
   bench: [...clusterTests('bench/*'), 'test/bench/{history,validation.realtime}.test.ts'],
   'full-size': [...clusterTests('contract/primitives'), 'test/contract/stalls*.test.ts'],
+  'queue-format-2': [...clusterTests('queue/lists/role'), 'test/queue/lists/size.test.ts'],
   'chaos-rig': clusterTests('evidence/chaos/**/*'),
 };
 const verifyOnly = Object.values(verify).flat();
@@ -80,11 +81,11 @@ const scaled = [
   ...clusterTests('transport/memory/differential'),
 ];
 
-/** `.ci/run` runs these on format 1 of job queues, and `npm run verify` on format 2. */
+/** These run on format 1 of job queues in their own project, and `npm run verify` also runs them on format 2. */
 const bothFormats = [
   'client/{async-context,closing-inside,logging/logger,thread/keep-alive-thread}',
   'client/shutdown/{features,given-up,given-up-memory,holds-in-callbacks,open-holds,outage,shutdown}',
-  'contract/{bounded-calls,primitives,stopping,stopping-holds}',
+  'contract/{bounded-calls,primitives,stalls,stalls-workers,stopping,stopping-holds}',
   'core/{commit/proxy-retries,context/error-listener,context/handled-on-close,session/revived-tickets}',
   'core/hold/{doubt,outside-callbacks,request-release/unnoticed-force,session-loss}',
   'integrations/otel/queues',
@@ -231,7 +232,7 @@ const config: ViteUserConfig = {
         testTimeout: 180_000, // 1,000 calls that keep retrying take up to 25 s of CPU time
       }),
       project('queue-format-2', 5, {
-        include: bothFormats,
+        include: [...verify['queue-format-2'], ...bothFormats],
         env: { TEST_QUEUE_FORMAT: '2' },
         testTimeout: 180 * seconds,
         ...sharedProcess,

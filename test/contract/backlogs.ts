@@ -3,6 +3,7 @@ import { createHash } from 'node:crypto';
 import type { Queue } from '../../src/index.js';
 import { World } from '../../src/testing/index.js';
 import { isFormat2 } from '../support/queue-format.js';
+import type { Visit } from '../support/visits.js';
 
 export const queueName = 'large';
 /** The two sizes that are compared. */
@@ -115,6 +116,14 @@ export async function fill(world: World, { state, ids, size }: Backlog): Promise
   const filled = await world.run(backlogs[state]!({ queue, enqueue }), { limitMs: 3_600_000 });
   await world.run(client.close());
   return filled;
+}
+
+/** Names a range by the first part of its keys, such as `ready`. In format 2, `live` is a range over all lists. */
+export function areaOf({ from }: Visit): string {
+  return from
+    .replace(`conclave/queue/${queueName}/`, '')
+    .replace(/^live\/(?=.)/, '')
+    .split('/')[0]!;
 }
 
 /** Makes a process run the maintenance of the queue. In format 2, it has to hold a job for that. */

@@ -13,8 +13,11 @@ import { locate } from '../../src/queue/model/locate.js';
 import { positionOf, putRecord } from '../../src/queue/model/recent-list.js';
 import { jobVersion } from '../../src/queue/model/version.js';
 import type { World } from '../../src/testing/index.js';
+import { notInFormat2Yet } from '../support/queue-format.js';
 import { type Visit, type VisitingRequest, visitsDuring } from '../support/visits.js';
 import { type Backlog, backlogStates, fill, maxKeysAtHead, openWorld, queueName, sizes } from './backlogs.js';
+
+notInFormat2Yet('the dashboard and the CLI');
 
 const queuePrefix = `conclave/queue/${queueName}/`;
 const thing = { namespace: 'conclave', kind: 'queue', name: queueName } as const;

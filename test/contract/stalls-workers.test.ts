@@ -3,9 +3,10 @@
 import { expect, it } from 'vitest';
 import type { Conclave, Queue, QueueOptions, WorkOptions } from '../../src/index.js';
 import type { World } from '../../src/testing/index.js';
-import { isFormat2 } from '../support/queue-format.js';
-import { largestVisit, type Visit, visitsDuring } from '../support/visits.js';
+import { byFormat, isFormat2 } from '../support/queue-format.js';
+import { largestVisit, visitsDuring } from '../support/visits.js';
 import {
+  areaOf,
   type Backlog,
   backlogStates,
   fill,
@@ -67,6 +68,18 @@ const exemptions: readonly Exemption[] = [
     stalls: /^completed after a delay, .*(starting maintenance|polling|resyncs): read delayed$/,
     reason: 'A search for overdue jobs cannot know the due times of jobs that another process has promoted.',
   },
+  ...byFormat(
+    [],
+    [
+      {
+        stalls: /: read job$/,
+        upTo: sizes[1] / 12,
+        reason: 'Jobs that were enqueued together share a slice.',
+      },
+      { stalls: /: read live$/, reason: 'The first read of a mirror has no floor to start from.' },
+      { stalls: /^in (one group|a group each), .*: read group$/, reason: 'A mirror has all grouped jobs.' },
+    ],
+  ),
 ];
 
 /** A queue with a backlog. The requests of `operator`, which enqueues and pauses, are not counted. */
@@ -213,17 +226,15 @@ const activities: Readonly<Record<string, (scene: Scene) => Promise<unknown>>> =
     ];
     if (!isFormat2()) await world.run(operator.enqueueFlow(flow).then(() => operator.pause()));
     const stop = new AbortController();
-    const idle = (await scene.queue()).work(() => {}, { signal: stop.signal });
+    const { signal } = stop;
+    // Without a pause, the worker keeps its first job, so that the backlog remains.
+    const keep = (): Promise<void> => world.sleep(scene.operatorClient, day, { signal }).catch(() => {});
+    const idle = (await scene.queue()).work(keep, { signal });
     await world.advance(11 * minute);
     stop.abort();
     await world.run(idle);
   },
 };
-
-/** Names a range by the first part of its keys, such as `ready`. */
-function areaOf({ from }: Visit): string {
-  return from.replace(`conclave/queue/${queueName}/`, '').replace('live/', 'live-').split('/')[0]!;
-}
 
 /** Returns the most keys that one write, or one range of a read, has visited, by `activity: read|write area`. */
 async function measure(backlog: Backlog): Promise<ReadonlyMap<string, number>> {

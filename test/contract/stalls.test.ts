@@ -8,6 +8,7 @@ import { type VisitingRequest, visitsDuring } from '../support/visits.js';
 import { asyncMethods } from './async-methods.js';
 import {
   type Backlog,
+  areaOf,
   backlogStates,
   fill,
   maintain,
@@ -58,6 +59,8 @@ const exemptions: Readonly<Record<string, (stall: Stall) => boolean>> = {
     area,
     call,
   }) => call === 'Delivery.ack' && area === 'floor',
+  'the first receive of a process loads a mirror, which has no floor to start from, and has all grouped jobs':
+    ({ area, call }) => isFormat2() && call === 'Delivery.ack' && ['live', 'group'].includes(area),
 };
 
 interface Caller {
@@ -169,9 +172,7 @@ function stallsOf(requests: readonly VisitingRequest[]): Stalls {
   const note = (what: string, keys: number) => (stalls[what] = Math.max(stalls[what] ?? 0, keys));
   for (const { isWrite, keys, visits } of requests)
     if (isWrite) note('write', keys);
-    else
-      for (const visit of visits)
-        note(visit.from.replace('/live/', '/live-').split('/')[3] ?? visit.from, visit.keys);
+    else for (const visit of visits) note(areaOf(visit), visit.keys);
   return stalls;
 }
 

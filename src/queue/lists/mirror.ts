@@ -17,6 +17,7 @@ import { toBytes, toText } from '../../base/bytes.js';
 import { isConclaveError } from '../../base/errors.js';
 import type { Timer } from '../../base/runtime.js';
 import type { ClientContext } from '../../core/context/client-context.js';
+import { sharedLength } from '../../store/model/key-text.js';
 import { get, type KeyRange, prefix, prefixEnd } from '../../store/model/operations.js';
 import type { GetResult, KeyValue, StoreEvent } from '../../store/model/results.js';
 import { scanPage, type ScanPage, type ScanPosition } from '../../store/read/scan.js';
@@ -196,9 +197,14 @@ class Copy {
     this.loadedAt = this.#client.runtime.now();
   }
 
-  #read(keys: KeyRange, position: ScanPosition): Promise<ScanPage> {
+  async #read(keys: KeyRange, position: ScanPosition): Promise<ScanPage> {
     const options = { pageSize, revision: this.view.revision, signal: this.#stop.signal };
-    return scanPage(backgroundStore(this.#client.store), keys, position, options);
+    const page = await scanPage(backgroundStore(this.#client.store), keys, position, options);
+    const { next, kvs } = page;
+    const middle = kvs[pageSize / 2];
+    if (!next?.depth || !middle) return page;
+    // A scan narrows its range by one byte per page, but lists share about twenty. Each of those pages would visit them all.
+    return { ...page, next: { ...next, depth: Math.max(next.depth, sharedLength(middle.key, next.from)) } };
   }
 
   /** @throws `missedEvents` */

@@ -7,6 +7,7 @@ import { hash } from 'node:crypto';
 import { compareStrings } from '../../base/collections.js';
 import { decodeName, encodeName } from '../../base/keys.js';
 import type { ReleaseMessage } from '../../core/session/release-message.js';
+import { idPrefixOf, idPrefixDigits } from '../model/id-slices.js';
 
 export interface Stretch {
   /** The position of the first job. */
@@ -58,8 +59,8 @@ const randomDigits = 14;
 const blockDigits = revisionDigits + randomDigits;
 const secretDigits = 16;
 const secretsPerDigest = 4;
-const generatedId = new RegExp(`^[0-9a-f]{${blockDigits + 2 + secretDigits}}$`);
-/** Starts the name of a job whose id was generated. `encodeName` escapes it, so no chosen id sorts between two of them. */
+const generatedId = new RegExp(`^[0-9a-f]{${idPrefixDigits + blockDigits + 2 + secretDigits}}$`);
+/** Follows the prefix of a generated id in its name. `encodeName` escapes it, so no chosen id sorts within a block. */
 const generatedMark = '=';
 
 export function hex(value: number | bigint, digits: number): string {
@@ -92,7 +93,8 @@ export function positionAt({ position }: Pick<Stretch, 'position'>, offset: numb
 export function namesOf(stretch: Pick<Stretch, 'position' | 'count' | 'seed' | 'name'>): readonly string[] {
   const { position, count, seed, name } = stretch;
   if (name !== undefined) return [name];
-  const start = generatedMark + blockIn(position);
+  const block = blockIn(position);
+  const start = idPrefixOf(block) + generatedMark + block;
   const first = indexIn(position);
   const names: string[] = [];
   let digest = '';
@@ -105,17 +107,18 @@ export function namesOf(stretch: Pick<Stretch, 'position' | 'count' | 'seed' | '
 }
 
 export function idOf(name: string): string {
-  return name.startsWith(generatedMark) ? name.slice(1) : decodeName(name);
+  return name[idPrefixDigits] === generatedMark ? name.replace(generatedMark, '') : decodeName(name);
 }
 
 /** Returns the names that a job with this id can have. A caller can choose an id that looks generated. */
 export function namesFor(id: string): readonly string[] {
-  return generatedId.test(id) ? [id, generatedMark + id] : [encodeName(id)];
+  if (!generatedId.test(id)) return [encodeName(id)];
+  return [id, id.slice(0, idPrefixDigits) + generatedMark + id.slice(idPrefixDigits)];
 }
 
 /** Returns the position at which a job was enqueued, if its name was generated. */
 export function firstPositionOf(name: string): string | undefined {
-  return name.startsWith(generatedMark) ? name.slice(1, -secretDigits) : undefined;
+  return name[idPrefixDigits] === generatedMark ? name.slice(idPrefixDigits + 1, -secretDigits) : undefined;
 }
 
 /** Returns the offset of a job in a stretch, or -1. @param born the create revision of the job's body */

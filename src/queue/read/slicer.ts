@@ -6,23 +6,15 @@ import { readSliced, type Slice } from '../../store/read/read-sliced.js';
 import { readTogether } from '../../store/read/read-together.js';
 import type { Store } from '../../store/store.js';
 import { type Lanes, priorities, type QueueLayout } from '../model/keys.js';
+import { cutAt, distances, type Scale, slicesByDueTime } from '../model/due-slices.js';
 import { slicesById } from '../model/id-slices.js';
 import { ifReadable } from '../model/if-readable.js';
 import { floorIn, hex16, type Lane, revisionIn } from '../model/lane.js';
 
 /** A range that never had more keys than this is small: etcd visits them in about 0.2 ms. */
 const maxSmall = 1_000;
-const dayMs = 86_400_000;
-
-/** How the slices of an axis widen with their distance from a point. */
-interface Scale {
-  /** The distance up to which the slices are about equally wide. */
-  readonly even: number;
-  readonly minWidth: number;
-}
 
 const revisions: Scale = { even: 64, minWidth: 4 };
-const milliseconds: Scale = { even: 10_000, minWidth: 1_000 };
 
 /** The floors of a queue or group, and the moment at which they were read. */
 export interface Landmarks {
@@ -74,12 +66,7 @@ export class Slicer {
     }
     if (start === layout.delayed) {
       const next = Math.max(now, (first && layout.dueIn(first)) || now);
-      const past = distances(dayMs, isSmall ? 3 : 8, milliseconds).map((ms) => now - ms);
-      const future = isSmall ? [] : distances(365 * dayMs, 24, milliseconds).map((ms) => next + ms);
-      return cutAt(
-        keys,
-        [...past, ...future].map((due) => layout.delayedBefore(due)),
-      );
+      return slicesByDueTime(start, now, isSmall ? undefined : next);
     }
     // Every job leaves deleted keys here, even if the queue is always short: two in `active`, and one in `jobs`.
     if (start === layout.active) return slicesById(start, 16);
@@ -160,16 +147,4 @@ function laneCuts(lane: Lane, [from, to]: readonly [bigint, bigint], perEnd: num
   return distances(Number(to - from) / 2, perEnd, revisions)
     .flatMap((distance) => [from + BigInt(distance), to - BigInt(distance)])
     .map((revision) => lane.prefix + hex16(revision));
-}
-
-/** Returns up to `count` integers that end at `span`, with gaps that grow geometrically. */
-function distances(span: number, count: number, { even, minWidth }: Scale): readonly number[] {
-  const length = Math.min(count, Math.floor(span / minWidth));
-  return Array.from({ length }, (_, i) => Math.round(even * ((1 + span / even) ** ((i + 1) / length) - 1)));
-}
-
-/** @param cuts keys within the range, in any order */
-function cutAt(keys: KeyRange, cuts: readonly string[]): readonly KeyRange[] {
-  const starts = [keys.key, ...[...new Set(cuts)].sort().map((cut) => toBytes(cut))];
-  return starts.map((key, i) => ({ ...keys, key, ...(starts[i + 1] && { end: starts[i + 1] }) }));
 }

@@ -28,13 +28,12 @@ interface Moment {
   readonly at: number;
 }
 
-/** The digits of a position: a block, and an index within it. */
+/** A position is a block, and two digits for an index within it. */
 const blockDigits = 26;
-const positionDigits = blockDigits + 2;
 
-/** Identifies a job by the name and the create revision of its body. A generated name starts with a position. */
+/** Identifies a job by the name and the create revision of its body. A generated name has a position after `=`. */
 export function listedName(name: string, born: number): string {
-  return `${born}/${name.startsWith('=') ? name.slice(0, 1 + positionDigits) : name}`;
+  return `${born}/${/=.{28}/.exec(name)?.[0] ?? name}`;
 }
 
 /** Returns the entries of all jobs by `listedName`, oldest first. @param prefix the prefix of the queue's keys */

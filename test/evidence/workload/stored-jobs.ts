@@ -62,7 +62,7 @@ export function storedJobs(changes: readonly Change[], namespace: string, queue:
   const layout = new QueueLayout(namespace, queue);
   const parts = new Map<string, Parts>();
   const partsOf = (key: string): Parts => {
-    const id = key.startsWith(`${layout.jobs}=`) ? key.slice(layout.jobs.length + 1) : idIn(key);
+    const id = idIn(key.replace('=', ''));
     const own = parts.get(id) ?? { bodies: [], phases: [], claims: [], ends: [], cancels: [] };
     parts.set(id, own);
     return own;

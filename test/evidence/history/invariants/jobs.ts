@@ -42,8 +42,7 @@ export function jobsOf(
   };
   for (const lifetime of lifetimes) {
     const { key } = lifetime;
-    if (key.startsWith(`${jobs}=`)) jobOf(key.slice(jobs.length + 1)).bodies.push(lifetime);
-    else if (key.startsWith(jobs)) jobOf(idIn(key)).bodies.push(lifetime);
+    if (key.startsWith(jobs)) jobOf(idIn(key.replace('=', ''))).bodies.push(lifetime);
     else if (key.startsWith(deadOf)) jobOf(idIn(key)).dead.push(lifetime);
     else if (key.startsWith(active)) {
       const end = key.indexOf('/', active.length);
