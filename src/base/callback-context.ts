@@ -20,8 +20,8 @@ export function callbackStorage<T>(): AsyncLocalStorage<T | undefined> {
  * has passed runs the abort listeners of all other holders. Those listeners must not be able to reenter a
  * lock just because that caller holds it. The user's own async contexts are preserved.
  */
-export function outsideCallbacks(work: () => void): void {
-  storages.reduce((inner, storage) => () => storage.run(undefined, inner), work)();
+export function outsideCallbacks<T>(work: () => T): T {
+  return storages.reduce((inner, storage) => () => storage.run(undefined, inner), work)();
 }
 
 /** An `AbortController` for signals that users listen to. Its listeners run outside any Conclave callback. */

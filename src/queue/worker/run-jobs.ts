@@ -1,5 +1,5 @@
 import { AsyncResource } from 'node:async_hooks';
-import { inOwnContext } from '../../base/callback-context.js';
+import { inOwnContext, outsideCallbacks } from '../../base/callback-context.js';
 import { isConclaveError } from '../../base/errors.js';
 import { sleep } from '../../base/runtime.js';
 import type { WaitOptions } from '../../base/wait.js';
@@ -50,7 +50,7 @@ export async function runJobs(worker: Worker, markBusy: () => void): Promise<voi
   const runner: Runner = { token, onError, stop: signal, listener: { claimed: markBusy } };
   /** The next job, requested while the previous one is being settled, so that one request does both. */
   let next: Promise<Delivery> | undefined;
-  const outsideJobs = new AsyncResource('conclave:runner');
+  const outsideJobs = outsideCallbacks(() => new AsyncResource('conclave:runner'));
   const requestNext = (): void => {
     if (isStopped()) return;
     next = outsideJobs.runInAsyncScope(receive, undefined, { signal }, runner);

@@ -89,11 +89,14 @@ export class RunningAttempt {
     const check = hungCheckOf(context.layout);
     const checkAll = (): void => {
       let nextMs = hungMs;
-      check.attempts.forEach((each) => {
-        const remainingMs = each.#remainingMs();
+      for (const link of check.attempts.links()) {
+        const remainingMs = link.value.#remainingMs();
         if (remainingMs > 0) nextMs = Math.min(nextMs, Math.ceil(remainingMs));
-        else each.#reportHung(check);
-      });
+        else {
+          check.attempts.remove(link);
+          link.value.#reportHung(check);
+        }
+      }
       if (!check.attempts.isEmpty) RunningAttempt.#checkAfter(context, nextMs);
     };
     check.timer?.cancel();

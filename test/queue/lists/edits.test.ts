@@ -81,7 +81,7 @@ describe('get and inspect', () => {
     await using world = await World.open();
     const [, queue] = await open(world);
     const plain = await enqueue(queue, 3);
-    const lookalike = '0'.repeat(44);
+    const lookalike = '0'.repeat(plain[0]!.length);
     await queue.enqueue('lookalike', { id: lookalike, priority: 2 });
     const grouped = await queue.enqueue('grouped', { group: 'g' });
     const delayed = await queue.enqueue('delayed', { delayMs: hourMs, group: 'g' });

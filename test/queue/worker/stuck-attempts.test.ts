@@ -128,7 +128,7 @@ describe('a job without progress', () => {
     await using _first = await queue.receive();
     await using _second = await queue.receive();
 
-    await world.advance(hour + minute);
+    await world.advance(2 * hour + minute);
     expect(logger.lines).toMatchObject([{ level: 'warn', message: about('job-1') }]);
   });
 
