@@ -170,15 +170,16 @@ describe('an internal transaction', () => {
     await Promise.all(others);
   });
 
-  it('includes the transactions that are built after untilNextBatch resolves', async () => {
+  it('includes the transactions that are built after untilNextBatch resolves, once I/O has been read again', async () => {
     const turns: (() => void)[] = [];
     Object.assign(runtime, { afterThisTurn: (callback: () => void) => void turns.push(callback) });
     const { others } = await gathered([writing('a')]);
     let key = 'early';
     const late = store.untilNextBatch().then(() => store.commit(writing(key)));
-    await settled();
-    key = 'late';
     await respondToFirst();
+    key = 'late'; // stands for I/O that arrived while the response was being handled
+    turns.shift()?.();
+    await settled();
     expect(transport.calls).toHaveLength(1);
 
     await store.untilNextBatch(); // must not postpone the batch again
@@ -485,7 +486,7 @@ describe('full batches', () => {
     Object.assign(runtime, { afterThisTurn: (callback: () => void) => runtime.setTimer(1, callback) });
     void store.untilNextBatch().then(() => store.commit(writing('late')));
     for (const name of names.slice(0, 121)) void store.commit(writing(name));
-    for (let turn = 0; turn < 2; turn++) await runtime.advance(1);
+    for (let turn = 0; turn < 3; turn++) await runtime.advance(1);
     expect(transport.calls.map(partsOf)).toEqual([batches[0], ['key120', 'late']]);
     await respondToAll();
   });
