@@ -166,6 +166,7 @@ export class Worker implements Assignee {
     const session = this.#session;
     const forgets = [session.signal, client.closed].map((each) => whenAborted(each, () => this.#stop()));
     const resync = resyncOf(client).add({ resyncRead: () => this.#resyncRead() });
+    whenAborted(this.#stopped, () => resyncOf(client).remove(resync)); // the loop may end only after `close`
     const isStopped = (): boolean => this.#stopped.aborted;
     this.#openWatch();
     try {
@@ -185,7 +186,6 @@ export class Worker implements Assignee {
       }
     } finally {
       for (const forget of forgets) forget();
-      resyncOf(client).remove(resync);
       this.#stop();
       // Handlers that outlast `close` keep their jobs until the lease expires.
       whenAborted(client.closed.aborted ? session.signal : this.#stopped, () => this.#assignments.loseAll());
