@@ -110,6 +110,14 @@ export class ListChange {
     this.change(put(this.keys.listOf(stretch), encodeValue({ stretches: [stretch] })));
   }
 
+  /** Replaces a list of waiting jobs with some parts of its stretch. */
+  split(key: string, parts: readonly Stretch[]): void {
+    for (const each of parts) this.wait(each);
+    if (!parts.some((each) => this.keys.listOf(each) === key)) this.change(remove(key));
+    // A mirror that has missed earlier enqueues must not learn of the parts without noticing the gap.
+    if (parts.length > 0) this.add(put(this.keys.arrivals, '0'));
+  }
+
   /**
    * Stores a job that has left its list, and points to it. The pointer also fences the job's delivery, if it had one.
    *

@@ -31,7 +31,7 @@ export interface DispatcherHost {
   onError(error: unknown): void;
 }
 
-/** Returns the jobs of lost workers to the queue. */
+/** Returns the jobs of lost workers to the queue, and prunes stale entries. */
 export interface Recovery {
   /** Whether it may return jobs without further delay. */
   readonly isBusy: boolean;

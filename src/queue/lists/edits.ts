@@ -47,10 +47,7 @@ export function cancelWaiting(
     };
   const isOffer = key.startsWith(keys.assigned);
   if (isOffer) change.rewrite(key, { ...content, stretches: rest });
-  else for (const each of rest) change.wait(each);
-  if (!isOffer && !rest.some((each) => keys.listOf(each) === key)) change.change(remove(key));
-  // A mirror that has missed earlier enqueues must not learn of the rest without noticing the gap.
-  if (!isOffer && rest.length > 0) change.add(put(keys.arrivals, '0'));
+  else change.split(key, rest);
   const split = change.toMove();
   if (isOffer || rest.length === 0) return combineMoves([{ if: [exists], then: finish }, split]);
   const isStillListed = [

@@ -28,6 +28,7 @@ import { bodyReads, type WithBody, withBodies } from './bodies.js';
 import { forgetOps, ListChange, type ListedJob } from './change.js';
 import type { Recovery } from './dispatcher.js';
 import { fittingIn } from './planner.js';
+import { Pruner } from './pruner.js';
 import { idOf, namesOf, slice, type Stretch } from './stretch.js';
 import type { Run } from './values.js';
 import type { Member, QueueView, Stored } from './view.js';
@@ -46,6 +47,7 @@ export class RunRecovery implements Recovery {
   readonly #session: Session;
   readonly #onIdle: () => void;
   readonly #stop = new Cancellation();
+  readonly #pruner: Pruner;
   /** The latest view, and a signal of its next change, while a pass is running or waiting. */
   #running: { view: QueueView; changed: Cancellation } | undefined;
 
@@ -53,9 +55,11 @@ export class RunRecovery implements Recovery {
     this.#context = { ...context, client: backgroundClient(context.client) };
     this.#session = session;
     this.#onIdle = onIdle;
+    this.#pruner = new Pruner(this.#context, session, this.#stop);
   }
 
   check(view: QueueView): void {
+    this.#pruner.check(view);
     if (this.#running) {
       this.#running.view = view;
       this.#running.changed.abort(undefined);
