@@ -28,7 +28,8 @@ export class Pruner {
   readonly #context: QueueContext;
   readonly #session: Session;
   readonly #stop: Cancellation;
-  #isRunning = false;
+  /** The latest view, while a pass is running. */
+  #latest: QueueView | undefined;
 
   constructor(context: QueueContext, session: Session, stop: Cancellation) {
     this.#context = context;
@@ -38,7 +39,8 @@ export class Pruner {
 
   /** Starts to check the lists that have reached the front. Each gets one attempt, because claims drop the rest. */
   check(view: QueueView): void {
-    if (this.#isRunning || this.#stop.aborted || !view.arrivals) return;
+    this.#latest &&= view;
+    if (this.#latest || this.#stop.aborted || !view.arrivals) return;
     const { createRevision } = view.arrivals;
     const mayBeStale = ({ content }: Waiting): boolean => content.count > 1 && content.born < createRevision;
     const front = [...view.ready.values().take(maxLists).filter(mayBeStale)];
@@ -46,10 +48,11 @@ export class Pruner {
     const lists = front.filter(({ key }) => !checked.keys.has(key));
     if (lists.length === 0) return;
     checked.keys = new Set(front.map(({ key }) => key));
-    this.#isRunning = true;
+    this.#latest = view;
     void Promise.allSettled(lists.map((list) => this.#prune(view, list, createRevision))).then(() => {
-      this.#isRunning = false;
-      this.check(view);
+      const latest = this.#latest ?? view;
+      this.#latest = undefined;
+      this.check(latest);
     });
   }
 
