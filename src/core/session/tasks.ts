@@ -5,7 +5,10 @@ import { LinkedList } from '../../base/linked-list.js';
 import type { Runtime } from '../../base/runtime.js';
 import { StopSequence, stopTimes } from './stop-sequence.js';
 
-/** Work that `close` waits for: a user's callback, or the library's own work, such as a pending release. */
+/**
+ * Work that `close` waits for: a user's callback, or the library's own work, such as a pending release. It is a class,
+ * because V8 allocates the literals of a busy worker in the old generation, where each keeps its job's objects alive.
+ */
 export class Task {
   /** Describes a user's callback. Undefined for the library's own work, for which a drain does not wait. */
   readonly title: string | undefined;

@@ -24,7 +24,7 @@ interface RoleHost {
   readonly wake: () => void;
 }
 
-/** Decides whether a worker keeps a mirror: always as a senior, and otherwise after no dispatcher has responded to its poll. */
+/** Decides whether a worker keeps a mirror: always as a senior, and otherwise after a poll got no response. */
 export class Role implements DispatcherHost, BackupHost {
   readonly name: string;
   readonly wake: () => void;
