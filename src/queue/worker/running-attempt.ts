@@ -69,7 +69,9 @@ export class RunningAttempt {
     const link = check.attempts.add(this);
     whenAborted(over, () => {
       check.attempts.remove(link);
-      if (check.attempts.isEmpty) check.timer?.cancel();
+      if (!check.attempts.isEmpty) return;
+      check.timer?.cancel();
+      check.timer = undefined;
     });
   }
 
