@@ -13,6 +13,8 @@ interface WindowRules {
   readonly usableBefore: (end: string) => number;
   /** Called with the first key outside the window, or with undefined if it has the whole prefix. */
   readonly onEnd: (end: string | undefined) => void;
+  /** Checks whether a gap starts at this key, which a scan would cross with one empty page per digit. */
+  readonly isGapAt?: (end: string) => boolean;
 }
 
 /** Returns the windows of `ready/` and `delayed/`. */
@@ -34,6 +36,7 @@ export function windowsOf(view: QueueView): readonly Window[] {
       onEnd: (end) => {
         view.readyBound = end === undefined ? undefined : orderAt(end);
       },
+      isGapAt: (end) => orderAt(end).order > view.revision, // the rest of this priority lies in the future
     }),
     new Window(view, delayed, {
       usableBefore: (end) => {
@@ -97,7 +100,8 @@ export class Window {
     if (!this.#end || this.#rules.usableBefore(this.#end.key) >= pageSize / 2) return undefined;
     const late: (readonly [string, KeyValue | undefined])[] = [];
     this.#late = late;
-    return read(this.#end.position).then(({ kvs, next }) => {
+    const { key: end, position } = this.#end;
+    return read(this.#rules.isGapAt?.(end) ? { from: position.from } : position).then(({ kvs, next }) => {
       this.#late = undefined;
       this.endAt(next);
       for (const kv of kvs) this.set(toText(kv.key), kv);

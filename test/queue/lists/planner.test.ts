@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { toText } from '../../../src/base/bytes.js';
-import { maxJobsPerList, type Plan, plan } from '../../../src/queue/lists/planner.js';
+import { maxJobsPerList, maxOffers, type Plan, plan } from '../../../src/queue/lists/planner.js';
 import { encodeValue, listIn, type Offer, type WorkerEntry } from '../../../src/queue/lists/values.js';
 import type { QueueView } from '../../../src/queue/lists/view.js';
 import { type Op, txn } from '../../../src/store/model/operations.js';
@@ -148,7 +148,9 @@ describe('on random states', () => {
       for (const [name, entry] of workers) {
         const offers = offersOf(state, name);
         const isFree = entry.capacity > jobs.filter(({ worker }) => worker === name).length;
-        const isListening = offers.every(({ stretches }) => stretches.length > 0);
+        // A worker with an empty offer, or with as many as it can claim at once, has to write first.
+        const isListening =
+          offers.length < maxOffers && offers.every(({ stretches }) => stretches.length > 0);
         if (isFree && isListening && jobs.some((job) => isStartable(job, jobs, entry)))
           yield 'work conservation';
         if (entry.poll && offers.length === 0 && isFree && !jobs.some(({ isOffered }) => isOffered))
