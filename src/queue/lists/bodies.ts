@@ -48,6 +48,11 @@ export function withBodies<Job extends { readonly name: string; readonly stretch
   });
 }
 
+/** Returns the revision since which no body was deleted without its entry. Only the entries of older jobs can be stale. */
+export function validSince(marks: Record<'arrivals' | 'stale', KeyValue | undefined>): number {
+  return Math.max(Number(marks.arrivals?.createRevision ?? Infinity), Number(marks.stale?.modRevision ?? 0));
+}
+
 /** Splits stretches into their jobs, and omits those whose entry was not valid at a revision. It reads only keys. */
 export async function validJobs<Part extends { readonly stretch: Stretch }>(
   { client, layout }: QueueContext,

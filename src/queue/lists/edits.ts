@@ -5,11 +5,12 @@
  *     then delete the job, and split it out of its stretch
  *
  * A dispatcher shortens the first ready list more often than a distant client can read and write it. Jobs leave it only
- * at the front, so its first position shows whether it still has the job. If so, a list that has changed keeps the entry.
+ * at the front, so its first position shows whether it still has the job. If so, a list that has changed keeps the entry,
+ * and the cancel writes `stale` instead.
  */
 import { without } from '../../base/collections.js';
 import { commitExactlyOnceAcrossSessions } from '../../core/commit/exactly-once.js';
-import { compare, put, remove, txn } from '../../store/model/operations.js';
+import { compare, type Op, put, remove, txn } from '../../store/model/operations.js';
 import { combineMoves, type Move, packed } from '../model/batch.js';
 import type { CancelledEnd, QueueContext, RetriedJob } from '../model/context.js';
 import type { WaitingLocation } from '../model/location.js';
@@ -17,7 +18,7 @@ import { encode, placeholderBody } from '../model/records.js';
 import { transition } from '../model/transition.js';
 import { finishOps, ListChange } from './change.js';
 import { onEnqueued } from './consumer.js';
-import { listKeysOf } from './keys.js';
+import { type ListKeys, listKeysOf } from './keys.js';
 import type { Listed } from './locate.js';
 import { blockIn, blockOf, namesFor, offsetOf, positionIn, slice, type Stretch } from './stretch.js';
 import { encodeValue } from './values.js';
@@ -55,7 +56,21 @@ export function cancelWaiting(
     compare.value(key, '<', `${valueStartAt(stretch.position)}~`),
     compare.createRevision(keys.pointer(name, stretch.born), '=', 0n),
   ];
-  return { if: [exists, ...isStillListed], then: [...finish, txn({ ...split, else: [unannounced] })] };
+  const contended = leaveEntry(keys, key, stretch);
+  return { if: [exists, ...isStillListed], then: [...finish, txn({ ...split, else: contended })] };
+}
+
+/** Writes `stale`, or deletes the list if the job is all that is left of it, because the pruner skips single jobs. */
+function leaveEntry(keys: ListKeys, key: string, stretch: Stretch): readonly Op[] {
+  const counted = (op: Op): readonly Op[] => {
+    const change = new ListChange(keys);
+    change.change(op);
+    return change.toMove().then;
+  };
+  const mark = counted(put(keys.stale, ''));
+  if (keys.listOf(stretch) !== key) return mark;
+  const isFirst = compare.value(key, '>', valueStartAt(stretch.position));
+  return [txn({ if: [isFirst], then: counted(remove(key)), else: mark })];
 }
 
 /** Returns `stretches` with `others` in place of one job. */

@@ -6,9 +6,9 @@
  *     finished    its body is deleted. Without a stored outcome, it has completed if a run named it until then.
  *
  * Nothing is derived from an earlier value of a list, so it does not matter when a reader starts, or how often a run is
- * rewritten. A transaction that deletes a body without a `ListChange` also deletes `arrivals`. A reader therefore rarely
- * needs the bodies or the runs: an entry that is no older than `arrivals` is valid, and while that key exists, `moves`
- * shows whether the deleted jobs were running.
+ * rewritten. A transaction that deletes a body without a `ListChange` also deletes `arrivals`, and any other that leaves
+ * its entry writes `stale`. A reader therefore rarely needs the bodies or the runs: an entry that is newer than both is
+ * valid, and while `arrivals` exists, `moves` shows whether the deleted jobs were running.
  */
 import { toText } from '../../base/bytes.js';
 import { get } from '../../store/model/operations.js';
@@ -17,7 +17,7 @@ import type { LastState, QueueContext } from '../model/context.js';
 import { fromHistory, readHistory } from '../model/history.js';
 import type { ChangeDecoder, JobChanges } from '../model/job-changes.js';
 import { freshRecord, recordIn } from '../model/records.js';
-import { validJobs } from './bodies.js';
+import { validJobs, validSince } from './bodies.js';
 import { settlementMark } from './change.js';
 import { type ListKeys, listKeysOf } from './keys.js';
 import { readWithAssigned } from './locate.js';
@@ -32,23 +32,24 @@ interface Past {
 /** See `StoredForm.changeDecoder`. */
 export function changeDecoder(context: QueueContext, signal: AbortSignal): ChangeDecoder {
   const keys = listKeysOf(context.layout);
-  /** The create revision of `arrivals`, or Infinity while there is none. */
-  let validSince: number | undefined;
-  const createdAt = (kv: KeyValue | undefined): number => Number(kv?.createRevision ?? Infinity);
+  /** The latest values of the counters, as far as they are known. */
+  const marks = new Map<string, KeyValue | undefined>();
   return async (revision, events) => {
     const { jobs, runs, counters } = classify(keys, events);
-    const arrivals = counters.get(keys.arrivals);
-    if (arrivals) validSince = createdAt(arrivals.type === 'put' ? arrivals.kv : undefined);
+    for (const [key, { type, kv }] of counters) marks.set(key, type === 'put' ? kv : undefined);
     const finished = new Map(jobs.entries().filter(([, changes]) => lacksOutcome(changes)));
     if (runs.length + finished.size === 0) return jobs;
-    if (validSince === undefined) {
-      const past = await readHistory(context, [get(keys.arrivals, { revision })], signal);
+    const unknown = [keys.arrivals, keys.stale].filter((key) => !marks.has(key));
+    if (unknown.length > 0) {
+      const reads = unknown.map((key) => get(key, { revision }));
+      const past = await readHistory(context, reads, signal);
       if (!past) return undefined;
-      validSince = createdAt(past[0].kvs[0]);
+      for (const [i, key] of unknown.entries()) marks.set(key, past[i]?.kvs[0]);
     }
+    const since = validSince({ arrivals: marks.get(keys.arrivals), stale: marks.get(keys.stale) });
 
     for (const changes of finished.values()) changes.left = leftIn(counters.get(keys.moves)?.kv);
-    if (finished.size > 0 && validSince === Infinity) {
+    if (finished.size > 0 && since === Infinity) {
       const before = { revision: revision - 1n, signal };
       const all = await runningStretches(context, before);
       const named = all?.filter((stretch) => namesOf(stretch).some((name) => finished.has(idOf(name))));
@@ -57,7 +58,7 @@ export function changeDecoder(context: QueueContext, signal: AbortSignal): Chang
       for (const [id, changes] of finished) changes.left = running.has(id) ? 'running' : 'waiting';
     }
 
-    const isDoubtful = ({ born }: Stretch): boolean => born < (validSince ?? Infinity);
+    const isDoubtful = ({ born }: Stretch): boolean => born < since;
     for (const { stretches, by } of runs) {
       const valid = await validIds(context, stretches.filter(isDoubtful), { revision, signal });
       if (!valid) return undefined;
@@ -103,7 +104,7 @@ function classify(
     const changes = (): JobChanges => jobs.getOrInsertComputed(idOf(name), () => ({}));
     if (area === 'job') changes().body = event;
     else if (area === 'dead' || area === 'result' || area === 'cancel') changes()[area] = event;
-    else if (key === keys.moves || key === keys.arrivals) counters.set(key, event);
+    else if (key === keys.moves || key === keys.arrivals || key === keys.stale) counters.set(key, event);
     else if (!kv) continue;
     else if (area === 'cancelled') changes().cancelled = event;
     else if (area === 'progress') changes().progress = kv;

@@ -18,6 +18,8 @@ export class ListKeys {
   readonly arrivals: string;
   /** A key that every other change in `live` writes, with the number of keys that it changes. */
   readonly moves: string;
+  /** A key that a cancel writes if it leaves the job's entry in a list. */
+  readonly stale: string;
   readonly turn: string;
   readonly ready: string;
   readonly grouped: string;
@@ -35,6 +37,7 @@ export class ListKeys {
     this.live = live;
     this.arrivals = `${live}arrivals`;
     this.moves = `${live}moves`;
+    this.stale = `${live}stale`;
     this.turn = `${live}turn`;
     this.ready = `${live}ready/`;
     this.grouped = `${live}group/`;

@@ -42,6 +42,7 @@ export class QueueView {
   turnAt = 0;
   arrivals: KeyValue | undefined;
   moves: KeyValue | undefined;
+  stale: KeyValue | undefined;
   readonly members: Map<string, Member> = new Map();
   readonly ready: SortedList<Waiting> = new SortedList(byOrder);
   /** If set, `ready` lacks lists, and all of those follow this bound. */
@@ -80,6 +81,7 @@ export class QueueView {
     if (key.startsWith(keys.assigned)) this.#setAssigned(key, kv, now);
     else if (key === keys.moves) this.moves = kv;
     else if (key === keys.arrivals) this.arrivals = kv;
+    else if (key === keys.stale) this.stale = kv;
     else if (key === keys.turn) {
       this.turn = { key, modRevision: kv?.modRevision ?? 0n, content: kv && turnIn(kv) };
       this.turnAt = now;

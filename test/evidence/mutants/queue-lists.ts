@@ -50,6 +50,13 @@ export const queueListsMutants: readonly Mutant[] = [
     test: { file: 'test/queue/lists/faults.test.ts', title: 'a later job with the same id' },
   },
   {
+    name: 'queue lists: a pruning ignores a restore',
+    file: 'src/queue/lists/pruner.ts',
+    find: 'change.expect(keys.stale, stale?.modRevision ?? 0n);',
+    replace: '',
+    test: { file: 'test/queue/lists/pruner.test.ts', title: 'a late pruning drops no job' },
+  },
+  {
     name: 'queue lists: a resync does not reveal a dropped enqueue',
     file: 'src/queue/lists/mirror.ts',
     find: '(view.arrivals?.modRevision ?? 0n) >= (arrivals?.kvs[0]?.modRevision ?? 0n) &&',

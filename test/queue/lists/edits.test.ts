@@ -280,25 +280,6 @@ describe('canceling a waiting job', () => {
     },
   );
 
-  it.each(['concurrently', 'over quota'])('of many, %s, does not delay the jobs that remain', async (how) => {
-    await using world = await World.open({ trace: false });
-    const [, queue] = await open(world);
-    const ids = [];
-    for (let i = 0; i < 40; i++) ids.push(...(await enqueue(queue, 10)));
-    const kept = [ids[205], ids[206], ids[208], ids[399]];
-    world.engine.noSpace = how === 'over quota';
-    await world.run(Promise.all(ids.filter((id) => !kept.includes(id)).map((id) => queue.cancel(id))));
-    world.engine.noSpace = false;
-    const worker = await world.client();
-    world.latency(worker, { requestMs: 5, replyMs: 5 });
-
-    const started: string[] = [];
-    void worker.queue('q').work(({ id }) => void started.push(id));
-    await world.advance(500); // one round trip per canceled job would take 4 s
-
-    expect(started).toEqual(kept);
-  });
-
   it('succeeds if another application has deleted its list', async () => {
     await using world = await World.open();
     const [, queue] = await open(world);

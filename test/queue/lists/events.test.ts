@@ -273,7 +273,7 @@ describe('the cost of reading beside a busy worker', () => {
     expect(scansOf(world, viewer)).toBe(0);
   });
 
-  it('is no read for the events of a queue, however old its jobs are', async () => {
+  it('is one read for the events of a queue, however old its jobs are', async () => {
     await using world = await World.open();
     const { viewer, seen, queue } = await open(world);
     const ids = await enqueueMany(queue, 200);
@@ -284,7 +284,7 @@ describe('the cost of reading beside a busy worker', () => {
     await workUntil(world, world.sleep(viewer, 1_000));
 
     expect(events).toHaveLength(1 + 2 * ids.length);
-    expect(readsOf(world, viewer) - before).toBe(0);
+    expect(readsOf(world, viewer) - before).toBe(1);
   });
 
   it('is one read of the runs per revision for the events of many jobs', async () => {
