@@ -175,8 +175,12 @@ const others = {
       () => client.requestRelease('mutex', 'm', { reason: huge }),
     ),
   bulk: () => {
-    const value = text(890_000);
-    return rejections(() => queue.enqueueAll([...Array(330).fill({ value }), { value, priority: 10 }]));
+    const value = `€${text(890_000)}`; // two bytes per character on the heap
+    const jobs = (/** @type {number} */ count) => [...Array(count).fill({ value }), { value, priority: 10 }];
+    return rejections(
+      () => queue.enqueueAll(jobs(330)),
+      () => queue.enqueueAll(jobs(249)), // few enough to be prepared at once
+    );
   },
   option: () =>
     rejections(

@@ -36,19 +36,23 @@ export function changeDecoder(context: QueueContext, signal: AbortSignal): Chang
   const marks = new Map<string, KeyValue | undefined>();
   return async (revision, events) => {
     const { jobs, runs, counters } = classify(keys, events);
+    const moves = counters.get(keys.moves)?.kv;
+    // The watch has dropped a change, which may have written `stale`.
+    if (moves && moves.version !== (marks.get(keys.moves)?.version ?? 0n) + 1n) marks.delete(keys.stale);
     for (const [key, { type, kv }] of counters) marks.set(key, type === 'put' ? kv : undefined);
     const finished = new Map(jobs.entries().filter(([, changes]) => lacksOutcome(changes)));
     if (runs.length + finished.size === 0) return jobs;
     const unknown = [keys.arrivals, keys.stale].filter((key) => !marks.has(key));
     if (unknown.length > 0) {
-      const reads = unknown.map((key) => get(key, { revision }));
+      // A later `stale` only adds doubt, and needs no history.
+      const reads = unknown.map((key) => get(key, key === keys.stale ? {} : { revision }));
       const past = await readHistory(context, reads, signal);
       if (!past) return undefined;
       for (const [i, key] of unknown.entries()) marks.set(key, past[i]?.kvs[0]);
     }
     const since = validSince({ arrivals: marks.get(keys.arrivals), stale: marks.get(keys.stale) });
 
-    for (const changes of finished.values()) changes.left = leftIn(counters.get(keys.moves)?.kv);
+    for (const changes of finished.values()) changes.left = leftIn(moves);
     if (finished.size > 0 && since === Infinity) {
       const before = { revision: revision - 1n, signal };
       const all = await runningStretches(context, before);

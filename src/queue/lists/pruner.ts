@@ -5,7 +5,7 @@
  *     if   the list is as mirrored, and so are `stale` and the creation of `arrivals`, which a restore would revert
  *     then split the list around its stale entries
  *
- * A cancel that leaves an entry writes `stale`, so a list whose jobs are newer than that key has none. Over quota, it
+ * A contended cancel writes `stale`, so a list whose jobs are newer than that key has none. Over quota, a cancel
  * can only delete `arrivals`. If no enqueue recreates that key, the pruner does.
  */
 import type { Cancellation } from '../../base/cancellation.js';
@@ -45,7 +45,7 @@ export class Pruner {
     this.#stop = stop;
   }
 
-  /** Starts to check the lists that have reached the front. Each gets one attempt, because claims drop the rest. */
+  /** Starts to check the lists that have reached the front. A failed attempt leaves the entries to the claims. */
   check(view: QueueView): void {
     this.#latest &&= view;
     if (this.#latest || this.#stop.aborted) return;
@@ -74,7 +74,9 @@ export class Pruner {
     if (this.#isRecreating) return;
     this.#isRecreating = true;
     const writing = this.#context.client.store.put(keys.arrivals, '', { signal: this.#stop.signal });
-    void Promise.allSettled([writing]).then(() => (this.#isRecreating = false));
+    void Promise.allSettled([writing]).then(() => {
+      this.#isRecreating = false;
+    });
   }
 
   async #prune({ keys, revision, arrivals, stale }: QueueView, list: Waiting): Promise<void> {

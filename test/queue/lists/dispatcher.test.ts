@@ -126,6 +126,21 @@ describe('blocked handlers, distance and slow commits', () => {
     expect(fleet.starts.length - before).toBeGreaterThan((0.8 * 8 * 4_000) / (300 + roundTripMs));
   });
 
+  it('brief stalls of the dispatcher cause no takeover among workers with short handlers', async () => {
+    await using fleet = await Fleet.open({ workers: 2, handlerMs: 5 });
+    await fleet.enqueue(300);
+    await fleet.world.advance(300);
+    for (let i = 0; i < 5; i++) {
+      fleet.world.stall(fleet.client(0));
+      await fleet.world.advance(180);
+      fleet.world.resume(fleet.client(0));
+      await fleet.world.advance(100);
+    }
+
+    expect(fleet.starts.length).toBeLessThan(300);
+    expect(fleet.takeovers).toBe(0);
+  });
+
   it('two distant seniors do not throttle the others', async () => {
     await using fleet = await Fleet.open({ workers: 4, handlerMs: 150, roundTripsMs: [200, 200] });
     await fleet.enqueue(200);

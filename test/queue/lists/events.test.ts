@@ -2,6 +2,7 @@ import { describe, expect, it, vi } from 'vitest';
 import { type Conclave, FailJob, prefix, type Queue, toText } from '../../../src/index.js';
 import { World } from '../../../src/testing/world.js';
 import { isFullSize } from '../../support/full-size.js';
+import { isPruning } from './fleet.js';
 
 interface Event {
   readonly kind: string;
@@ -202,6 +203,38 @@ describe('events in format 2', () => {
     expect(late.events.slice(1)).toEqual(
       all.events.filter((each) => each.revision > late.events[0]!.revision),
     );
+  });
+
+  it('need no history for a slow reader', async () => {
+    await using world = await World.open();
+    const { seen, queue } = await open(world);
+    const stream = seen.events();
+    await world.run(stream[Symbol.asyncIterator]().next());
+    await enqueueMany(queue, 1);
+    await world.run(queue.work(() => {}, { untilEmpty: true }));
+    world.compact();
+
+    const { events } = collect(stream);
+    await world.advance(100);
+
+    expect(kindsOf(events)).toBe('enqueued started completed');
+  });
+
+  it('report no start for the entries that concurrent cancels leave', async () => {
+    await using world = await World.open();
+    const { seen, queue } = await open(world);
+    const early = collect(seen.events());
+    await world.settle();
+    const ids = await enqueueMany(queue, 5);
+    await world.run(Promise.all(ids.slice(0, 3).map((id) => queue.cancel(id))));
+    const late = collect(seen.events());
+    const worker = await world.client();
+    world.dropRequest(worker, { method: 'txn', where: isPruning, isSilent: true });
+
+    await world.run(worker.queue('q').work(() => {}, { untilEmpty: true, concurrency: 5 }));
+
+    for (const { events } of [early, late])
+      expect(events.flatMap(({ kind, id }) => (kind === 'started' ? id : []))).toEqual(ids.slice(3));
   });
 
   it('follow a generated id through the dead-letter queue', async () => {

@@ -3,7 +3,7 @@ import type { Conclave, EnqueueOptions, Queue } from '../../../src/index.js';
 import { ListKeys } from '../../../src/queue/lists/keys.js';
 import { turnIn } from '../../../src/queue/lists/values.js';
 import { QueueLayout } from '../../../src/queue/model/keys.js';
-import { World } from '../../../src/testing/index.js';
+import { type RequestTo, World } from '../../../src/testing/index.js';
 
 interface FleetOptions {
   readonly workers: number;
@@ -122,6 +122,11 @@ export class Fleet implements AsyncDisposable {
     });
     await world.advance(8 * roundTripMs);
   }
+}
+
+/** Matches a worker's transaction that changes a ready list without a turn. */
+export function isPruning(request: RequestTo<'txn'>): boolean {
+  return /^(?!.*live\/turn).*live\/ready\//.test(textOf(request));
 }
 
 /** Returns JSON in which keys and values are readable. */

@@ -2,6 +2,7 @@ import { expect, it } from 'vitest';
 import { prefix } from '../../../src/index.js';
 import { Random, World } from '../../../src/testing/index.js';
 import { Frontend } from '../../evidence/simulation/frontend.js';
+import { isPruning } from './fleet.js';
 
 it('jobs keep their order if the mirror misses two enqueues, and then sees a cancel split the second', async () => {
   const frontend = new Frontend({}, new Random(1), () => 0);
@@ -83,4 +84,29 @@ it('a worker that misses the recovery of its run keeps no job from the others', 
 
   expect((await world.store.get(prefix('conclave/queue/q/live/assigned/'))).count).toBe(0);
   expect((await world.store.get(prefix('conclave/queue/q/live/ready/'))).count).toBe(1);
+});
+
+it('`events` reports no start for a job whose contended cancel it has missed', async () => {
+  const frontend = new Frontend({}, new Random(1), () => 0);
+  await using world = await World.open({ frontend: (cluster, peer) => frontend.wrap(cluster, peer) });
+  const client = await world.client();
+  const queue = client.queue('q');
+  const started: string[] = [];
+  const read = async (): Promise<void> => {
+    for await (const event of queue.events()) if (event.kind === 'started') started.push(event.id);
+  };
+  read().catch(() => {});
+  await world.settle();
+  const ids = (await queue.enqueueAll([0, 1, 2, 3].map((value) => ({ value })))).map(({ id }) => id);
+  await using first = await world.run(queue.receive());
+
+  frontend.eventLosses.add({ do: 'dropEvents', share: 1, drops: 'all' });
+  await world.run(Promise.all(ids.slice(1, 3).map((id) => queue.cancel(id))));
+  await world.settle();
+  frontend.eventLosses.clear();
+  world.dropRequest(client, { method: 'txn', where: isPruning, isSilent: true });
+  await using last = await world.run(queue.receive());
+  await world.settle();
+
+  expect(started).toEqual([first.id, last.id]);
 });

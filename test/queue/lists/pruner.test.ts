@@ -1,11 +1,8 @@
 import { expect, it } from 'vitest';
-import { type RequestTo, World } from '../../../src/testing/index.js';
+import { World } from '../../../src/testing/index.js';
 import { restore } from '../../evidence/simulation/restore.js';
 import { isCancelled } from '../requests.js';
-import { textOf } from './fleet.js';
-
-/** Only the pruner changes a ready list without a turn, once the cancels have ended. */
-const isPruning = (request: RequestTo<'txn'>) => /^(?!.*live\/turn).*live\/ready\//.test(textOf(request));
+import { isPruning } from './fleet.js';
 
 /** Enqueues 400 jobs in lists. The worker is 10 ms away, so one round trip per canceled job would take 4 s. */
 async function setUp(world: World, length = 10) {
@@ -49,7 +46,7 @@ it.each(['concurrently', 'over quota'])(
   async (how) => {
     await using world = await World.open({ trace: false });
     const { kept, started, cancel, work } = await setUp(world);
-    const first = Promise.withResolvers<void>();
+    const first = Promise.withResolvers<undefined>();
     work(first.promise);
     await world.advance(2_000);
     world.engine.noSpace = how === 'over quota';
@@ -57,7 +54,7 @@ it.each(['concurrently', 'over quota'])(
     await world.advance(how === 'over quota' ? 2_500 : 0);
     world.engine.noSpace = false;
 
-    first.resolve();
+    first.resolve(undefined);
     await world.advance(1_500);
 
     expect(started).toEqual(kept);
@@ -78,7 +75,7 @@ it('nor do they if their lists are short', async () => {
 it('lists are pruned again after further cancels', async () => {
   await using world = await World.open({ trace: false });
   const { kept, others, started, cancel, work } = await setUp(world);
-  const first = Promise.withResolvers<void>();
+  const first = Promise.withResolvers<undefined>();
   work(first.promise);
   await world.advance(2_000);
   for (const some of [others.slice(20, 23), others]) {
@@ -86,7 +83,7 @@ it('lists are pruned again after further cancels', async () => {
     await world.advance(3_000);
   }
 
-  first.resolve();
+  first.resolve(undefined);
   await world.advance(500);
 
   expect(started).toEqual(kept);
@@ -109,7 +106,7 @@ it.each(['concurrently', 'over quota'])(
   async (how) => {
     await using world = await World.open({ trace: false });
     const { worker, queue, ids, started, cancel, work } = await setUp(world);
-    const first = Promise.withResolvers<void>();
+    const first = Promise.withResolvers<undefined>();
     work(first.promise);
     await world.advance(2_000);
     const fault = world.delayRequest(worker, { method: 'txn', where: isPruning, ms: 2_000, isSilent: true });
@@ -128,7 +125,7 @@ it.each(['concurrently', 'over quota'])(
 
     restore(world, snapshot);
     await world.advance(3_000);
-    first.resolve();
+    first.resolve(undefined);
     await world.advance(30_000);
 
     expect(started).toEqual(ids.toSpliced(10, 1));
