@@ -97,7 +97,7 @@ export class ListConsumer implements JobSource {
         const session = await client.session();
         const worker = new Worker(this.#context, session, { settings: this.#settings, calls });
         shared.worker = worker;
-        calls.onChange = (): void => worker.wake();
+        calls.onChange = (): void => worker.onCallsChanged();
         calls.onNewWorker();
         failures = 0;
         await worker.run();

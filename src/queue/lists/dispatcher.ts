@@ -2,6 +2,7 @@ import type { Timer } from '../../base/runtime.js';
 import type { ClientContext } from '../../core/context/client-context.js';
 import type { ResyncRead } from '../../store/watch/resync.js';
 import { StallDetector } from '../model/stall-detector.js';
+import type { EditPause } from './edit-pause.js';
 import type { ListKeys } from './keys.js';
 import { Mirror } from './mirror.js';
 import { type Demand, type Plan, plan } from './planner.js';
@@ -50,6 +51,7 @@ export class Dispatcher {
   readonly #host: DispatcherHost;
   readonly #mirror: Mirror;
   readonly #recovery: Recovery;
+  readonly #pause: EditPause;
   readonly #stop = new AbortController();
   readonly #stalls: StallDetector;
   /** The revision that the view must have reached, because this process knows of a change at it. */
@@ -66,11 +68,12 @@ export class Dispatcher {
   constructor(
     { client, keys }: { readonly client: ClientContext; readonly keys: ListKeys },
     host: DispatcherHost,
-    recovery: Recovery,
+    { recovery, pause }: { readonly recovery: Recovery; readonly pause: EditPause },
   ) {
     this.#client = client;
     this.#host = host;
     this.#recovery = recovery;
+    this.#pause = pause;
     this.#stalls = StallDetector.of(client, this.#stop.signal);
     this.#mirror = new Mirror(client, keys, {
       changed: (view) => this.#onChange(view),
@@ -103,6 +106,7 @@ export class Dispatcher {
     this.#stop.abort();
     this.#mirror.stop();
     this.#recovery.stop();
+    this.#pause.end();
     this.#alarm?.timer.cancel();
   }
 
@@ -123,6 +127,7 @@ export class Dispatcher {
     const count =
       revision === this.#refusals.revision && revision >= this.#known ? this.#refusals.count + 1 : 1;
     this.#refusals = { revision, count };
+    this.#pause.onConflict();
     if (count >= maxRefusals) this.#mirror.reload();
   }
 
@@ -176,6 +181,7 @@ export class Dispatcher {
       stalled,
     });
     if (planned.idleMs < Infinity) this.#wakeAt(now + Math.min(planned.idleMs, maxIdleMs));
+    if (!planned.change) this.#pause.end();
     return planned.change && planned;
   }
 
@@ -189,6 +195,7 @@ export class Dispatcher {
   }
 
   #onTurn({ skewed }: QueueView, { worker, clock }: Turn): void {
+    this.#pause.end();
     if (worker !== this.#host.name) skewed.clear(); // that worker corrects them
     // The latency makes the offset err toward the past. A stall or a copy of a known clock would only add to that.
     if (this.#stalls.maxLagMs > 0 || (worker !== clock.worker && clock.worker === this.#clock?.worker))

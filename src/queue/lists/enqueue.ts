@@ -38,6 +38,8 @@ import { encodeValue, listIn } from './values.js';
 
 /** Short enough for a nested list to fit below the longest list of a transaction. */
 const packedLength = 16;
+/** A claim counts each job of a stretch as its largest. This much of an excess leaves it half of its bytes. */
+const maxExcessBytes = 256 * 1024;
 
 /** The block from which a client takes the positions of a queue, while its enqueues follow each other. */
 interface OpenBlock {
@@ -83,6 +85,26 @@ function identify(
   return identified;
 }
 
+/** Joins consecutive jobs into stretches, unless their priorities differ, or their sizes differ too much. */
+function joined(jobs: readonly StoredStretch[]): readonly StoredStretch[] {
+  const stretches: { -readonly [Field in keyof StoredStretch]: StoredStretch[Field] }[] = [];
+  let totalBytes = 0;
+  for (const job of jobs) {
+    const last = stretches.at(-1);
+    const bytes = Math.max(last?.bytes ?? 0, job.bytes);
+    const follows = last?.priority === job.priority && positionAt(last, last.count) === job.position;
+    totalBytes += job.bytes;
+    if (follows && (last.count + 1) * bytes - totalBytes <= maxExcessBytes) {
+      last.count++;
+      last.bytes = bytes;
+    } else {
+      stretches.push({ ...job });
+      totalBytes = job.bytes;
+    }
+  }
+  return stretches;
+}
+
 class ListEnqueue<Batch extends JobBatch> extends EnqueueTransaction<Batch> {
   build(): ExactlyOnceParts {
     const { layout, client } = this.context;
@@ -91,7 +113,7 @@ class ListEnqueue<Batch extends JobBatch> extends EnqueueTransaction<Batch> {
     const chosen: Op[] = [];
     const generated: Op[] = [];
     const lists: Op[] = [];
-    const stretches: { -readonly [Field in keyof StoredStretch]: StoredStretch[Field] }[] = [];
+    const plain: StoredStretch[] = [];
     // Calls that were made together have the same revision, and a window has to hold all lists of one revision.
     const isAllChosen = this.jobs.every(({ body }) => body.isNamed);
     const block = isAllChosen && blockOf(client.store.context.highWater.latest.revision, client.runtime.id());
@@ -114,7 +136,6 @@ class ListEnqueue<Batch extends JobBatch> extends EnqueueTransaction<Batch> {
       const place = isNamed || due || group !== undefined ? keys.listOf(stretch) : undefined;
       const write = put(keys.body(name), encode(place === undefined ? body : { ...body, place }));
       stretch.bytes = write.value.length;
-      const last = stretches.at(-1);
       if (isNamed) {
         const take = takeId(layout, id, reusesId ? 'reuseId' : 'enqueue');
         const isFree = [
@@ -126,13 +147,10 @@ class ListEnqueue<Batch extends JobBatch> extends EnqueueTransaction<Batch> {
         continue;
       }
       generated.push(write);
-      if (place !== undefined) lists.push(this.#list(stretch));
-      else if (last?.priority === priority && positionAt(last, last.count) === position) {
-        last.count++;
-        last.bytes = Math.max(last.bytes, stretch.bytes);
-      } else stretches.push(stretch);
+      if (place === undefined) plain.push(stretch);
+      else lists.push(this.#list(stretch));
     }
-    lists.push(...stretches.map((each) => this.#list(each)));
+    lists.push(...joined(plain).map((each) => this.#list(each)));
     const rest = packed([...generated, ...lists], packedLength);
     const count = put(keys.arrivals, String(chosen.length + lists.length));
     const then = [...chosen, ...rest, ...this.sizeGuard.then, count];

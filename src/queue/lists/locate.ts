@@ -3,7 +3,7 @@ import { weakMemo } from '../../base/collections.js';
 import { isConclaveError } from '../../base/errors.js';
 import { raceSignal } from '../../base/wait.js';
 import { get, type GetOp, prefix, range } from '../../store/model/operations.js';
-import type { GetResult, KeyValue } from '../../store/model/results.js';
+import { type GetResult, type KeyValue, kvsOf } from '../../store/model/results.js';
 import { readTogether } from '../../store/read/read-together.js';
 import type { CallOptions } from '../../store/request/caller.js';
 import type { Store } from '../../store/store.js';
@@ -52,14 +52,14 @@ export async function locate(
   options: LocateOptions = {},
 ): Promise<Located> {
   const { client, layout } = context;
-  const { signal, also } = options;
+  const { signal, also = [] } = options;
   const keys = listKeysOf(layout);
   const names = namesFor(id);
   const ofJob = names.flatMap((name) => [keys.body(name), prefix(`${keys.pointers}${name}/`)]);
-  const reads = [...ofJob.map((each) => get(each)), ...finishedReads(layout, id), ...(also ? [also] : [])];
+  const reads = [...ofJob.map((each) => get(each)), ...finishedReads(layout, id), ...also];
   client.closing.throwIfAborted();
   const first = await readTogether(client.store, reads, { signal });
-  const read = { revision: first.revision, also: also && first.results.at(-1)?.kvs[0] };
+  const read = { revision: first.revision, also: kvsOf(first.results.slice(reads.length - also.length))[0] };
   const stored = byKey(first.results);
   const name = names.find((each) => stored.has(keys.body(each))) ?? '';
   const body = stored.get(keys.body(name));

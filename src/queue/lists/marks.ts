@@ -26,7 +26,7 @@ import { ListChange } from './change.js';
 import { replacing } from './edits.js';
 import { listKeysOf } from './keys.js';
 import type { Entry, Listed } from './locate.js';
-import { offsetOf, type Stretch } from './stretch.js';
+import { idOf, offsetOf, type Stretch } from './stretch.js';
 import { listIn, type Run } from './values.js';
 
 interface Mark {
@@ -79,7 +79,8 @@ function mark(context: QueueContext, request: Mark, wait: Wait): Promise<boolean
     try {
       const { kv } = first.input.entry;
       const touched =
-        (await commitMarks(context, { batch, kv }, signal)) || (await touch(context, kv, signal));
+        (await commitMarks(context, { batch, kv }, signal)) ||
+        (await touch(context, first.input.entry, signal));
       if (typeof touched === 'object') await commitMarks(context, { batch, kv: touched }, signal);
     } catch (error) {
       if (error !== signal.reason) throw error;
@@ -123,14 +124,23 @@ async function commitMarks(
   return isDone;
 }
 
-/** Makes a worker leave its run unchanged. @returns the run, unless it is gone or the response was lost */
+/**
+ * Makes a worker leave its run unchanged, if the job is as it was located. Otherwise, no mark would follow.
+ *
+ * @returns the run, unless the job has changed or the response was lost
+ */
 async function touch(
   { client, layout }: QueueContext,
-  { key, createRevision }: KeyValue,
+  { name, stretch, kv: { key, createRevision } }: Entry,
   signal: AbortSignal,
 ): Promise<KeyValue | undefined> {
   const change = new ListChange(listKeysOf(layout));
-  change.if.push(compare.createRevision(key, '=', createRevision));
+  change.if.push(
+    compare.createRevision(key, '=', createRevision),
+    compare.createRevision(change.keys.body(name), '=', BigInt(stretch.born)),
+    compare.modRevision(change.keys.pointer(name, stretch.born), '<', createRevision),
+    compare.createRevision(layout.cancelOf(idOf(name)), stretch.cancel ? '>' : '=', 0n),
+  );
   change.change(put(key, '', { ignoreValue: true }));
   const { responses = [] } = await commitExactlyOnceAcrossSessions(client, change.toMove([get(key)]), signal);
   return readsIn(responses)[0]?.kvs[0];

@@ -166,7 +166,10 @@ class Planner {
       const { entry, offers, offered, running } = member;
       if (offers.size === 0 || this.#isClaiming(member)) continue;
       if (!entry) this.#takeBack([...offers.values()]);
-      else if (offered > Math.max(0, entry.capacity - running) + aheadOf(entry))
+      else if (
+        offered > Math.max(0, entry.capacity - running) + aheadOf(entry) &&
+        this.#isQuiet(member, entry)
+      )
         this.#takeBack(withJobs(member));
       else if (offered > 0 && this.#hasElapsed(member.activeAt + entry.patienceMs))
         this.#takeBack(withJobs(member), { stretches: [] });
@@ -325,12 +328,11 @@ class Planner {
   #takeBackSurplus(): void {
     const limits = this.#recipients.filter(isStarving).map(({ entry }) => entry.groupConcurrency);
     for (const member of limits.length > 0 ? this.#view.members.values() : []) {
-      const { entry, offered, running, activeAt } = member;
+      const { entry, offered, running } = member;
       if (!entry || offered <= Math.max(0, entry.capacity - running) || this.#isClaiming(member)) continue;
       if (this.#recipients.some((each) => each.member === member && each.count > 0)) continue;
       const isUseful = limits.some((limit) => limit >= entry.groupConcurrency);
-      if (isUseful && this.#hasElapsed(activeAt + idleShare * entry.patienceMs))
-        this.#takeBack(withJobs(member));
+      if (isUseful && this.#isQuiet(member, entry)) this.#takeBack(withJobs(member));
     }
   }
 
@@ -346,6 +348,11 @@ class Planner {
     const starving = this.#recipients.find(isStarving);
     if (!starving || members.size <= seniors || !isPending(turn, arrivals)) return false;
     return this.#hasElapsed(turnAt + quietShare * starving.entry.patienceMs);
+  }
+
+  /** A worker that keeps claiming uses up its surplus soon, and would make every plan fail that takes it back. */
+  #isQuiet({ activeAt }: Member, { capacity, patienceMs }: WorkerEntry): boolean {
+    return capacity === 0 || this.#hasElapsed(activeAt + idleShare * patienceMs);
   }
 
   /** Checks whether the rest of the transaction changes a worker's offers. */

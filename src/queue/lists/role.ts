@@ -5,6 +5,7 @@ import type { QueueContext } from '../model/context.js';
 import { Backup, type BackupHost } from './backup.js';
 import type { Calls } from './calls.js';
 import { Dispatcher, type DispatcherHost } from './dispatcher.js';
+import { EditPause } from './edit-pause.js';
 import { listKeysOf } from './keys.js';
 import type { Pace } from './pace.js';
 import { RunRecovery } from './recovery.js';
@@ -136,7 +137,8 @@ export class Role implements DispatcherHost, BackupHost {
     if (this.dispatcher) return this.dispatcher;
     const { client, layout } = this.#context;
     const recovery = new RunRecovery(this.#context, this.#session, this.wake);
-    this.dispatcher = new Dispatcher({ client, keys: listKeysOf(layout) }, this, recovery);
+    const pause = new EditPause(this.#session, layout);
+    this.dispatcher = new Dispatcher({ client, keys: listKeysOf(layout) }, this, { recovery, pause });
     this.dispatcher.awaitRevision(this.#written.revision);
     this.dispatcher.start();
     return this.dispatcher;

@@ -11,7 +11,7 @@
  *
  * The first transaction creates the worker's key, and every later one compares it, so each run has an owner. A run has
  * no lease: once that key is gone, recovery returns its jobs. If a comparison fails, the transaction reads the worker's
- * keys instead, and the next one omits the plan, so that a contended list cannot starve a settlement.
+ * keys instead, and the next one omits the plan, and any claim beside a settlement, which a contended list would starve.
  *
  * Steps and progress reports (claim.ts), and an acknowledgment over quota (settlement.ts), are sent outside the loop.
  */
@@ -97,6 +97,8 @@ export class Worker implements Assignee {
   readonly #ownReads: readonly GetOp[];
   readonly #stopped = new Cancellation();
   #registeredAt = 0n;
+  /** The revision of the client's latest enqueue. */
+  #enqueuedAt = 0n;
   /** The stored value of the worker's key. */
   #entry: string | undefined;
   #watch: Watch | undefined;
@@ -155,9 +157,14 @@ export class Worker implements Assignee {
     this.#resume = undefined;
   }
 
-  /** Holds back this worker's plans until they include an enqueue of its client. */
   onEnqueued(revision: bigint): void {
-    this.#role.dispatcher?.awaitRevision(revision);
+    if (revision > this.#enqueuedAt) this.#enqueuedAt = revision;
+  }
+
+  /** Holds back the plans until they include the earlier enqueues of its client. Later ones could do so forever. */
+  onCallsChanged(): void {
+    this.#role.dispatcher?.awaitRevision(this.#enqueuedAt);
+    this.wake();
   }
 
   /** Runs until the session ends, the worker's key is deleted, or the worker has been unused for a while. */
@@ -217,10 +224,8 @@ export class Worker implements Assignee {
       return { change, settling, reads: [], entry: this.#entry, hasPlan: false, claims: [] };
 
     const before = change.size;
-    const claimed = assignments.addClaims(change, {
-      jobs: Math.min(calls.size, maxJobsPerList),
-      bytes: maxClaimBytes,
-    });
+    const wanted = { jobs: Math.min(calls.size, maxJobsPerList), bytes: maxClaimBytes };
+    const claimed = this.#wasRefused && settling.count > 0 ? [] : assignments.addClaims(change, wanted);
     const plan = this.#wasRefused
       ? undefined
       : this.#role.dispatcher?.decide({

@@ -2,7 +2,7 @@ import { toText } from '../../base/bytes.js';
 import { sleep } from '../../base/runtime.js';
 import type { Wait } from '../../base/wait.js';
 import { get, type GetOp, prefix } from '../../store/model/operations.js';
-import type { KeyValue } from '../../store/model/results.js';
+import { type KeyValue, kvsOf } from '../../store/model/results.js';
 import { readTogether } from '../../store/read/read-together.js';
 import { backoffMs, conflictBackoff } from '../../store/request/retry.js';
 import type { QueueContext } from './context.js';
@@ -13,7 +13,7 @@ import type { AtRevision, JobLocation } from './location.js';
 /** The result of an attempt whose comparisons failed. */
 export const conflict: unique symbol = Symbol('conflict');
 
-const conflictsBeforeTurn = 2;
+export const conflictsBeforeTurn = 2;
 const turnPollMs = 10;
 /** The longest that a stalled process can delay the edits of others. */
 const maxTurnMs = 1_000;
@@ -37,7 +37,7 @@ export async function editJob<T>(
   let ownTurn: string | undefined;
   try {
     for (let attempts = 1; ; attempts++) {
-      let found = await form.locate(context, id, { signal, also: firstTurn(layout, id) });
+      let found = await form.locate(context, id, { signal, also: firstTurns(layout, id) });
       const hasWaited = await waitForTurns(context, { id, first: found.also, ownTurn }, wait);
       if (hasWaited) found = await form.locate(context, id, { signal });
       const result = await attempt(found, hasWaited || attempts > 1);
@@ -84,11 +84,14 @@ async function waitForTurns(
       current = { turn: first.createRevision, since: runtime.now() };
     if (runtime.now() - current.since >= maxTurnMs) await store.remove(first.key, { signal }).catch(() => {});
     await sleep(runtime, turnPollMs, { signal });
-    first = (await readTogether(store, [firstTurn(layout, id)], { signal })).results[0].kvs[0];
+    [first] = kvsOf((await readTogether(store, firstTurns(layout, id), { signal })).results);
   }
   return current !== undefined;
 }
 
-function firstTurn(layout: QueueLayout, id: string): GetOp {
-  return get(prefix(layout.turnsOf(id)), { sort: ['create', 'ascend'], limit: 1 });
+function firstTurns(layout: QueueLayout, id: string): readonly GetOp[] {
+  return [
+    get(layout.dispatcherTurn),
+    get(prefix(layout.turnsOf(id)), { sort: ['create', 'ascend'], limit: 1 }),
+  ];
 }

@@ -54,7 +54,7 @@ export async function locate(
 async function locateOnce(
   context: LocateContext,
   id: string,
-  { signal, also }: LocateOptions,
+  { signal, also = [] }: LocateOptions,
 ): Promise<Located> {
   const { client, layout, batcher } = context;
   const reads = [
@@ -64,13 +64,13 @@ async function locateOnce(
     get(prefix(layout.claimsOf(id))),
     get(layout.cancelOf(id), { keysOnly: true }),
     ...finishedReads(layout, id),
-    ...(also ? [also] : []),
+    ...also,
   ];
   client.closing.throwIfAborted();
   const { revision, results } = await (batcher
     ? raceSignal(batcher.read(reads), signal)
     : readTogether(client.store, reads, { signal }));
-  const read = { revision, also: also && results.at(-1)?.kvs[0] };
+  const read = { revision, also: kvsOf(results.slice(reads.length - also.length))[0] };
   const [body, pointer, active, claim, marker, held] = results.map(({ kvs }) => kvs[0]);
   if (!body) return { ...read, location: finishedIn(id, results.slice(5)) };
   const nextRun = nextRunIn(held);

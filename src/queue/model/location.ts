@@ -43,8 +43,8 @@ export interface AtRevision<Location> {
 
 export interface LocateOptions {
   readonly signal?: AbortSignal | undefined;
-  /** A further read for the same request, of which the result has the first key. */
-  readonly also?: GetOp;
+  /** Further reads for the same request. The result has the first key that they find. */
+  readonly also?: readonly GetOp[];
 }
 
 export type Located = AtRevision<JobLocation> & { readonly also: KeyValue | undefined };

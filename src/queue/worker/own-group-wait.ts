@@ -58,7 +58,7 @@ async function check(attempt: RunningAttempt, awaits: string, signal: AbortSigna
   if (isCovered()) return false;
   const { location, also } = await context.form.locate(context, awaits, {
     signal,
-    also: get(layout.overridesOf(group)),
+    also: [get(layout.overridesOf(group))],
   });
   if (!isUnfinished(location) || location.routing.group !== group) return true;
   const session = await raceSignal(client.session(), signal);
