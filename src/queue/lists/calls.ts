@@ -31,8 +31,8 @@ interface Call extends Recipient {
 /**
  * The calls that wait for a job of one worker, oldest first. They outlast its session.
  *
- * A `receive` must not miss a job that was enqueued before it. It therefore counts only after the worker has written
- * its key again, because a mirror that has that write also has the job.
+ * A `receive` must not miss a job that was enqueued before it. It therefore counts only once the mirror shows its slot
+ * in the worker's key, because that mirror also has the job. A call can take over the slot of one that has just ended.
  */
 export class Calls {
   /** Set by the worker that serves them. */
@@ -105,16 +105,16 @@ export class Calls {
     this.onChange();
   }
 
-  /** Counts the leading calls that a plan may serve, up to `max`. */
-  countAnnounced(max: number): number {
+  /** Counts the calls that a plan may serve, up to `max`. @param announced the free slots that the mirror shows */
+  countServable(max: number, announced: number): number {
     if (this.#receives.size === 0) return Math.min(max, this.size);
-    let count = 0;
+    let runners = 0;
     this.#pending.find(({ value }) => {
-      if (count === max || value.announcement > this.#announced) return true;
-      count++;
+      if (runners === max || !value.runner) return true;
+      runners++;
       return false;
     });
-    return count;
+    return Math.min(max, this.size, Math.max(runners, announced));
   }
 
   /** Counts a new transaction, and returns what it has to announce. @param served the calls that it claims a job for */

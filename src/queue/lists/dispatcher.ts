@@ -56,6 +56,8 @@ export class Dispatcher {
   readonly #stalls: StallDetector;
   /** The revision that the view must have reached, because this process knows of a change at it. */
   #known = 0n;
+  /** The revision that the view must reach soon, although a plan need not wait for it. */
+  #expected = 0n;
   #alarm: { readonly at: number; readonly timer: Timer } | undefined;
   /** A standby's next check for work, and whether the previous one found some. */
   #check: { turn: bigint | undefined; at: number; hadWork: boolean } | undefined;
@@ -93,6 +95,12 @@ export class Dispatcher {
     return this.isActive && (this.#mirror.view?.revision ?? 0n) < this.#known;
   }
 
+  /** The free slots that the view shows for this worker. */
+  get freeSlots(): number {
+    const { entry, running = 0 } = this.#mirror.view?.members.get(this.#host.name) ?? {};
+    return (entry?.capacity ?? 0) - running;
+  }
+
   start(): void {
     this.#mirror.start();
   }
@@ -119,6 +127,12 @@ export class Dispatcher {
   /** Holds back plans until the view has a change of `live/` that this process has made or read. */
   awaitRevision(revision: bigint): void {
     if (revision > this.#known) this.#known = revision;
+    this.expectRevision(revision);
+  }
+
+  /** Reloads the mirror unless it soon has a change of `live/`. */
+  expectRevision(revision: bigint): void {
+    if (revision > this.#expected) this.#expected = revision;
   }
 
   /** Records that the latest plan was not applied. */
@@ -134,12 +148,10 @@ export class Dispatcher {
   /** Returns a plan that has a change, if this worker should dispatch now. */
   decide(demand: Demand): Plan | undefined {
     const { view } = this.#mirror;
-    const known = this.#known;
+    const expected = this.#expected;
     if (!view) return undefined;
-    if (view.revision < known) {
-      this.#mirror.expect(({ revision }) => revision >= known);
-      return undefined;
-    }
+    if (view.revision < expected) this.#mirror.expect(({ revision }) => revision >= expected);
+    if (view.revision < this.#known) return undefined;
     if (!this.isActive) return this.#standBy(view, demand);
     this.#check = undefined;
     return this.#plan(view, demand, undefined);

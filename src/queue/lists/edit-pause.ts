@@ -11,6 +11,8 @@ export class EditPause {
   readonly #session: Session;
   readonly #key: string;
   #conflicts = 0;
+  /** The key may exist. */
+  #isWritten = false;
   /** The latest write, which the next has to follow. It never rejects. */
   #writing: Promise<unknown> = Promise.resolve();
 
@@ -23,17 +25,22 @@ export class EditPause {
   onConflict(): void {
     const { store, leaseId } = this.#session;
     this.#conflicts++;
-    if (this.#conflicts === conflictsBeforeTurn)
-      this.#write(() => store.put(this.#key, '', { lease: leaseId }));
+    if (this.#conflicts % conflictsBeforeTurn > 0) return; // an edit may have ended the previous pause
+    this.#isWritten = true;
+    this.#write(() => store.put(this.#key, '', { lease: leaseId }));
   }
 
   /** Called after any worker's turn, and when nothing is left to plan. */
   end(): void {
-    if (this.#conflicts >= conflictsBeforeTurn) this.#write(() => this.#session.store.remove(this.#key));
     this.#conflicts = 0;
+    if (!this.#isWritten) return;
+    this.#isWritten = false;
+    this.#write(() => this.#session.store.remove(this.#key));
   }
 
   #write(write: () => Promise<unknown>): void {
-    this.#writing = this.#writing.then(write).catch(() => {});
+    this.#writing = this.#writing.then(write).catch(() => {
+      this.#isWritten = true;
+    });
   }
 }

@@ -15,7 +15,7 @@ import { commitExactlyOnceAcrossSessions } from '../../core/commit/exactly-once.
 import { perClient } from '../../core/context/per-client.js';
 import { messageOf } from '../../core/hold/request-release.js';
 import type { ReleaseMessage } from '../../core/session/release-message.js';
-import { compare, get, put, remove } from '../../store/model/operations.js';
+import { compare, get, type Op, put, remove, txn } from '../../store/model/operations.js';
 import type { KeyValue } from '../../store/model/results.js';
 import { jobsPerTransaction, readsIn } from '../model/batch.js';
 import type { QueueContext } from '../model/context.js';
@@ -34,6 +34,15 @@ interface Mark {
   /** Adds the writes outside the run. @returns the marked job */
   readonly apply: (change: ListChange) => Stretch;
 }
+
+/** The marks of one run, and the run as it was read. */
+interface Marking {
+  readonly batch: readonly Batched<Mark, boolean>[];
+  readonly kv: KeyValue;
+}
+
+/** The most jobs that `touch` checks. Each nests its transaction one level deeper. */
+const maxSampledJobs = 8;
 
 /** By the key of the run. */
 const batchers = perClient<Batcher<Mark, boolean>>();
@@ -79,8 +88,7 @@ function mark(context: QueueContext, request: Mark, wait: Wait): Promise<boolean
     try {
       const { kv } = first.input.entry;
       const touched =
-        (await commitMarks(context, { batch, kv }, signal)) ||
-        (await touch(context, first.input.entry, signal));
+        (await commitMarks(context, { batch, kv }, signal)) || (await touch(context, { batch, kv }, signal));
       if (typeof touched === 'object') await commitMarks(context, { batch, kv: touched }, signal);
     } catch (error) {
       if (error !== signal.reason) throw error;
@@ -99,7 +107,7 @@ function mark(context: QueueContext, request: Mark, wait: Wait): Promise<boolean
 /** Marks the jobs that are unchanged since they were located, and resolves their calls. @returns false on a conflict */
 async function commitMarks(
   { client, layout }: QueueContext,
-  { batch, kv }: { readonly batch: readonly Batched<Mark, boolean>[]; readonly kv: KeyValue },
+  { batch, kv }: Marking,
   signal: AbortSignal,
 ): Promise<boolean> {
   const change = new ListChange(listKeysOf(layout));
@@ -125,23 +133,30 @@ async function commitMarks(
 }
 
 /**
- * Makes a worker leave its run unchanged, if the job is as it was located. Otherwise, no mark would follow.
+ * Makes a worker leave its run unchanged, if one of the jobs is as it was located. Otherwise, no mark would follow.
  *
- * @returns the run, unless the job has changed or the response was lost
+ * @returns the run, unless it is gone or the response was lost
  */
 async function touch(
   { client, layout }: QueueContext,
-  { name, stretch, kv: { key, createRevision } }: Entry,
+  { batch, kv: { key, createRevision } }: Marking,
   signal: AbortSignal,
 ): Promise<KeyValue | undefined> {
   const change = new ListChange(listKeysOf(layout));
-  change.if.push(
-    compare.createRevision(key, '=', createRevision),
-    compare.createRevision(change.keys.body(name), '=', BigInt(stretch.born)),
-    compare.modRevision(change.keys.pointer(name, stretch.born), '<', createRevision),
-    compare.createRevision(layout.cancelOf(idOf(name)), stretch.cancel ? '>' : '=', 0n),
-  );
   change.change(put(key, '', { ignoreValue: true }));
-  const { responses = [] } = await commitExactlyOnceAcrossSessions(client, change.toMove([get(key)]), signal);
+  const { then } = change.toMove();
+  const step = Math.ceil(batch.length / client.store.txnLimit.scale(maxSampledJobs));
+  let ops: readonly Op[] = [];
+  for (const { input } of batch.filter((_, i) => i % step === 0)) {
+    const { name, stretch } = input.entry;
+    const isUnchanged = [
+      compare.createRevision(change.keys.body(name), '=', BigInt(stretch.born)),
+      compare.modRevision(change.keys.pointer(name, stretch.born), '<', createRevision),
+      compare.createRevision(layout.cancelOf(idOf(name)), stretch.cancel ? '>' : '=', 0n),
+    ];
+    ops = [txn({ if: isUnchanged, then, else: ops })];
+  }
+  const parts = { if: [compare.createRevision(key, '=', createRevision)], then: [...ops, get(key)] };
+  const { responses = [] } = await commitExactlyOnceAcrossSessions(client, parts, signal);
   return readsIn(responses)[0]?.kvs[0];
 }

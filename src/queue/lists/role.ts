@@ -96,7 +96,7 @@ export class Role implements DispatcherHost, BackupHost {
 
   onWritten(revision: bigint): void {
     this.#written = { revision, at: this.#now() };
-    this.dispatcher?.awaitRevision(revision);
+    this.dispatcher?.expectRevision(revision);
   }
 
   onOffer({ stretches }: Offer): void {

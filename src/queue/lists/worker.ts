@@ -76,6 +76,8 @@ interface Request {
   /** The value of the worker's key after it, or undefined if it deletes the key. */
   readonly entry: string | undefined;
   readonly hasPlan: boolean;
+  /** It changes only the worker's key. */
+  readonly isAnnouncement?: boolean;
   /** Set once it is applied. */
   claims: readonly RunClaim[];
 }
@@ -226,10 +228,11 @@ export class Worker implements Assignee {
     const before = change.size;
     const wanted = { jobs: Math.min(calls.size, maxJobsPerList), bytes: maxClaimBytes };
     const claimed = this.#wasRefused && settling.count > 0 ? [] : assignments.addClaims(change, wanted);
+    const { dispatcher } = this.#role;
     const plan = this.#wasRefused
       ? undefined
-      : this.#role.dispatcher?.decide({
-          jobs: Math.max(0, calls.countAnnounced(maxJobsPerList) - countOf(claimed)),
+      : dispatcher?.decide({
+          jobs: Math.max(0, calls.countServable(maxJobsPerList, dispatcher.freeSlots) - countOf(claimed)),
           bytes: claimed.length > 0 ? 0 : maxClaimBytes,
           finishing: settling.finishing,
           isClaiming: change.size > before,
@@ -238,6 +241,7 @@ export class Worker implements Assignee {
     if (plan?.change) change.include(plan.change);
     claimed.push(...(plan?.own ?? []));
 
+    const isAnnouncement = change.isEmpty;
     const entry = this.#announce(change, { capacity, claimed });
     const request: Request = {
       change,
@@ -245,6 +249,7 @@ export class Worker implements Assignee {
       reads: bodyReads(keys, claimed),
       entry,
       hasPlan: plan !== undefined,
+      isAnnouncement,
       claims: [],
     };
     if (claimed.length > 0) this.#addRun(request, claimed);
@@ -373,6 +378,7 @@ export class Worker implements Assignee {
     this.#assignments.onApplied(revision);
     if (!request.settling.isAlone) this.#calls.onAnnounced();
     this.#role.onWritten(revision);
+    if (!request.isAnnouncement) this.#role.dispatcher?.awaitRevision(revision);
     const { claims } = request;
     if (claims.length > 0) {
       runtime.probe('queue.claimed');

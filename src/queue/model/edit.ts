@@ -75,18 +75,18 @@ async function waitForTurns(
 ): Promise<boolean> {
   const { runtime, store } = client;
   const { signal } = wait;
-  let current: { readonly turn: bigint; readonly since: number } | undefined;
+  /** When this call first saw each turn. */
+  const seenAt = new Map<bigint, number>();
   while (first && toText(first.key) !== ownTurn) {
     wait.setReason(
       `other processes kept editing job ${JSON.stringify(id)}. Nothing was changed. Retry later.`,
     );
-    if (current?.turn !== first.createRevision)
-      current = { turn: first.createRevision, since: runtime.now() };
-    if (runtime.now() - current.since >= maxTurnMs) await store.remove(first.key, { signal }).catch(() => {});
+    const since = seenAt.getOrInsert(first.createRevision, runtime.now());
+    if (runtime.now() - since >= maxTurnMs) await store.remove(first.key, { signal }).catch(() => {});
     await sleep(runtime, turnPollMs, { signal });
     [first] = kvsOf((await readTogether(store, firstTurns(layout, id), { signal })).results);
   }
-  return current !== undefined;
+  return seenAt.size > 0;
 }
 
 function firstTurns(layout: QueueLayout, id: string): readonly GetOp[] {

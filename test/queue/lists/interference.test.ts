@@ -3,6 +3,7 @@ import type { Conclave, Delivery } from '../../../src/index.js';
 import { World } from '../../../src/testing/index.js';
 import { isCancel } from '../requests.js';
 
+const pauseKey = 'conclave/queue/q/turn/dispatcher';
 const jobs = (length: number) => Array.from({ length }, (_, value) => ({ value }));
 
 /** Returns a client with a session. */
@@ -40,7 +41,7 @@ describe('an edit of a running job that comes too late does not delay the rest o
 });
 
 describe('callers that cancel their jobs after a timeout', () => {
-  it.each(['no groups', 'groups'])(
+  it.each(['no groups', 'groups', 'a pause that was deleted'])(
     'do not keep a worker from clearing the backlog, with %s',
     async (kind) => {
       await using world = await World.open({ trace: false });
@@ -48,9 +49,13 @@ describe('callers that cancel their jobs after a timeout', () => {
       const queue = caller.queue('q');
       const ids: string[] = [];
       const cancels = [];
+      let isDeleted = false;
       for (let i = 0; i < 200; i++) {
         if (i === 110) void worker.queue('q').work(() => {}, { concurrency: 50 });
         ids.push((await queue.enqueue(i, kind === 'groups' ? { group: `g${i}` } : {})).id);
+        // As an editor does that has waited for too long.
+        if (kind.startsWith('a pause') && !isDeleted)
+          isDeleted = (await world.store.remove(pauseKey)).deleted > 0;
         if (i >= 100) cancels.push(queue.cancel(ids[i - 100]!));
         await world.advance(5);
       }
@@ -58,7 +63,7 @@ describe('callers that cancel their jobs after a timeout', () => {
       const states = await world.run(Promise.all(cancels));
 
       expect(states.filter((state) => state !== undefined).length).toBeLessThan(40);
-      expect((await world.store.get('conclave/queue/q/turn/dispatcher')).kvs).toEqual([]);
+      expect((await world.store.get(pauseKey)).kvs).toEqual([]);
     },
   );
 
@@ -66,7 +71,7 @@ describe('callers that cancel their jobs after a timeout', () => {
     await using world = await World.open();
     const queue = (await clientAt(world, 0)).queue('q');
     const { id } = await queue.enqueue('job');
-    await world.store.put('conclave/queue/q/turn/dispatcher', '');
+    await world.store.put(pauseKey, '');
 
     expect(await timeOf(world, queue.cancel(id))).toBeCloseTo(1_000, -2);
   });
@@ -148,4 +153,71 @@ it('a client starts its own jobs while it enqueues faster than its watch reports
   for (let i = 0; i < 50; i++) await world.run(queue.enqueue(i));
 
   expect(started).toBeGreaterThan(35);
+});
+
+it.each([
+  { loops: 20, timeoutMs: 100, lagMs: 2 },
+  { loops: 20, timeoutMs: 100, lagMs: 30 },
+  { loops: 1, timeoutMs: 5, lagMs: 0 },
+])(
+  '$loops loops of `receive` get a job, with a timeout of $timeoutMs ms and a lag of $lagMs ms',
+  async ({ loops, timeoutMs, lagMs }) => {
+    await using world = await World.open({ trace: false });
+    const [producer, client] = [await clientAt(world, 0), await clientAt(world, 10)];
+    world.lagWatches(client, lagMs);
+    const values: unknown[] = [];
+    const stop = new AbortController();
+    const { signal } = stop;
+    const loop = async (): Promise<void> => {
+      while (!signal.aborted) {
+        const job = await client
+          .queue('q')
+          .receive({ timeoutMs, signal })
+          .catch(() => undefined);
+        if (job) values.push(job.value);
+        await job?.ack();
+      }
+    };
+    for (let i = 0; i < loops; i++) {
+      void loop();
+      await world.advance(5);
+    }
+    await world.advance(300);
+
+    await producer.queue('q').enqueue('job');
+    await world.advance(100);
+    stop.abort();
+
+    expect(values).toEqual(['job']);
+  },
+);
+
+it('a distant client cancels the long jobs of a run, although its first jobs keep finishing', async () => {
+  await using world = await World.open({ trace: false });
+  const [far, worker] = [await clientAt(world, 300), await clientAt(world, 0)];
+  const queue = worker.queue<number>('q');
+  const ids = (await queue.enqueueAll(jobs(50))).map(({ id }) => id);
+  const handler = ({ value, signal }: Delivery<number>) => world.sleep(worker, 100 * (value + 1), { signal });
+  void queue.work(handler, { concurrency: 50 });
+  await world.advance(10);
+
+  const states = await world.run(Promise.all(ids.map((id) => far.queue('q').cancel(id))));
+
+  expect(states.slice(30)).toEqual(Array(20).fill('running'));
+});
+
+it("the pauses of a dispatcher do not prolong a stalled editor's turn", async () => {
+  await using world = await World.open();
+  const queue = (await clientAt(world, 0)).queue('q');
+  await queue.enqueue('job', { id: 'a' });
+  await world.store.put('conclave/queue/q/turn/a/stalled', '');
+  const canceling = queue.cancel('a');
+  for (let i = 0; i < 3; i++) {
+    await world.advance(400);
+    await world.store.put(pauseKey, '');
+    await world.advance(50);
+    await world.store.remove(pauseKey);
+  }
+
+  expect(await timeOf(world, canceling)).toBe(0);
 });
