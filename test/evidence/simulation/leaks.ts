@@ -17,7 +17,8 @@ export async function retainedFunctions(workload: Workload): Promise<number> {
   await using world = await World.open({ trace: false });
   world.allowKeys(''); // `finish` is not called
   const slots = Array.from({ length: workload.clients ?? 2 }, (_, slot) => slot);
-  const contexts = await Promise.all(slots.map((slot) => createContext(world, slot)));
+  const stop = new AbortController();
+  const contexts = await Promise.all(slots.map((slot) => createContext(world, slot, stop.signal)));
   await runRounds(world, workload, contexts); // creates what is created only once
   let [before, growth] = [liveFunctions(), Infinity];
   // A leak grows in every batch.
@@ -26,10 +27,11 @@ export async function retainedFunctions(workload: Workload): Promise<number> {
     growth = liveFunctions() - before;
     before += growth;
   }
+  stop.abort(); // ends the streams that outlast a round
   return growth;
 }
 
-async function createContext(world: World, slot: number): Promise<WorkloadContext> {
+async function createContext(world: World, slot: number, signal: AbortSignal): Promise<WorkloadContext> {
   const name = `c${slot}`;
   const conclave = await world.client({ name });
   const writer = new HistoryWriter(name, { now: () => world.now(), write: () => {} });
@@ -37,7 +39,7 @@ async function createContext(world: World, slot: number): Promise<WorkloadContex
     name,
     conclave,
     random: new Random(slot),
-    signal: new AbortController().signal,
+    signal,
     pause: (ms) => world.sleep(conclave, ms),
     call: (...args) => writer.call(...args),
     claim: (on, hold) => writer.claim(on, hold),

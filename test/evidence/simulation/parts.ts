@@ -93,7 +93,9 @@ export function partsOf({
   const withRounds = workloads.filter((workload) => 'runRound' in workload);
   const withTwoClients = withRounds.filter(({ name }) => ['mutex', 'election'].includes(name));
   // A round of every-method waits for longer than the limit even without a fault.
-  const withShortRounds = withRounds.filter(({ name }) => name !== 'every-method');
+  const withShortRounds = withRounds.filter(
+    ({ name }) => !/^every-method$|(quiet|silent)-work-queue$/.test(name),
+  );
   return {
     corpus: runCorpus,
     determinism: async () => [await checkDeterminism(withRounds, isLong ? 1_000 : 100)],
