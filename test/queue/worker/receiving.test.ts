@@ -10,7 +10,8 @@ import {
   WaitTimeoutError,
   type QueueOptions,
 } from '../../../src/index.js';
-import { World } from '../../../src/testing/index.js';
+import { Random, World } from '../../../src/testing/index.js';
+import { Frontend } from '../../evidence/simulation/frontend.js';
 import { outcome } from '../../lock/observe.js';
 import { assertsFormat1, byFormat, isFormat2, notInFormat2Yet } from '../../support/queue-format.js';
 import { isClaim, isRead } from '../requests.js';
@@ -471,6 +472,23 @@ describe('jobs that are enqueued in a burst', () => {
     const delivery = await world.run(waiting, { limitMs: byFormat(16_000, 17_000) });
 
     await delivery.ack();
+  });
+
+  it('keep their order if etcd drops the event for the first job', async () => {
+    const frontend = new Frontend({}, new Random(1), () => 0);
+    await using world = await World.open({ frontend: (cluster, peer) => frontend.wrap(cluster, peer) });
+    const producer = (await world.client()).queue('q');
+    const waiting = (await world.client()).queue('q').receive();
+    await world.advance(1_000);
+    frontend.eventLosses.add({ do: 'dropEvents', share: 1, drops: 'all' });
+    await producer.enqueue('first');
+    await world.settle();
+    frontend.eventLosses.clear();
+    await producer.enqueue('second');
+
+    await using delivery = await world.run(waiting, { limitMs: 100 });
+
+    expect(delivery.value).toBe('first');
   });
 
   it('are not shared with a worker that has already left a job unclaimed', async () => {

@@ -1,6 +1,6 @@
 import type { WaitQueue } from '../../../core/wait-queue/wait-queue.js';
 import type { Ticket } from '../../../core/wait-queue/ticket.js';
-import { get } from '../../../store/model/operations.js';
+import { type Compare, get } from '../../../store/model/operations.js';
 import type { KeyValue } from '../../../store/model/results.js';
 import { readAtLeast } from '../../../store/read/read-at-least.js';
 import { QueueLimits } from '../../limits/queue-limits.js';
@@ -27,6 +27,8 @@ export interface IdlePosition {
   readonly pause: KeyValue | undefined;
   /** Empty while the queue is paused. */
   readonly jobs: readonly WaitingJob[];
+  /** Set if a watch reported the jobs, which may have dropped earlier ones. The claim checks that none precedes them. */
+  readonly areFirst?: readonly Compare[];
   /** The number of idle workers that share the jobs, including this one. */
   readonly workers: number;
   /** Whether the first job was already waiting when this worker joined. */
