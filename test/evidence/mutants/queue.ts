@@ -345,7 +345,7 @@ export const queueMutants: readonly Mutant[] = [
   {
     name: 'worker invariants: a claim from an old read does not check for earlier jobs',
     file: 'src/queue/worker/claimer.ts',
-    find: 'assumed?.if ?? []',
+    find: 'assumed?.if ?? position?.areFirst ?? []',
     replace: '[]',
     simulation: { workload: 'queue', size: 'micro', rule: 'invariant' },
   },
