@@ -113,7 +113,12 @@ it('one large job does not slow down the small ones that were enqueued with it',
   await world.run(queue.enqueueAll([...jobs(50), { value: 'x'.repeat(300_000) }, ...jobs(49)]));
   let started = 0;
 
-  void queue.work(() => void started++, { concurrency: 50 });
+  void queue.work(
+    () => {
+      started++;
+    },
+    { concurrency: 50 },
+  );
   await world.advance(150);
 
   expect(started).toBe(100);
@@ -146,7 +151,12 @@ it('a client starts its own jobs while it enqueues faster than its watch reports
   const client = await clientAt(world, 10);
   const queue = client.queue('q');
   let started = 0;
-  void queue.work(() => void started++, { concurrency: 10 });
+  void queue.work(
+    () => {
+      started++;
+    },
+    { concurrency: 10 },
+  );
   await world.advance(200);
   world.lagWatches(client, 25);
 
