@@ -22,8 +22,8 @@ const maxTurnMs = 1_000;
  * Runs the compare-and-swap loop of `replace`, `change` and `cancel`.
  *
  * An attempt succeeds only if no other process edits the job during its round trips, so near processes would
- * starve distant ones. A call that keeps losing therefore requests a turn, and other calls wait for it. Turns only
- * provide fairness: the comparisons of each attempt keep it safe.
+ * starve distant ones. A call that keeps losing therefore requests a turn, and other calls wait for it. They also
+ * wait for a dispatcher's turn. Turns only provide fairness: the comparisons of each attempt keep it safe.
  */
 export async function editJob<T>(
   context: QueueContext & LocateContext,
@@ -67,7 +67,7 @@ interface Turns {
   readonly ownTurn: string | undefined;
 }
 
-/** Waits until no other call has an earlier turn, and deletes turns that last too long. @returns whether it waited */
+/** Waits until no other call or dispatcher has an earlier turn, and deletes turns that last too long. @returns whether it waited */
 async function waitForTurns(
   { client, layout }: QueueContext,
   { id, first, ownTurn }: Turns,
@@ -78,9 +78,11 @@ async function waitForTurns(
   /** When this call first saw each turn. */
   const seenAt = new Map<bigint, number>();
   while (first && toText(first.key) !== ownTurn) {
-    wait.setReason(
-      `other processes kept editing job ${JSON.stringify(id)}. Nothing was changed. Retry later.`,
-    );
+    const cause =
+      toText(first.key) === layout.dispatcherTurn
+        ? 'a worker had paused the edits of this queue to start its jobs'
+        : `other processes kept editing job ${JSON.stringify(id)}`;
+    wait.setReason(`${cause}. Nothing was changed. Retry later.`);
     const since = seenAt.getOrInsert(first.createRevision, runtime.now());
     if (runtime.now() - since >= maxTurnMs) await store.remove(first.key, { signal }).catch(() => {});
     await sleep(runtime, turnPollMs, { signal });

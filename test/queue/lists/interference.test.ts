@@ -1,6 +1,9 @@
 import { describe, expect, it } from 'vitest';
-import type { Conclave, Delivery } from '../../../src/index.js';
+import { type Conclave, type Delivery, put, remove } from '../../../src/index.js';
+import { EditPause } from '../../../src/queue/lists/edit-pause.js';
+import { Queue } from '../../../src/queue/queue.js';
 import { World } from '../../../src/testing/index.js';
+import { outcome } from '../../lock/observe.js';
 import { isCancel } from '../requests.js';
 
 const pauseKey = 'conclave/queue/q/turn/dispatcher';
@@ -230,4 +233,40 @@ it("the pauses of a dispatcher do not prolong a stalled editor's turn", async ()
   }
 
   expect(await timeOf(world, canceling)).toBe(0);
+});
+
+it('an edit that times out during the pauses of a dispatcher names them as the cause', async () => {
+  await using world = await World.open({ trace: false });
+  const queue = (await clientAt(world, 0)).queue('q');
+  await queue.enqueue('job', { id: 'a' });
+  await world.store.put(pauseKey, '');
+  const canceling = outcome(queue.cancel('a'));
+  for (let i = 0; i < 12; i++) {
+    await world.advance(505);
+    world.engine.execute('remove', remove(pauseKey));
+    world.engine.execute('put', put(pauseKey, ''));
+  }
+
+  expect(String(await world.run(canceling))).toContain('a worker had paused the edits of this queue');
+});
+
+it('a dispatcher that fails to end a pause tries again', async () => {
+  await using world = await World.open();
+  const client = await clientAt(world, 0);
+  const context = Queue.contextOf(client.queue('q'));
+  const pause = new EditPause(await context.client.session(), context.layout);
+  const isPaused = async () => (await world.store.get(pauseKey)).kvs.length > 0;
+  pause.onConflict();
+  pause.onConflict();
+  await world.settle();
+  world.deny(client, pauseKey);
+  pause.end();
+  await world.settle();
+  expect(await isPaused()).toBe(true);
+
+  world.allow(client);
+  pause.end();
+  await world.settle();
+
+  expect(await isPaused()).toBe(false);
 });

@@ -110,3 +110,20 @@ it('`events` reports no start for a job whose contended cancel it has missed', a
 
   expect(started).toEqual([first.id, last.id]);
 });
+
+it('`receive` gets its job before the next resync, although the mirror has missed its announcement', async () => {
+  const frontend = new Frontend({}, new Random(1), () => 0);
+  await using world = await World.open({ frontend: (cluster, peer) => frontend.wrap(cluster, peer) });
+  const queue = (await world.client()).queue('q');
+  await queue.enqueueAll([{ value: 'first' }, { value: 'second' }]);
+  await (await world.run(queue.receive())).ack();
+  await world.advance(100);
+
+  frontend.eventLosses.add({ do: 'dropEvents', share: 1, drops: 'all' });
+  const receiving = queue.receive();
+  await world.advance(10);
+  frontend.eventLosses.clear();
+
+  await using delivery = await world.run(receiving, { limitMs: 2_000 });
+  expect(delivery.value).toBe('second');
+});
