@@ -6,15 +6,18 @@ import { revokeTicket } from '../core/hold/request-release.js';
 import { encodeMessage } from '../core/session/release-message.js';
 import { readContent } from '../core/wait-queue/ticket-value.js';
 import { compare, type Op, prefix, put } from '../store/model/operations.js';
+import { planIntake } from './enqueue/lane-intake.js';
 import { laneEnqueue } from './enqueue/transaction.js';
 import { QueueMaintenance } from './maintenance/maintenance.js';
 import { GroupPromotion } from './maintenance/promote-grouped.js';
+import { KeyClearing } from './manage/clear-keys.js';
 import { afterCancel } from './manage/trailing-floors.js';
 import { combineMoves } from './model/batch.js';
 import type { QueueContext, RetriedJob, StoredForm } from './model/context.js';
 import { lanesOf, pinFloors, readFloors } from './model/floors.js';
 import { locate } from './model/locate.js';
 import type { AtRevision, RunningLocation } from './model/location.js';
+import { rewriteWaiting } from './model/rewrite.js';
 import type { JobTarget } from './model/target.js';
 import { transition } from './model/transition.js';
 import type { QueueFormat } from './queue-format.js';
@@ -24,7 +27,7 @@ import { Slicer } from './read/slicer.js';
 import { Consumer } from './worker/worker-loop.js';
 
 const form: StoredForm = {
-  bodyKeys: (layout, id) => [layout.job(id)],
+  planIntake,
   locate,
   inspector(context, group) {
     if (group !== undefined) return (signal) => inspectGroup(context, group, signal);
@@ -35,6 +38,9 @@ const form: StoredForm = {
     const to = { kind: 'cancelled', at: end?.at ?? 0, lease: end?.lease } as const;
     return transition(layout, { cause: 'cancel', from, to, recent: end?.recent });
   },
+  rewriteWaiting,
+  setNextRun: ({ layout }, { location: from }, nextRun) =>
+    transition(layout, { cause: 'setNextRun', from, nextRun }),
   afterCancel,
   requestStop,
   async forceRelease({ client, layout }, { id, message }, wait) {
@@ -54,6 +60,7 @@ const form: StoredForm = {
 export const keyedFormat: QueueFormat = {
   form,
   enqueue: laneEnqueue,
+  Clearing: KeyClearing,
   open(context, options, onGroup) {
     const groups = new GroupPromotion({ ...context, client: backgroundClient(context.client) }, options);
     const maintenance = new QueueMaintenance(context, { maxCrashes: options.maxCrashes, groups });

@@ -1,6 +1,7 @@
 import type { EnqueueFormat } from './enqueue/enqueue-transaction.js';
 import type { QueueMaintenance } from './maintenance/maintenance.js';
 import type { GroupPromotion } from './maintenance/promote-grouped.js';
+import type { ClearingClass } from './manage/clear.js';
 import type { QueueContext, StoredForm } from './model/context.js';
 import type { CheckedQueueOptions } from './model/options.js';
 import type { JobSource } from './worker/run-jobs.js';
@@ -9,6 +10,7 @@ import type { JobSource } from './worker/run-jobs.js';
 export interface QueueFormat {
   readonly form: StoredForm;
   readonly enqueue: EnqueueFormat;
+  readonly Clearing: ClearingClass;
   /** Replaces each method of a queue that the format lacks with a method that fails. */
   restrict?(queue: object, title: string): void;
   /** Performs no I/O. @param onGroup called after a write that may let a job of that group start */

@@ -22,7 +22,7 @@ const faults: Record<string, (fixture: Fixture) => WriteFault> = {
 
 export function callOrderContract(backend: Backend): void {
   describe('un-awaited writes end with the last value', () => {
-    notInFormat2Yet('replace, pauses');
+    notInFormat2Yet('pauses');
     itEach(rows.filter(hasRegister), async (row) => {
       await Promise.all(
         Object.entries(faults).map(([name, fault]) =>

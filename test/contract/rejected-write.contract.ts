@@ -18,7 +18,7 @@ export function rejectedWriteContract(backend: Backend): void {
   });
 
   describe('a rejected value is neither stored nor remembered, even after a session loss', () => {
-    notInFormat2Yet('replace, pauses');
+    notInFormat2Yet('pauses');
     itEach(rows.filter(hasRegister), (row) =>
       Fixture.run(backend, 'too large', (fixture) => rejectValue(fixture, row)),
     );

@@ -376,7 +376,6 @@ describe('health().failures', () => {
   });
 
   it('lists maintenance that fails beside a healthy worker, until it recovers', async () => {
-    notInFormat2Yet('schedules');
     await using t = await openWorld();
     t.world.deny(t.client, 'conclave/queue/q/schedule/');
     void t.client.queue('q').work(() => {});

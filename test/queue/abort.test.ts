@@ -198,7 +198,6 @@ describe('an aborted enqueue', () => {
     ['earlier', 0],
     ['later', 1],
   ])('does not take the place of another replacement if it is the %s one', async (_, at) => {
-    notInFormat2Yet('replace');
     await using world = await World.open({ trace: false });
     const queue = (await world.client()).queue('q');
     const { signal, abort } = abortable();
@@ -223,7 +222,6 @@ describe('an aborted enqueue', () => {
 
 describe('an abort', () => {
   it('rejects a call that waits for an earlier one, and fails no later one, whatever its reason', async () => {
-    notInFormat2Yet('change');
     await using world = await World.open({ trace: false });
     const client = await world.client();
     const queue = client.queue('q');

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import type { Queue } from '../../src/index.js';
 import { World } from '../../src/testing/index.js';
-import { isFormat2, notInFormat2Yet } from '../support/queue-format.js';
+import { isFormat2 } from '../support/queue-format.js';
 import { expectNothing } from './pair.js';
 
 const minute = 60_000;
@@ -52,7 +52,6 @@ describe.each([-1, 1])('a wait of five minutes, with a clock that is off by %i m
     ],
     ['a new schedule', (producer) => producer.schedule('s', { everyMs: delayMs })],
   ])("is off by the producer's skew for %s", async (_, enqueue) => {
-    notInFormat2Yet('flows, replace, schedules');
     await using world = await World.open();
     const [worker, producer] = [(await world.client()).queue('q'), await world.client()];
     await startMaintenance(world, worker);

@@ -168,7 +168,6 @@ describe('a job of a type that the worker does not know', () => {
   it.each([true, false])(
     'blocks only its dependents and a strict group (%s), until it is replaced',
     async (strictGroupOrder) => {
-      notInFormat2Yet('flows, replace');
       await using setup = await open();
       const { world, conclave, jobs } = setup;
       const value = { type: 'mail', to: 'ann' } as const;
@@ -275,7 +274,6 @@ describe('invalid input is rejected before any I/O', () => {
     [(c) => c.queue('jobs', { types, schema: image } as never), 'schema and types are mutually exclusive'],
     [() => jobType({} as never), 'jobType: schema must be a Standard Schema'],
   ])('case %#: $1', async (call, message) => {
-    if (/enqueueFlow|schedule|change/.test(String(call))) notInFormat2Yet('flows, schedules, change');
     await using setup = await open();
     const { world, conclave, jobs } = setup;
     const before = world.calls(conclave).length;

@@ -100,7 +100,6 @@ describe('calls that are not awaited', () => {
 
   // guarantees.md: queue-call-order
   it('change a job in call order, even if validation ends in another order', async () => {
-    notInFormat2Yet('change');
     await using world = await World.open();
     const client = await harness(world);
     let endValidation = (): void => {};
@@ -144,7 +143,6 @@ describe('calls that are not awaited', () => {
   });
 
   it('reject at close, even if a validation never settles', async () => {
-    notInFormat2Yet('change');
     await using world = await World.open();
     const client = await harness(world);
     const stuck = client.queue('q', { schema: schemaOf(() => new Promise(() => {})) });
@@ -157,7 +155,6 @@ describe('calls that are not awaited', () => {
 
   // guarantees.md: queue-call-order
   it('create and delete a schedule in call order', async () => {
-    notInFormat2Yet('schedules');
     await using world = await World.open();
     const queue = (await harness(world)).queue<number>('q');
     const [, isDeleted] = await world.run(
@@ -168,7 +165,6 @@ describe('calls that are not awaited', () => {
 
   // guarantees.md: queue-call-order
   it('replace a set of schedules in call order', async () => {
-    notInFormat2Yet('schedules');
     await using world = await World.open();
     const queue = (await harness(world)).queue<number>('q');
     const schedule = { name: 's', when: { everyMs: 60_000 }, value: 1 };

@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import type { Queue } from '../../src/index.js';
 import { World } from '../../src/testing/index.js';
 import { fullAfter } from '../lock/wait-queues.js';
-import { isFormat2, notInFormat2Yet } from '../support/queue-format.js';
+import { isFormat2 } from '../support/queue-format.js';
 import { isCancelled } from './requests.js';
 import { completeNext } from './pair.js';
 
@@ -70,7 +70,6 @@ it.each<[string, (queue: Queue) => Promise<unknown>]>([
   ['delayed job', (queue) => queue.enqueue('x', { delayMs: 1_000 })],
   ['schedule', (queue) => queue.schedule('s', { everyMs: 60_000 }, 'x')],
 ])('a %s starts within a second after there is space again', async (what, add) => {
-  if (what === 'schedule') notInFormat2Yet('schedules');
   await using world = await World.open();
   const queue = (await world.client()).queue('q');
   await add(queue);

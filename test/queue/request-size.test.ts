@@ -2,7 +2,7 @@ import { describe, expect, it, vi } from 'vitest';
 import type { Delivery, Queue } from '../../src/index.js';
 import { Footprint } from '../../src/store/request/footprint.js';
 import { World } from '../../src/testing/index.js';
-import { byFormat, notInFormat2Yet } from '../support/queue-format.js';
+import { byFormat } from '../support/queue-format.js';
 import { visitsDuring } from '../support/visits.js';
 import { patchBody } from './stored.js';
 
@@ -37,7 +37,6 @@ it.each([
 });
 
 describe('an ack with 40 next jobs, each in a new group of a new queue,', () => {
-  notInFormat2Yet('next jobs');
   async function ackWith(world: World, sizes: { name: number; result: number; value: number }) {
     const client = await world.client();
     const name = (n: number): string => text(sizes.name) + String(n);
@@ -79,7 +78,6 @@ describe('an ack with 40 next jobs, each in a new group of a new queue,', () => 
 });
 
 it('the largest ack with next jobs that passes validation fits, if the job has the longest group name', async () => {
-  notInFormat2Yet('next jobs');
   await using world = await World.open({ trace: false });
   const client = await world.client();
   const queue = client.queue('q');

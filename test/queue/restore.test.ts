@@ -185,7 +185,6 @@ describe.each(restoreKinds)('after a restore (%s)', (kind) => {
   });
 
   it('waitFor rejects if the next run was erased', async () => {
-    notInFormat2Yet('replace');
     await save();
     await soon(queue.enqueue(1, { id: 'x' }));
     await soon(queue.receive());
@@ -215,7 +214,6 @@ describe.each(restoreKinds)('after a restore (%s)', (kind) => {
   });
 
   it('waitFor continues if the removal of the next run was undone', async () => {
-    notInFormat2Yet('replace');
     const other = open().queue('q');
     await soon(other.enqueue(1, { id: 'x' }));
     await soon(other.receive());
@@ -249,7 +247,6 @@ describe.each(restoreKinds)('after a restore (%s)', (kind) => {
   });
 
   it('the events of a job repeat its state if the move that they saw was undone', async () => {
-    notInFormat2Yet('change');
     const other = open().queue('q');
     await soon(other.enqueue(1, { id: 'x' }));
     await soon(other.change('x', { priority: 1 })); // only a job that has moved can be located without its body
@@ -305,7 +302,6 @@ describe.each(restoreKinds)('after a restore (%s)', (kind) => {
   });
 
   it('a schedule keeps firing', async () => {
-    notInFormat2Yet('schedules');
     const ran = startWorker();
     await soon(queue.schedule('s', { everyMs: 10_000 }, 'tick'));
     await save();
@@ -363,7 +359,6 @@ describe.each(restoreKinds)('after a restore (%s)', (kind) => {
   });
 
   it('a trim deletes nothing if the record that it cuts at was erased', async () => {
-    notInFormat2Yet('keepRecent');
     const keeping = client.queue('q', { keepRecent: 10 });
     const { layout } = Queue.contextOf(keeping);
     const finish = (id: string): Promise<unknown> =>
@@ -393,7 +388,6 @@ describe.each(['behind', 'overtaken'] as const)('after a restore (%s) and a reus
     ['job', 'has finished'],
     ['next run', 'is waiting'],
   ])('waitFor rejects for an erased %s while the later job %s', async (erased, later) => {
-    if (erased === 'next run') notInFormat2Yet('replace');
     await save();
     await soon(queue.enqueue(1, { id: 'x' }));
     if (erased === 'next run') {

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import type { Queue } from '../../src/index.js';
 import { World } from '../../src/testing/index.js';
-import { assertsFormat1, notInFormat2Yet } from '../support/queue-format.js';
+import { assertsFormat1 } from '../support/queue-format.js';
 
 const slot = 'conclave/queue/q/slot/g/0';
 
@@ -25,7 +25,6 @@ it.each([
 });
 
 it('a postponed job keeps its slot, and a dead-lettered job frees it', async () => {
-  notInFormat2Yet('change');
   await using world = await World.open();
   const queue = await failFirst(world);
   await queue.change('a', { delayMs: 0 });
@@ -48,7 +47,6 @@ it.each([
   ['replaced', (queue: Queue) => queue.enqueue(1, { id: 'a', replace: true, group: 'g' }), 'a'],
   ['given another due time', (queue: Queue) => queue.change('a', { delayMs: 500 }), 'a'],
 ])('the group continues when the job that blocks it is %s', async (way, act, next) => {
-  if (way !== 'canceled') notInFormat2Yet('replace, change');
   await using world = await World.open();
   const queue = await failFirst(world);
 

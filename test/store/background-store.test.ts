@@ -84,7 +84,6 @@ describe('work that other processes depend on, in a process with a burst of call
       },
     ],
   ])('maintenance %s', async (task, prepare) => {
-    if (/schedule|held/.test(task)) notInFormat2Yet('schedules, flows');
     await maintain();
 
     await expectDuringBurst(() => prepare().then(nextJob));

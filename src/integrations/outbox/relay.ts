@@ -68,13 +68,13 @@ export class Relay<T, Id extends OutboxId> {
 
   /** Performs no I/O. @throws TypeError or RangeError for an invalid name */
   constructor(options: CheckedOutboxOptions<T, Id>) {
-    const { client, layout, form, maxSize } = Queue.contextOf(options.queue);
+    const { client, layout, maxSize } = Queue.contextOf(options.queue);
     this.#client = client;
     this.#options = options;
     this.#key = outboxKey(client.namespace, options.name);
     this.#table = new TableAdapter(client.runtime, options);
     this.#ownership = new Ownership(options.title);
-    this.#sizeLimit = maxSize === Infinity ? undefined : new SizeLimit({ layout, form }, maxSize);
+    this.#sizeLimit = maxSize === Infinity ? undefined : new SizeLimit(layout, maxSize);
   }
 
   /** Relays rows until leadership ends or an error occurs. */

@@ -25,19 +25,11 @@ export interface JobOutcome {
 export type ExistingJobs = readonly (KnownJobState | undefined)[];
 
 /** The part of an enqueue that depends on how jobs are stored. */
-export interface EnqueueFormat {
-  /**
-   * Gives the jobs of a batch their final ids, just before the batch is queued.
-   *
-   * @param sequence the same object for all batches that may share a transaction
-   */
-  identify(context: QueueContext, jobs: readonly PreparedJob[], sequence: object): readonly PreparedJob[];
-  transaction<Batch extends JobBatch>(
-    context: QueueContext,
-    strategy: EnqueueStrategy,
-    batches: readonly Batch[],
-  ): EnqueueTransaction<Batch>;
-}
+export type EnqueueFormat = <Batch extends JobBatch>(
+  context: QueueContext,
+  strategy: EnqueueStrategy,
+  batches: readonly Batch[],
+) => EnqueueTransaction<Batch>;
 
 /** Builds the transaction that creates the jobs of some batches, and interprets its responses. */
 export abstract class EnqueueTransaction<Batch extends JobBatch> {

@@ -6,11 +6,9 @@ import { unthrottled } from '../../store/request/caller.js';
 import { Footprint } from '../../store/request/footprint.js';
 import { jobsPerTransaction, maxRequestBytes, type Move, noMove } from '../model/batch.js';
 import type { QueueContext } from '../model/context.js';
-import { distinctLanes, type Floors, floorsIn, lanesOf, readFloors } from '../model/floors.js';
-import type { Lane } from '../model/lane.js';
+import { type Intake, type IntakePlan, openIntake } from '../model/intake.js';
 import { maxTraceBytes, overheadBytes, type PreparedJob } from '../model/prepare-job.js';
 import { beginSending, withTrace } from './tracing.js';
-import { enqueueMove, firstTarget } from './transaction.js';
 
 /**
  * A follow-up job that is enqueued in the same transaction that acknowledges another job. See
@@ -103,29 +101,36 @@ export async function enqueueWith(
   }
 }
 
-/** Builds the move that enqueues the jobs. Costs one read. */
+/** Builds the move that enqueues the jobs. Costs one read in format 1. */
 export async function nextJobsMove(jobs: readonly PreparedNextJob[]): Promise<Move> {
   const [first] = jobs;
   if (!first) return noMove;
-  return enqueueAll(jobs, await readFloors(first.context.client.store, lanesOfAll(jobs), unthrottled));
+  const { store } = first.context.client;
+  return enqueueAll(jobs, await openIntake(store, planFor(first.context, jobs), unthrottled));
 }
 
 /** Measures the largest move that `nextJobsMove` can build, which is the move that creates every floor. */
-function requestBytes(jobs: readonly PreparedNextJob[]): number {
-  const move = enqueueAll(jobs, floorsIn(lanesOfAll(jobs), [], 1n));
+export function requestBytes(jobs: readonly PreparedNextJob[]): number {
+  const [first] = jobs;
+  if (!first) return 0;
+  const move = enqueueAll(jobs, planFor(first.context, jobs).open([], 1n));
   const traceBytes = TracedActivity.hasSubscribers('enqueue') ? maxTraceBytes : 0;
   return Footprint.of(txn(move)).bytes + jobs.length * (encodingBytes + traceBytes);
 }
 
-function enqueueAll(jobs: readonly PreparedNextJob[], floors: Floors): Move {
-  // 40 jobs can need 80 new floors. With these at the top level, the request would exceed 128 operations.
-  const newFloors = chunks(floors.then, jobsPerTransaction).map((then) => txn({ then }));
-  const enqueues = jobs.map(({ context, job }, i) =>
-    txn(enqueueMove(context, job, firstTarget(context, job, floors.at(i)))),
-  );
-  return { if: floors.if, then: [...newFloors, ...enqueues] };
+function enqueueAll(jobs: readonly PreparedNextJob[], intake: Intake): Move {
+  const enqueues = jobs.map(({ context, job }) => intake.enqueue(context.layout, job));
+  const rest = intake.close();
+  // 40 jobs can need 80 further writes. With these at the top level, the request would exceed 128 operations.
+  return {
+    if: rest.if,
+    then: [...chunks(rest.then, jobsPerTransaction).map((then) => txn({ then })), ...enqueues],
+  };
 }
 
-function lanesOfAll(jobs: readonly PreparedNextJob[]): readonly Lane[] {
-  return distinctLanes(jobs.flatMap(({ context, job }) => lanesOf(context.layout, [job.body])));
+function planFor({ client, form }: QueueContext, jobs: readonly PreparedNextJob[]): IntakePlan {
+  return form.planIntake(
+    client,
+    jobs.map(({ context: { layout }, job }) => ({ layout, routing: job.body })),
+  );
 }

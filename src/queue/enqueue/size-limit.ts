@@ -3,7 +3,6 @@ import { ResourceExhaustedError } from '../../base/errors.js';
 import { compare, get, type GetOp, put } from '../../store/model/operations.js';
 import type { GetResult } from '../../store/model/results.js';
 import { jobsPerTransaction, type Move } from '../model/batch.js';
-import type { QueueContext, StoredForm } from '../model/context.js';
 import { slicesById } from '../model/id-slices.js';
 import type { QueueLayout } from '../model/keys.js';
 import { type JobBatch, jobsOf, type PreparedJob, withoutDuplicates } from '../model/prepare-job.js';
@@ -32,10 +31,8 @@ export interface QueueSize {
 export class SizeLimit {
   readonly maxSize: number;
   readonly #layout: QueueLayout;
-  readonly #form: StoredForm;
 
-  constructor({ layout, form }: Pick<QueueContext, 'layout' | 'form'>, maxSize: number) {
-    this.#form = form;
+  constructor(layout: QueueLayout, maxSize: number) {
     this.#layout = layout;
     this.maxSize = maxSize;
   }
@@ -46,9 +43,7 @@ export class SizeLimit {
     return [
       get(layout.puts, { keysOnly: true }),
       ...slicesById(layout.jobs, countSlices).map((slice) => get(slice, { countOnly: true })),
-      ...named
-        .flatMap(({ id }) => this.#form.bodyKeys(layout, id))
-        .map((key) => get(key, { keysOnly: true })),
+      ...named.flatMap(({ id }) => layout.bodiesOf(id)).map((key) => get(key, { keysOnly: true })),
     ];
   }
 
@@ -103,8 +98,7 @@ export class SizeLimit {
 
   /** Counts the jobs that are not in the queue yet. */
   #newAmong(jobs: readonly PreparedJob[], existing: ReadonlySet<string>): number {
-    const exists = (id: string): boolean =>
-      this.#form.bodyKeys(this.#layout, id).some((key) => existing.has(key));
+    const exists = (id: string): boolean => this.#layout.bodiesOf(id).some((key) => existing.has(key));
     return withoutDuplicates(jobs).filter(({ id }) => !exists(id)).length;
   }
 }

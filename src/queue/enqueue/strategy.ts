@@ -36,7 +36,7 @@ export class EnqueueStrategy {
 
   constructor(context: QueueContext, maxSize: number) {
     this.maxSize = maxSize;
-    this.limit = maxSize === Infinity ? undefined : new SizeLimit(context, maxSize);
+    this.limit = maxSize === Infinity ? undefined : new SizeLimit(context.layout, maxSize);
     this.#context = context;
   }
 

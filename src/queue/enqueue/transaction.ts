@@ -21,7 +21,7 @@ import {
 } from '../model/floors.js';
 import type { Lane } from '../model/lane.js';
 import { type KnownJobState, knownStateIn, knownStateReads } from '../model/locate.js';
-import { type JobBatch, jobsOf, type PreparedJob } from '../model/prepare-job.js';
+import { type JobBatch, jobsOf, type PreparedJob, withArrival } from '../model/prepare-job.js';
 import { type JobTarget, whenDue } from '../model/target.js';
 import { transition } from '../model/transition.js';
 import { type EnqueueFormat, EnqueueTransaction, type ExistingJobs } from './enqueue-transaction.js';
@@ -52,10 +52,8 @@ const staleSteps = [4n, 16n, 64n, 256n];
 const maxSteppedLanes = 2;
 const latestEnqueue = weakMemo<ClientContext, { at: number }>(() => ({ at: -Infinity }));
 
-export const laneEnqueue: EnqueueFormat = {
-  identify: (_, jobs) => jobs,
-  transaction: (context, strategy, batches) => new LaneEnqueue(context, strategy, batches),
-};
+export const laneEnqueue: EnqueueFormat = (context, strategy, batches) =>
+  new LaneEnqueue(context, strategy, batches);
 
 /** Gives each job a key of its own, above the floor of its lane. */
 class LaneEnqueue<Batch extends JobBatch> extends EnqueueTransaction<Batch> {
@@ -292,7 +290,11 @@ function stepsFor(client: ClientContext, revision: bigint, lanes: number): reado
 }
 
 /** Returns where a new job starts. */
-export function firstTarget({ client }: QueueContext, job: PreparedJob, position: LanePosition): JobTarget {
+export function firstTarget(
+  { client }: Pick<QueueContext, 'client'>,
+  job: PreparedJob,
+  position: LanePosition,
+): JobTarget {
   const { after, runAt } = job;
   if (after) return { kind: 'held', after, runAt, index: position.index ?? 0 };
   return whenDue(job, client.runtime.wallNow(), position);
@@ -300,18 +302,12 @@ export function firstTarget({ client }: QueueContext, job: PreparedJob, position
 
 /** Returns the move that creates the job unless its id is taken. */
 export function enqueueMove(
-  { layout }: QueueContext,
+  { layout }: Pick<QueueContext, 'layout'>,
   { id, body, reusesId }: PreparedJob,
   to: JobTarget,
 ): Move {
   const cause = reusesId ? 'reuseId' : 'enqueue';
   return transition(layout, { cause, from: { id, state: 'absent' }, to, body });
-}
-
-/** Marks the job of a `replace` call for `isSuperseded`. @param arrival a revision that precedes the job's write */
-export function withArrival(job: PreparedJob, arrival: bigint): PreparedJob {
-  const replacement = { arrival: String(arrival), hasDueTime: job.runAt !== undefined };
-  return { ...job, body: { ...job.body, replacement } };
 }
 
 /** Creates all the jobs, or none if an id is taken. The jobs must be plain. */

@@ -2,24 +2,21 @@ import { toText } from '../../base/bytes.js';
 import type { Timer } from '../../base/runtime.js';
 import type { TicketEntry, TicketRequest } from '../../core/wait-queue/ticket.js';
 import { unread } from '../../core/wait-queue/wait-queue.js';
-import { type Compare, remove } from '../../store/model/operations.js';
+import type { Compare } from '../../store/model/operations.js';
 import type { KeyValue } from '../../store/model/results.js';
 import type { QueueContext } from '../model/context.js';
 import { ifReadable } from '../model/if-readable.js';
 import type { JobRun } from '../model/records.js';
-import { forgetOps, ListChange } from './change.js';
+import { ListChange } from './change.js';
 import { type ClaimedRun, RunClaim } from './claim.js';
 import { firstUnused, type ListKeys } from './keys.js';
 import { fittingIn, maxOffers } from './planner.js';
 import type { RunSettlement } from './settlement.js';
-import { countOf, inOrder, namesOf, offsetOf, positionIn, slice, type Stretch } from './stretch.js';
+import { SettlementBatch, type Settling, spansOf } from './settlement-batch.js';
+import { countOf, inOrder, namesOf, offsetOf, slice, type Stretch } from './stretch.js';
 import { listIn, type Offer, type Run } from './values.js';
 import type { Stored } from './view.js';
 
-/** The most jobs that one transaction settles, apart from those that it only deletes. Each may need a new position. */
-const maxWrittenJobs = 200;
-/** Leaves room in the request for the rest. The first settlement may be larger, and then goes alone. */
-const maxSettledBytes = 256 * 1024;
 /** The longest that a run is left unchanged for an edit, whose client may have crashed. */
 const maxYieldMs = 1_000;
 
@@ -32,17 +29,6 @@ export interface Assignee {
   readonly isRegistered: Compare;
   /** Called when a run has to be rewritten. */
   wake(): void;
-}
-
-/** The part of a transaction that rewrites runs. */
-export interface Settling {
-  readonly settlements: readonly RunSettlement[];
-  /** The number of jobs that leave the runs. */
-  readonly count: number;
-  /** The groups of the jobs that finish. */
-  readonly finishing: readonly string[];
-  /** The transaction must have nothing else. */
-  readonly isAlone: boolean;
 }
 
 /**
@@ -113,11 +99,11 @@ export class Assignments {
   }
 
   /** Starts a transaction with the runs that have to be rewritten. One comparison fences all jobs of a run. */
-  addSettlements(change: ListChange, { maxRuns, block }: { maxRuns: number; block: () => string }): Settling {
+  addSettlements(change: ListChange, maxCompares: number): Settling {
     this.#effects = [];
-    const batch = new SettlementBatch(change, block);
+    const batch = new SettlementBatch(change, { client: this.#worker.context.client, maxCompares });
     for (const run of this.#due) {
-      if (change.if.length >= maxRuns || !batch.hasRoom()) break;
+      if (change.if.length >= maxCompares || !batch.hasRoom()) break;
       if (run.yielding) continue;
       const rest = batch.takeFrom(run.claims);
       if (rest.length === run.claims.length && !run.isStale) {
@@ -300,71 +286,6 @@ class OwnRun implements ClaimedRun {
   }
 }
 
-/** The settlements of one transaction. */
-class SettlementBatch implements Settling {
-  readonly settlements: RunSettlement[] = [];
-  readonly finishing: string[] = [];
-  count = 0;
-  isAlone = false;
-  #isFull = false;
-  readonly #change: ListChange;
-  readonly #newBlock: () => string;
-  #block: string | undefined;
-  #written = 0;
-
-  constructor(change: ListChange, newBlock: () => string) {
-    this.#change = change;
-    this.#newBlock = newBlock;
-  }
-
-  hasRoom(): boolean {
-    return !this.#isFull;
-  }
-
-  /** Settles the claims that are due, as far as they fit. @returns the other claims */
-  takeFrom(claims: readonly RunClaim[]): RunClaim[] {
-    const change = this.#change;
-    const rest: RunClaim[] = [];
-    const deleted: RunClaim[] = [];
-    for (const claim of claims) {
-      const { settlement, state, stretch } = claim;
-      if (this.#isFull || (state !== 'gone' && !settlement?.isReady)) rest.push(claim);
-      else if (state === 'gone') change.add(...forgetOps(change.keys, claim));
-      else if (!settlement || !this.#add(settlement)) rest.push(claim);
-      else if (settlement.onlyDeletes) deleted.push(claim);
-      if (rest.at(-1) !== claim && stretch.group !== undefined && (state === 'gone' || settlement?.finishes))
-        this.finishing.push(stretch.group);
-    }
-    for (const [first, last] of spansOf(deleted))
-      change.add(remove(change.keys.bodies(first.name, last.name)));
-    this.count += claims.length - rest.length;
-    this.#isFull ||= change.size > 4 * maxWrittenJobs;
-    return rest;
-  }
-
-  #add(settlement: RunSettlement): boolean {
-    const change = this.#change;
-    let isLarge = false;
-    let own: ListChange | undefined;
-    if (!settlement.onlyDeletes) {
-      own = new ListChange(change.keys);
-      this.#block ??= this.#newBlock();
-      settlement.addTo(own, positionIn(this.#block, this.#written));
-      isLarge = change.bytes + own.bytes > maxSettledBytes;
-    }
-    this.#isFull = isLarge || settlement.mustGoAlone;
-    if (this.#isFull && this.settlements.length > 0) return false;
-    this.isAlone = this.#isFull;
-    this.settlements.push(settlement);
-    change.isSettlement = true;
-    if (!own) return true;
-    change.include(own);
-    this.#written++;
-    this.#isFull ||= this.#written === maxWrittenJobs;
-    return true;
-  }
-}
-
 function isDue({ state, settlement }: RunClaim): boolean {
   return state !== 'held' || settlement?.isReady === true;
 }
@@ -382,17 +303,6 @@ function byFirstJob({ content: a }: Stored<Offer>, { content: b }: Stored<Offer>
   return first && second
     ? inOrder(first, second)
     : Number(first !== undefined) - Number(second !== undefined);
-}
-
-/** Returns the first and last claim of each sequence of consecutive jobs. */
-function spansOf(claims: readonly RunClaim[]): readonly (readonly [RunClaim, RunClaim])[] {
-  const spans: [RunClaim, RunClaim][] = [];
-  for (const claim of claims) {
-    const span = spans.at(-1);
-    if (span?.[1].stretch === claim.stretch && span[1].offset + 1 === claim.offset) span[1] = claim;
-    else spans.push([claim, claim]);
-  }
-  return spans;
 }
 
 function stretchesOf(claims: readonly RunClaim[]): readonly Stretch[] {

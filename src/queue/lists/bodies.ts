@@ -7,7 +7,7 @@ import { ifReadable } from '../model/if-readable.js';
 import { freshRecord, type JobRecord, recordIn } from '../model/records.js';
 import type { ListedJob } from './change.js';
 import { type ListKeys, listKeysOf } from './keys.js';
-import { namesOf, slice, type Stretch } from './stretch.js';
+import { endsOf, namesOf, slice, type Stretch } from './stretch.js';
 
 /** A job of a list, with what is stored about it. */
 export interface WithBody<Job> {
@@ -21,8 +21,7 @@ export interface WithBody<Job> {
 export function bodyReads(keys: ListKeys, stretches: readonly Stretch[]): readonly GetOp[] {
   const reads: GetOp[] = [];
   for (const stretch of stretches) {
-    const [first = ''] = namesOf(slice(stretch, 0, 1));
-    const [last = ''] = stretch.count > 1 ? namesOf(slice(stretch, stretch.count - 1)) : [first];
+    const [first = '', last = first] = endsOf(stretch);
     reads.push(get(keys.bodies(first, last)));
     if (stretch.attemptsMade !== undefined) reads.push(get(keys.record(first, stretch.born)));
   }

@@ -283,6 +283,9 @@ function deliveryOf({ context, wait }: Call, { job, value }: ReadJob, onEnd: () 
     timeoutMs,
     profile: options,
     permit: undefined,
-    onEnd,
+    onEnd: () => {
+      onEnd();
+      context.onGroup?.(undefined);
+    },
   });
 }

@@ -1,9 +1,12 @@
 import { compare, type Compare, type Op, put, putBytesOf, remove } from '../../store/model/operations.js';
 import { type Move, packed } from '../model/batch.js';
+import { firstPositionOf, idOf } from '../model/names.js';
+import type { RecentStamp } from '../model/recent-list.js';
 import { encode, type JobBody, type JobRecord } from '../model/records.js';
-import { type FinalTarget, outcomeOps } from '../model/target.js';
+import { type FinalTarget, outcomeOps, recentOps } from '../model/target.js';
+import { type ListIntake, listOp } from './intake.js';
 import type { ListKeys } from './keys.js';
-import { idOf, type StoredStretch, type Stretch } from './stretch.js';
+import type { StoredStretch, Stretch } from './stretch.js';
 import { encodeValue, type Offer, type Run } from './values.js';
 
 /** The most comparisons of a change. With the nested operations of `toMove`, it stays within etcd's limit of 128. */
@@ -42,6 +45,7 @@ interface Finish {
   /** The record after the last attempt. */
   readonly record: JobRecord;
   readonly to: FinalTarget;
+  readonly recent?: RecentStamp | undefined;
 }
 
 /**
@@ -60,6 +64,10 @@ export class ListChange {
   bytes = 0;
   /** It settles jobs, and so must delete no waiting job. See `settlementMark`. */
   isSettlement = false;
+  /** It also writes `arrivals`, so that a mirror that has missed an enqueue notices that, and a backup expects a turn. */
+  isArrival = false;
+  /** Adds new jobs, also to other queues. The caller passes the operations that it returns to `add`. */
+  intake: ListIntake | undefined;
 
   constructor(keys: ListKeys) {
     this.keys = keys;
@@ -107,15 +115,14 @@ export class ListChange {
 
   /** Stores a stretch as a list of waiting jobs. */
   wait(stretch: StoredStretch & Pick<Stretch, 'born'>): void {
-    this.change(put(this.keys.listOf(stretch), encodeValue({ stretches: [stretch] })));
+    this.change(listOp(this.keys, stretch));
   }
 
   /** Replaces a list of waiting jobs with some parts of its stretch. */
   split(key: string, parts: readonly Stretch[]): void {
     for (const each of parts) this.wait(each);
     if (!parts.some((each) => this.keys.listOf(each) === key)) this.change(remove(key));
-    // A mirror that has missed earlier enqueues must not learn of the parts without noticing the gap.
-    if (parts.length > 0) this.add(put(this.keys.arrivals, '0'));
+    this.isArrival ||= parts.length > 0;
   }
 
   /**
@@ -163,7 +170,9 @@ export class ListChange {
 
   /** @param reads run after the writes, and their results come last */
   toMove(reads: readonly Op[] = []): Move {
-    const ops = [...this.#ops, ...reads];
+    const { intake, keys } = this;
+    const arrivals = this.isArrival && !intake?.adds(keys.layout) ? [put(keys.arrivals, '0')] : [];
+    const ops = [...this.#ops, ...(intake?.close().then ?? []), ...arrivals, ...reads];
     const length = Math.max(minPackedLength, Math.ceil(ops.length / maxCompares));
     const moves = `${this.isSettlement ? settlementMark : ''}${this.#count}`;
     return { if: this.if, then: [put(this.keys.moves, moves), ...packed(ops, length)] };
@@ -171,15 +180,26 @@ export class ListChange {
 }
 
 /** Returns the operations that delete a job and store its outcome. Without a lease, they only delete. */
-export function finishOps(keys: ListKeys, job: ListedJob, { from, body, record, to }: Finish): readonly Op[] {
+export function finishOps(keys: ListKeys, job: ListedJob, finish: Finish): readonly Op[] {
   const { layout } = keys;
+  const { from: state, body, record, to } = finish;
   const id = idOf(job.name);
+  const finished = { from: { id, state, record }, body, record };
   return [
-    remove(keys.body(job.name)),
-    ...forgetOps(keys, job),
+    ...deleteOps(keys, job, 'isKept' in to && to.isKept),
     ...(job.stretch.cancel ? [remove(layout.cancelOf(id))] : []),
-    ...outcomeOps(layout, { from: { id, state: from, record }, body, record }, to),
+    ...outcomeOps(layout, finished, to),
+    ...recentOps(layout, finished, finish),
   ];
+}
+
+/** Returns the operations that delete a job, starting with its body. @param isKept its result gets a copy */
+export function deleteOps(keys: ListKeys, job: ListedJob, isKept = false): readonly Op[] {
+  const { name } = job;
+  // The copy of an earlier run's result must not pass for the outcome of this run.
+  const mayHaveRunBefore = !isKept && firstPositionOf(name) === undefined;
+  const kept = mayHaveRunBefore ? [remove(keys.layout.kept + name)] : [];
+  return [remove(keys.body(name)), ...forgetOps(keys, job), ...kept];
 }
 
 /** Returns the operations that delete the pointer and the record of a job, which also works if its body is gone. */

@@ -8,12 +8,13 @@ import { isSpaceExceeded } from '../../store/request/outcome.js';
 import { fastBackoff, isUnreachableOrUnknown, retry } from '../../store/request/retry.js';
 import type { Move } from '../model/batch.js';
 import type { QueueContext } from '../model/context.js';
+import { idOf } from '../model/names.js';
 import { encode, type JobBody, type JobRun } from '../model/records.js';
 import type { JobClaim, JobVerdict, OwnedJob, SettlementEnd } from '../worker/verdict.js';
 import type { ListedJob } from './change.js';
 import type { ListKeys } from './keys.js';
 import { type SettledClaim, RunSettlement } from './settlement.js';
-import { hex, idOf, positionAt, revisionDigits, slice, type Stretch } from './stretch.js';
+import { hex, positionAt, revisionDigits, slice, type Stretch } from './stretch.js';
 
 /** A run of this worker, as its jobs see it. */
 export interface ClaimedRun {

@@ -7,7 +7,6 @@ import { limitAttempt } from '../../core/context/with-wait.js';
 import { backoffMs, defaultBackoff } from '../../store/request/retry.js';
 import type { QueueMaintenance } from '../maintenance/maintenance.js';
 import type { QueueContext } from '../model/context.js';
-import type { CheckedQueueOptions } from '../model/options.js';
 import { jobRunSettings } from '../model/records.js';
 import type { Delivery } from '../worker/delivery.js';
 import type { Runner } from '../worker/receive-call.js';
@@ -38,16 +37,16 @@ export class ListConsumer implements JobSource {
   readonly #settingsKey: string;
   #shared: Shared | undefined;
 
-  constructor(context: QueueContext, options: CheckedQueueOptions, maintenance: QueueMaintenance) {
+  constructor(context: Omit<CallContext, 'pending'>, maintenance: QueueMaintenance) {
     const size = (): number => this.#shared?.calls.size ?? 0;
     const pending = {
       get size(): number {
         return size();
       },
     };
-    this.#context = { ...context, options, pending };
+    this.#context = { ...context, pending };
     this.#maintenance = maintenance;
-    this.#settings = jobRunSettings(options);
+    this.#settings = jobRunSettings(context.options);
     this.#settingsKey = JSON.stringify(this.#settings);
   }
 
@@ -68,7 +67,12 @@ export class ListConsumer implements JobSource {
     if (wait.immediate) limitAttempt(client, wait);
     const keepAlive = keepProcessAlive(client.runtime);
     wait.onEnd(() => keepAlive.cancel());
-    return await this.#calls().add(this.#context, { runner: undefined, wait }, wait.ended);
+    const attempt = (): Promise<Delivery> =>
+      this.#calls().add(this.#context, { runner: undefined, wait }, wait.ended);
+    if (!wait.immediate) return await attempt();
+    // The call must not miss a job that a schedule or a finished dependency is about to add.
+    wait.onEnd(this.#maintenance.use());
+    return await (this.#maintenance.catchUp?.poll(wait, attempt) ?? attempt());
   }
 
   #calls(): Calls {

@@ -8,56 +8,71 @@
  * at the front, so its first position shows whether it still has the job. If so, a list that has changed keeps the entry,
  * and the cancel writes `stale` instead.
  */
-import { without } from '../../base/collections.js';
 import { commitExactlyOnceAcrossSessions } from '../../core/commit/exactly-once.js';
-import { compare, type Op, put, remove, txn } from '../../store/model/operations.js';
+import { compare, type Compare, type Op, put, remove, txn } from '../../store/model/operations.js';
 import { combineMoves, type Move, packed } from '../model/batch.js';
 import type { CancelledEnd, QueueContext, RetriedJob } from '../model/context.js';
 import type { WaitingLocation } from '../model/location.js';
-import { encode, placeholderBody } from '../model/records.js';
-import { transition } from '../model/transition.js';
-import { finishOps, ListChange } from './change.js';
+import type { Dependency } from '../model/records.js';
+import { nextRunMove, transition } from '../model/transition.js';
+import { deleteOps, finishOps, ListChange } from './change.js';
 import { onEnqueued } from './consumer.js';
+import { ListIntake } from './intake.js';
 import { type ListKeys, listKeysOf } from './keys.js';
 import type { Listed } from './locate.js';
-import { blockIn, blockOf, namesFor, offsetOf, positionIn, slice, type Stretch } from './stretch.js';
+import { blockIn, countOf, offsetOf, slice, type Stretch } from './stretch.js';
 import { encodeValue } from './values.js';
 
 /** See `StoredForm.cancelWaiting`. */
 export function cancelWaiting(
-  context: QueueContext,
+  { layout }: QueueContext,
   from: Listed<WaitingLocation>,
   end: CancelledEnd | undefined,
 ): Move {
   const { entry, key, modRevision, body, record } = from;
-  const { name, stretch, content } = entry;
-  const keys = listKeysOf(context.layout);
+  const { stretch, content } = entry;
+  const keys = listKeysOf(layout);
   const to = { kind: 'cancelled', at: end?.at ?? 0, lease: end?.lease } as const;
-  const finish = finishOps(keys, entry, { from: 'ready', body, record, to });
-  const exists = compare.createRevision(keys.body(name), '=', BigInt(stretch.born));
+  const request = { cause: 'cancel', from, to, recent: end?.recent } as const;
+  if (from.state === 'held') return transition(layout, request);
+  const deletion = entryDeletion(keys, from).move;
+  const nextRun = nextRunMove(layout, request);
   // Without `arrivals`, a reader of the history checks the entries and the runs. See `events.ts`.
-  const unannounced = remove(keys.arrivals);
-  if (modRevision === 0n) return { if: [exists], then: [...finish, unannounced] };
+  const unannounced = { if: [], then: [remove(keys.arrivals)] };
+  if (!end) return combineMoves([deletion, nextRun, unannounced]);
+  const finish = {
+    if: deletion.if,
+    then: finishOps(keys, entry, { ...request, from: 'ready', body, record }),
+  };
+  if (modRevision === 0n) return combineMoves([finish, nextRun, unannounced]);
   const rest = replacing(content.stretches, entry, []);
-  const change = new ListChange(keys);
-  change.expect(key, modRevision);
-  if (!end)
-    return {
-      if: [exists, ...change.if],
-      then: [...finish, unannounced, ...(rest.length > 0 ? [] : [remove(key)])],
-    };
   const isOffer = key.startsWith(keys.assigned);
+  const change = new ListChange(keys);
   if (isOffer) change.rewrite(key, { ...content, stretches: rest });
   else change.split(key, rest);
-  const split = change.toMove();
-  if (isOffer || rest.length === 0) return combineMoves([{ if: [exists], then: finish }, split]);
-  const isStillListed = [
-    compare.value(key, '>', valueStartAt(blockIn(stretch.position))),
-    compare.value(key, '<', `${valueStartAt(stretch.position)}~`),
-    compare.createRevision(keys.pointer(name, stretch.born), '=', 0n),
-  ];
-  const contended = leaveEntry(keys, key, stretch);
-  return { if: [exists, ...isStillListed], then: [...finish, txn({ ...split, else: contended })] };
+  const { then } = change.toMove();
+  if (isOffer || rest.length === 0) return combineMoves([finish, nextRun, { if: [], then }]);
+  const isUnchanged = compare.modRevision(key, '=', modRevision);
+  const split = txn({ if: [isUnchanged], then, else: leaveEntry(keys, key, stretch) });
+  return combineMoves([finish, nextRun, { if: [], then: [split] }]);
+}
+
+/** Returns the move that only deletes a waiting job, and its list if that has no other. It writes no counter. */
+export function entryDeletion(
+  keys: ListKeys,
+  { entry, key, modRevision, bodyRevision = 0n }: Listed<WaitingLocation>,
+): { readonly move: Move; readonly leaves: 'no list' | 'entry' } {
+  const { name, stretch, content } = entry;
+  const isUnchanged: Compare[] = [compare.modRevision(keys.body(name), '=', bodyRevision)];
+  const count = countOf(content.stretches);
+  if (count > 1 && !key.startsWith(keys.assigned))
+    isUnchanged.push(
+      ...startsWithin(key, blockIn(stretch.position), stretch.position),
+      compare.createRevision(keys.pointer(name, stretch.born), '=', 0n),
+    );
+  else if (modRevision > 0n) isUnchanged.push(compare.modRevision(key, '=', modRevision));
+  const then = [...deleteOps(keys, entry), ...(count === 1 ? [remove(key)] : [])];
+  return { move: { if: isUnchanged, then }, leaves: count === 1 ? 'no list' : 'entry' };
 }
 
 /** Writes `stale`, or deletes the list if the job is all that is left of it, because the pruner skips single jobs. */
@@ -69,7 +84,7 @@ function leaveEntry(keys: ListKeys, key: string, stretch: Stretch): readonly Op[
   };
   const mark = counted(put(keys.stale, ''));
   if (keys.listOf(stretch) !== key) return mark;
-  const isFirst = compare.value(key, '>', valueStartAt(stretch.position));
+  const [isFirst] = startsWithin(key, stretch.position, stretch.position);
   return [txn({ if: [isFirst], then: counted(remove(key)), else: mark })];
 }
 
@@ -86,42 +101,41 @@ export function replacing(
   return parts.filter(({ count }) => count > 0);
 }
 
+/** Compares that the first position of a list is at least `from`, and that it is at most `to`. */
+export function startsWithin(key: string, from: string, to: string): readonly [Compare, Compare] {
+  return [compare.value(key, '>', valueStartAt(from)), compare.value(key, '<', `${valueStartAt(to)}~`)];
+}
+
 /** Returns the start of the value of a list, up to its first position or a part of that. */
 function valueStartAt(position: string): string {
   return encodeValue({ stretches: [{ position } as Stretch] }).slice(0, -'"}]}'.length);
 }
 
-/** Enqueues each job like a job with a chosen id, because its old neighbors may be deleted as a range. */
+/** See `StoredForm.retryDead`. */
 export async function retryDead(
   context: QueueContext,
   jobs: readonly RetriedJob[],
   signal: AbortSignal,
 ): Promise<boolean> {
   const { client, layout } = context;
-  const keys = listKeysOf(layout);
-  const block = blockOf(client.store.context.highWater.latest.revision, client.runtime.id());
-  const moves = jobs.flatMap(({ from }, index) => {
-    const body = without(from.letter?.body ?? placeholderBody, 'expiresAt');
-    const [name = ''] = namesFor(from.id);
-    const stretch = {
-      position: positionIn(block, index),
-      count: 1,
-      name,
-      priority: body.priority,
-      group: body.group,
-      bytes: 0,
-    };
-    const place = keys.listOf(stretch);
-    const write = put(keys.body(name), encode({ ...body, place, isRetried: true }));
-    const list = put(place, encodeValue({ stretches: [{ ...stretch, bytes: write.value.length }] }));
-    return [
-      transition(layout, { cause: 'dropDead', from, to: { kind: 'absent' } }),
-      { if: [], then: [write, list] },
-    ];
+  const dependencies: (readonly Dependency[])[] = [];
+  for (const { readUnresolved } of jobs) dependencies.push(await readUnresolved());
+  const intake = new ListIntake(client);
+  const moves = jobs.map(({ from: { letter, ...dead } }, i) => {
+    const from = {
+      ...dead,
+      letter: letter && { ...letter, body: { ...letter.body, isRetried: true as const } },
+    } as const;
+    const after = dependencies[i] ?? [];
+    const arrival = { cause: 'retryDead', from } as const;
+    return after.length > 0 ? intake.hold(layout, arrival, after) : intake.admit(layout, arrival);
   });
-  const all = combineMoves(moves);
-  const request = { if: all.if, then: [...packed(all.then), put(keys.arrivals, String(jobs.length))] };
-  const result = await commitExactlyOnceAcrossSessions(client, request, signal);
-  if (result.isDone) onEnqueued(context, result.revision);
+  const all = combineMoves([...moves, intake.close()]);
+  const result = await commitExactlyOnceAcrossSessions(
+    client,
+    { if: all.if, then: packed(all.then) },
+    signal,
+  );
+  if (result.isDone && intake.adds(layout)) onEnqueued(context, result.revision);
   return result.isDone;
 }

@@ -16,12 +16,13 @@ import type { KeyValue, StoreEvent } from '../../store/model/results.js';
 import type { LastState, QueueContext } from '../model/context.js';
 import { fromHistory, readHistory } from '../model/history.js';
 import type { ChangeDecoder, JobChanges } from '../model/job-changes.js';
+import { idOf } from '../model/names.js';
 import { freshRecord, recordIn } from '../model/records.js';
 import { validJobs, validSince } from './bodies.js';
 import { settlementMark } from './change.js';
 import { type ListKeys, listKeysOf } from './keys.js';
 import { readWithAssigned } from './locate.js';
-import { idOf, namesOf, offsetOf, type Stretch } from './stretch.js';
+import { namesOf, offsetOf, type Stretch } from './stretch.js';
 import { listIn, type Run } from './values.js';
 
 interface Past {
@@ -78,11 +79,15 @@ export function changeDecoder(context: QueueContext, signal: AbortSignal): Chang
 }
 
 /** See `StoredForm.lastState`. */
-export function lastState(context: QueueContext, _: string, revision: bigint): LastState {
+export function lastState(context: QueueContext, id: string, revision: bigint): LastState {
   const keys = listKeysOf(context.layout);
   return {
-    reads: [keys.moves, keys.arrivals].map((key) => get(key, { revision })),
-    async decide(body, [moves, arrivals], signal) {
+    reads: [
+      ...[keys.moves, keys.arrivals].map((key) => get(key, { revision })),
+      get(keys.layout.heldOf(id), { revision: revision - 1n, keysOnly: true }),
+    ],
+    async decide(body, [moves, arrivals, held], signal) {
+      if (held?.createRevision === body.createRevision) return 'waiting';
       if (arrivals) return leftIn(moves?.modRevision === revision ? moves : undefined);
       const name = toText(body.key).slice(keys.layout.jobs.length);
       const stretches = await runningStretches(context, { revision: revision - 1n, signal });
@@ -101,6 +106,7 @@ function classify(
   const runs: Run[] = [];
   const counters = new Map<string, StoreEvent>();
   const dueTimes = new Map<string, number>();
+  const released = new Set<string>();
   for (const event of events) {
     const key = toText(event.kv.key);
     const kv = event.type === 'put' ? event.kv : undefined;
@@ -109,6 +115,7 @@ function classify(
     if (area === 'job') changes().body = event;
     else if (area === 'dead' || area === 'result' || area === 'cancel') changes()[area] = event;
     else if (key === keys.moves || key === keys.arrivals || key === keys.stale) counters.set(key, event);
+    else if (area === 'held' && !kv) released.add(idOf(name));
     else if (!kv) continue;
     else if (area === 'cancelled') changes().cancelled = event;
     else if (area === 'progress') changes().progress = kv;
@@ -120,7 +127,7 @@ function classify(
     else if (key.startsWith(keys.delayed) || key.startsWith(keys.grouped)) {
       const [stretch] = listIn(kv)?.stretches ?? [];
       if (stretch?.dueAt !== undefined) dueTimes.set(idOf(namesOf(stretch)[0] ?? ''), stretch.dueAt);
-    } else if (kv.version === 1n && isRun(keys, key)) {
+    } else if (kv.version === 1n && keys.isRun(key)) {
       const run = listIn<Run>(kv);
       if (run) runs.push(run);
     }
@@ -129,14 +136,14 @@ function classify(
     const runAt = dueTimes.get(id);
     if (runAt !== undefined)
       changes.entered = { id, record: freshRecord, ...changes.entered, state: 'delayed', runAt };
-    if (changes.cancelled) changes.left = 'waiting';
+    if (changes.cancelled || (released.has(id) && changes.body?.type === 'delete')) changes.left = 'waiting';
     if (changes.cancel?.type === 'delete') changes.left = 'running';
   }
   return { jobs, runs, counters };
 }
 
-function lacksOutcome({ body, result, dead, cancel, cancelled }: JobChanges): boolean {
-  return body?.type === 'delete' && (result ?? dead ?? cancel ?? cancelled) === undefined;
+function lacksOutcome({ body, result, dead, left }: JobChanges): boolean {
+  return body?.type === 'delete' && (result ?? dead ?? left) === undefined;
 }
 
 /** @param moves undefined if the revision did not write it, so that another application deleted the bodies */
@@ -144,15 +151,11 @@ function leftIn(moves: KeyValue | undefined): JobChanges['left'] {
   return moves && (toText(moves.value).startsWith(settlementMark) ? 'running' : 'waiting');
 }
 
-function isRun(keys: ListKeys, key: string): boolean {
-  return key.startsWith(keys.assigned) && keys.assignmentIn(key).isRun;
-}
-
 /** Returns the stretches of all runs, except the jobs that their workers can no longer settle. */
 async function runningStretches(context: QueueContext, past: Past): Promise<readonly Stretch[] | undefined> {
   const keys = listKeysOf(context.layout);
   const kvs = await fromHistory(context, past, () => readWithAssigned(context, [], past));
-  const runs = kvs?.entries().filter(([key]) => isRun(keys, key));
+  const runs = kvs?.entries().filter(([key]) => keys.isRun(key));
   return runs?.flatMap(([, kv]) => listIn(kv)?.stretches.filter(({ lost }) => !lost) ?? []).toArray();
 }
 

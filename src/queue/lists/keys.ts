@@ -60,10 +60,15 @@ export class ListKeys {
     const last = positionAt(stretch, count - 1);
     if (dueAt !== undefined && !isFirst) return `${this.delayed}${dueKeyOf(dueAt)}/${last}`;
     if (group === undefined) return this.lane(priority) + last;
-    return `${this.grouped}${encodeName(group)}/${9 - priority}/${last}`;
+    return `${this.listsOf(group)}${9 - priority}/${last}`;
   }
 
-  /** Returns the key that an enqueue writes instead of a list if a chosen id is taken, so that its count is right. */
+  /** Returns the prefix of the lists of a group's jobs, except those that are in `delayed`. */
+  listsOf(group: string): string {
+    return `${this.grouped}${encodeName(group)}/`;
+  }
+
+  /** Returns the key that a nested transaction writes instead of a list if it fails, so that the count is right. */
   duplicate(index: number): string {
     return `${this.live}duplicate/${index}`;
   }
@@ -88,6 +93,10 @@ export class ListKeys {
   assignmentIn(key: string): { readonly worker: string; readonly isRun: boolean } {
     const [worker = '', kind] = key.slice(this.assigned.length).split('/', 2);
     return { worker, isRun: kind === 'run' };
+  }
+
+  isRun(key: string): boolean {
+    return key.startsWith(this.assigned) && this.assignmentIn(key).isRun;
   }
 
   body(name: string): string {

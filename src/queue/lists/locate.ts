@@ -14,15 +14,17 @@ import {
   type LocateOptions,
   nextRunIn,
   type RunningLocation,
+  waitingAt,
   type WaitingLocation,
   withBody,
 } from '../model/location.js';
+import { firstPositionOf, idOf, namesFor } from '../model/names.js';
 import { bodyIn, freshRecord, type JobBody, type JobRecord, recordIn } from '../model/records.js';
 import type { WaitingState } from '../model/state.js';
 import { byKey } from './bodies.js';
 import type { ListedJob } from './change.js';
 import { type ListKeys, listKeysOf } from './keys.js';
-import { blockIn, firstPositionOf, idOf, namesFor, offsetOf, slice, type Stretch } from './stretch.js';
+import { blockIn, offsetOf, slice, type Stretch } from './stretch.js';
 import { type List, listIn, type Run } from './values.js';
 
 /** One job, and the list, offer or run that names it. */
@@ -69,11 +71,18 @@ export async function locate(
   const pointer = stored.get(keys.pointer(name, born));
   try {
     const job = { name, born, pointer, body: bodyIn(body) };
+    const held = stored.get(layout.heldOf(id));
+    const waiting =
+      held?.createRevision === body.createRevision && waitingAt(layout, layout.heldOf(id), held);
+    if (waiting) {
+      const entry = { ...unlisted(name, body).entry, kv: held };
+      return { ...read, location: withBody({ ...waiting, entry }, body) };
+    }
     const found = await locateEntry(context, job, { revision: read.revision, signal });
     if (!found) return { ...read, location: withBody(unlisted(name, body), body) };
     return {
       ...read,
-      location: { ...withBody(found, body), nextRun: nextRunIn(stored.get(layout.heldOf(id))) },
+      location: { ...withBody(found, body), nextRun: nextRunIn(held) },
     };
   } catch (error) {
     if (!isConclaveError(error, 'COMPACTED')) throw error;
@@ -182,12 +191,10 @@ export function locationOf(
   const { name, stretch, kv, content } = entry;
   const key = toText(kv.key);
   const found = { id: idOf(name), key, modRevision: kv.modRevision, record, routing: { priority: 0 }, entry };
-  const { worker, isRun } = keys.assignmentIn(key);
-  if (!key.startsWith(keys.assigned) || !isRun)
-    return { ...found, state: waitingStateOf(keys, key, stretch), runAt: stretch.dueAt };
+  if (!keys.isRun(key)) return { ...found, state: waitingStateOf(keys, key, stretch), runAt: stretch.dueAt };
   const { createRevision } = kv;
   const progress = kvs.get(keys.progressOf(name, createRevision));
-  const isHeld = !stretch.lost && kvs.has(keys.worker(worker));
+  const isHeld = !stretch.lost && kvs.has(keys.worker(keys.assignmentIn(key).worker));
   return {
     ...found,
     state: 'running',

@@ -17,10 +17,12 @@ import { remove } from '../../store/model/operations.js';
 import { readInBatches } from '../../store/read/read-together.js';
 import { restartDelayMs } from '../../store/request/retry.js';
 import { lossOf, planRecoveries, type Recovery as Loss, reportLoss } from '../maintenance/lost-jobs.js';
+import { recentWriterOf } from '../maintenance/maintenance.js';
 import type { QueueContext } from '../model/context.js';
 import { DeadRetention } from '../model/dead-retention.js';
 import { ifReadable } from '../model/if-readable.js';
 import { dueTimeOf } from '../model/keys.js';
+import { idOf } from '../model/names.js';
 import { bodyIn, type JobRun, placeholderBody } from '../model/records.js';
 import { transitions } from '../model/table.js';
 import { nextRecord } from '../model/transition.js';
@@ -29,7 +31,7 @@ import { forgetOps, ListChange, type ListedJob } from './change.js';
 import type { Recovery } from './dispatcher.js';
 import { fittingIn } from './planner.js';
 import { Pruner } from './pruner.js';
-import { idOf, namesOf, slice, type Stretch } from './stretch.js';
+import { namesOf, slice, type Stretch } from './stretch.js';
 import type { Run } from './values.js';
 import type { Member, QueueView, Stored } from './view.js';
 
@@ -164,10 +166,12 @@ export class RunRecovery implements Recovery {
     const { by } = run.content;
     const body = ifReadable(() => bodyIn(kv));
     const at = context.client.runtime.wallNow();
+    const writer = recentWriterOf(context);
     if (job.stretch.cancel) {
       const lease = await context.retention.select(body).leaseIfRetained();
-      change.finish(job, { from: 'running', body, record: before, to: { kind: 'cancelled', at, lease } });
-      return () => {};
+      const to = { kind: 'cancelled', at, lease } as const;
+      change.finish(job, { from: 'running', body, record: before, to, recent: writer?.next(by.since) });
+      return () => writer?.trimSoon();
     }
     const ran = { ...before, workerAttempts: by.workerAttempts };
     const record = nextRecord(transitions.crash, ran, {
@@ -183,9 +187,9 @@ export class RunRecovery implements Recovery {
         kind: 'dead',
         reason: 'crashed',
         at,
-        expiry: expiry && { ...expiry, hasTombstone: false },
+        expiry,
       } as const;
-      change.finish(job, { from: 'running', body, record, to });
+      change.finish(job, { from: 'running', body, record, to, recent: writer?.next(by.since) });
     } else {
       const dueAt = loss.delayMs > 0 ? dueTimeOf(at + loss.delayMs) : undefined;
       // A delayed job would block all of its group's slots, instead of the one that it had.
@@ -202,6 +206,7 @@ export class RunRecovery implements Recovery {
     return () => {
       const claim = { key: run.key, fencingToken: run.createRevision };
       reportLoss(context, { id, body: body ?? placeholderBody, record: { ...ran, ...by }, isDead }, claim);
+      writer?.trimSoon(); // also the records of the lost worker
       return retention?.afterWrite(id);
     };
   }

@@ -1,21 +1,28 @@
 import { isConclaveError, OutcomeUnknownError } from '../../base/errors.js';
 import type { Session } from '../../core/session/session.js';
 import type { Ticket } from '../../core/wait-queue/ticket.js';
-import { type Compare, get, type Op, remove, txn } from '../../store/model/operations.js';
-import { kvsOf } from '../../store/model/results.js';
+import { type Compare, get, type GetOp, type Op, put, remove, txn } from '../../store/model/operations.js';
+import { type KeyValue, kvsOf } from '../../store/model/results.js';
 import { isSpaceExceeded } from '../../store/request/outcome.js';
 import { fastBackoff, isUnreachableOrUnknown, retry } from '../../store/request/retry.js';
+import type { PreparedNextJob } from '../enqueue/next-job.js';
 import type { QueueContext } from '../model/context.js';
 import { DeadRetention } from '../model/dead-retention.js';
 import { dueTimeOf } from '../model/keys.js';
-import { encode, type JobRun, resultIn } from '../model/records.js';
+import type { NextRun } from '../model/location.js';
+import type { RecentWriter } from '../model/recent-writer.js';
+import { encode, freshRecord, type JobRun, resultIn } from '../model/records.js';
 import { transitions } from '../model/table.js';
 import type { DeadExpiry, FinalTarget } from '../model/target.js';
-import { nextRecord } from '../model/transition.js';
+import { nextRecord, nextRunMove } from '../model/transition.js';
+import { PendingReplacement } from '../worker/pending-replacement.js';
 import {
   effectOf,
   hasReader,
   type JobVerdict,
+  keepsResult,
+  mayDropOutcome,
+  needsTombstone,
   overQuotaError,
   type OwnedJob,
   reportVerdict,
@@ -23,6 +30,7 @@ import {
   type SettlementEnd,
 } from '../worker/verdict.js';
 import { type Destination, finishOps, type ListChange, type ListedJob } from './change.js';
+import { dueOf } from './intake.js';
 import type { ListKeys } from './keys.js';
 import { offsetOf, type Stretch } from './stretch.js';
 import { listIn } from './values.js';
@@ -57,6 +65,12 @@ export class RunSettlement {
   #verdict: JobVerdict;
   #onEnd: ((end: SettlementEnd) => void) | undefined;
   #lease: bigint | undefined;
+  /** Set if the verdict was to retry or postpone the job. */
+  readonly #replacement: PendingReplacement | undefined;
+  /** A refusal has shown that the job's pending next run is not as it is known. */
+  #hasUnreadRun = false;
+  /** The record of `keepRecent` is not stored, because etcd has rejected a request that had it. */
+  #isRecordDropped = false;
   #expiry: DeadExpiry | undefined;
   #deadRetention: DeadRetention | undefined;
   #state: 'open' | 'preparing' | 'deleting' | 'ended' = 'open';
@@ -67,20 +81,32 @@ export class RunSettlement {
     this.#job = job;
     this.#verdict = verdict;
     this.#onEnd = onEnd;
+    if (verdict.kind === 'requeue' && !job.lacksBody)
+      this.#replacement = new PendingReplacement(claim.context, job.id);
+  }
+
+  /** The follow-up jobs, which the transaction has to enqueue. */
+  get next(): readonly PreparedNextJob[] {
+    return (this.#verdict.kind === 'completed' && this.#verdict.next) || [];
+  }
+
+  /** The reads for `onRefused`. */
+  get explainingReads(): readonly GetOp[] {
+    return this.#replacement ? [{ ...this.#replacement.read, keysOnly: true }] : [];
   }
 
   /** Whether it only deletes the body, so that one operation can settle consecutive jobs. */
   get onlyDeletes(): boolean {
     const { stretch, hasProgress } = this.#claim;
-    const isPlain = stretch.seed !== undefined && !stretch.cancel && !hasProgress;
-    return isPlain && this.#verdict.kind === 'completed' && this.#lease === undefined;
+    const isPlain = stretch.seed !== undefined && !stretch.cancel && !hasProgress && !this.#recent;
+    return isPlain && this.#lease === undefined && mayDropOutcome(this.#verdict, this.#job.body);
   }
 
   get finishes(): boolean {
     return this.#verdict.kind !== 'requeue' && this.#verdict.kind !== 'returned';
   }
 
-  /** Obtains the lease that the verdict needs. Call it again if the job was canceled, or the lease may be stale. */
+  /** Obtains the lease and the reads that the verdict needs. Call it again if the job was canceled, or the lease may be stale. */
   prepare(): void {
     if (this.#state !== 'open') return;
     const claim = this.#claim;
@@ -92,13 +118,13 @@ export class RunSettlement {
       this.#verdict = { kind: 'cancelled' };
     }
     this.#lease = undefined;
-    this.isReady = !this.#needsLease();
+    this.isReady = !(this.#needsLease() || this.#hasUnreadRun || this.#recent?.needsRead);
     if (this.isReady) claim.run.markDue();
-    else void this.#obtainLease();
+    else void this.#obtainInputs();
   }
 
-  /** Adds the writes that store the verdict. @param position an unused position, if the job goes to the back */
-  addTo(change: ListChange, position: string): void {
+  /** Adds the writes that store the verdict, except the follow-up jobs. */
+  addTo(change: ListChange, nextPosition: () => string): void {
     const { listed, context } = this.#claim;
     const { body, record: before, lacksBody } = this.#job;
     const { cause, ...effect } = effectOf(this.#verdict, before);
@@ -106,16 +132,36 @@ export class RunSettlement {
     const at = context.client.runtime.wallNow();
     const to = this.#finalTarget(at);
     change.add(...this.#progressOps());
-    if (to) return change.finish(listed, { from: 'running', body, record, to });
+    const recent = this.#recent?.next(this.#job.startedAt);
+    if (to) return change.finish(listed, { from: 'running', body, record, to, recent });
+    const run = this.#replacement?.run;
+    if (run) return this.#yieldTo(change, { run, position: nextPosition() });
+    change.if.push(...(this.#replacement?.isAbsent ?? []));
     const bodyBytes = lacksBody ? undefined : Buffer.byteLength(encode(body));
-    change.move(listed, { ...this.#destination(at, position), record, bodyBytes });
+    change.move(listed, { ...this.#destination(at, nextPosition), record, bodyBytes });
   }
 
   /** Called when etcd has applied a request that had it. */
   onApplied(): void {
+    this.#recent?.trimSoon();
     if (this.#verdict.kind === 'dead' && this.#deadRetention)
       void this.#deadRetention.afterWrite(this.#job.id).then(() => this.#succeed());
     else this.#succeed();
+  }
+
+  /** Called when a comparison has failed in a request that had it. @param found the results of `explainingReads` */
+  onRefused(found: ReadonlyMap<string, KeyValue>): void {
+    const { layout } = this.#claim.context;
+    if (!this.#replacement?.differsFrom(found.get(layout.heldOf(this.#job.id)))) return;
+    this.#hasUnreadRun = true;
+    this.prepare();
+  }
+
+  /** Called when etcd has permanently rejected a request that had nothing else. */
+  onRejected(error: unknown): void {
+    if (!this.#recent || !isConclaveError(error, 'INVALID_REQUEST')) return this.abandon(error);
+    this.#isRecordDropped = true;
+    this.prepare();
   }
 
   /** Called when the job has left the run without this settlement, or the session has ended. */
@@ -142,10 +188,10 @@ export class RunSettlement {
     if (this.#lease !== undefined) this.#claim.context.retention.select(this.#job.body).forget();
   }
 
-  /** Completes the job by deleting its body, which needs no space. Any other verdict waits in the background. */
+  /** Completes the job by deleting its body, which needs no space. A verdict that has to store something waits in the background. */
   onOverQuota(error: unknown): void {
     if (this.#state === 'ended' || this.#state === 'deleting') return;
-    if (this.#verdict.kind !== 'completed')
+    if (!mayDropOutcome(this.#verdict, this.#job.body))
       return this.#outcome.reject(overQuotaError(this.#claim.ticket, error));
     this.#state = 'deleting';
     this.isReady = false;
@@ -161,6 +207,40 @@ export class RunSettlement {
     else this.#outcome.reject(error);
   }
 
+  /** Set if the settlement stores a record for `keepRecent`. */
+  get #recent(): RecentWriter | undefined {
+    return this.finishes && !this.#isRecordDropped ? this.#claim.context.recent : undefined;
+  }
+
+  /** Enqueues the pending next run in place of the job, whose value is out of date. */
+  #yieldTo(change: ListChange, { run, position }: { run: NextRun; position: string }): void {
+    const {
+      context,
+      name,
+      listed,
+      run: { keys, by },
+    } = this.#claim;
+    const { id, body: before } = this.#job;
+    const { priority, group } = run.body;
+    const from = { id, state: 'absent', nextRun: run } as const;
+    const dropped = nextRunMove(context.layout, { cause: 'yieldToNextRun', from });
+    const { hasDependents = run.body.hasDependents, place } = before;
+    const write = put(keys.body(name), encode({ ...run.body, hasDependents, place }));
+    const isFirst = by.strictGroupOrder && group !== undefined && group === before.group;
+    change.if.push(...dropped.if);
+    change.add(write, ...dropped.then);
+    change.move(
+      { name, stretch: { ...listed.stretch, priority, group } },
+      {
+        position: isFirst ? undefined : position,
+        isFirst,
+        ...dueOf(run, context.client.runtime.wallNow()),
+        record: freshRecord,
+        bodyBytes: write.value.length,
+      },
+    );
+  }
+
   #needsLease(): boolean {
     const { context, stretch } = this.#claim;
     const verdict = this.#verdict;
@@ -172,17 +252,25 @@ export class RunSettlement {
   }
 
   /** Never rejects. */
-  async #obtainLease(): Promise<void> {
+  async #obtainInputs(): Promise<void> {
     const { context, session, run } = this.#claim;
     const verdict = this.#verdict;
     const obtain = async (): Promise<void> => {
+      if (this.#replacement && this.#hasUnreadRun) {
+        this.#replacement.observe((await session.store.get(context.layout.heldOf(this.#job.id))).kvs[0]);
+        this.#hasUnreadRun = false;
+      }
+      // Only the revision of the response matters, so any key would do.
+      if (this.#recent?.needsRead) await session.store.get(run.keys.moves, { keysOnly: true });
+      if (!this.#needsLease()) return;
       if (verdict.kind !== 'dead') {
         this.#lease = await context.retention.select(this.#job.body).lease();
         return;
       }
+      const hasTombstone = await needsTombstone(context, this.#job, verdict.reason);
       this.#deadRetention ??= DeadRetention.of(context, context.keepDeadMs);
       const expiry = await this.#deadRetention?.expiry();
-      this.#expiry = expiry && { ...expiry, hasTombstone: false };
+      this.#expiry = expiry && { ...expiry, hasTombstone };
     };
     const shouldRetry = (error: unknown): boolean => {
       if (isSpaceExceeded(error)) this.onOverQuota(error);
@@ -202,7 +290,8 @@ export class RunSettlement {
     }
     if (!isPreparing()) return;
     this.#state = 'open';
-    const wasCancelled = this.#claim.stretch.cancel && verdict.kind === 'dead';
+    const wasCancelled =
+      this.#claim.stretch.cancel && verdict.kind !== 'completed' && verdict.kind !== 'cancelled';
     if (wasCancelled) this.prepare();
     else {
       this.isReady = true;
@@ -213,21 +302,28 @@ export class RunSettlement {
   #finalTarget(at: number): FinalTarget | undefined {
     const verdict = this.#verdict;
     const lease = this.#lease;
-    if (verdict.kind === 'completed') return { kind: 'completed', ...resultIn(verdict), at, lease };
+    if (verdict.kind === 'completed')
+      return {
+        kind: 'completed',
+        ...resultIn(verdict),
+        at,
+        lease,
+        isKept: keepsResult(verdict, this.#job.body),
+      };
     if (verdict.kind === 'cancelled') return { kind: 'cancelled', at, lease };
     return verdict.kind === 'dead'
       ? { kind: 'dead', reason: verdict.reason, at, expiry: this.#expiry }
       : undefined;
   }
 
-  #destination(now: number, back: string): Destination {
+  #destination(now: number, nextPosition: () => string): Destination {
     const verdict = this.#verdict;
     const { stretch, run } = this.#claim;
     // A job that was returned has had its turn, so no later job of its group may pass it.
     if (verdict.kind !== 'requeue') return { isFirst: true };
     const isFirst = run.by.strictGroupOrder && stretch.group !== undefined;
-    const position = isFirst ? undefined : back;
-    const { delayMs } = verdict;
+    const position = isFirst ? undefined : nextPosition();
+    const delayMs = Math.min(verdict.delayMs, this.#replacement?.maxDelayMs ?? Infinity);
     if (delayMs <= 0) return { position, isFirst };
     return {
       position,

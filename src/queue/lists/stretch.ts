@@ -5,9 +5,9 @@
  */
 import { hash } from 'node:crypto';
 import { compareStrings } from '../../base/collections.js';
-import { decodeName, encodeName } from '../../base/keys.js';
 import type { ReleaseMessage } from '../../core/session/release-message.js';
-import { idPrefixOf, idPrefixDigits } from '../model/id-slices.js';
+import { idPrefixOf } from '../model/id-slices.js';
+import { firstPositionOf, generatedMark, positionDigits, secretDigits } from '../model/names.js';
 
 export interface Stretch {
   /** The position of the first job. */
@@ -55,13 +55,9 @@ export type StoredStretch = Omit<Stretch, 'born' | 'order'> & {
 /** The positions in one block. */
 export const blockSize = 256;
 export const revisionDigits = 12;
-const randomDigits = 14;
-const blockDigits = revisionDigits + randomDigits;
-const secretDigits = 16;
+const blockDigits = positionDigits - 2;
+const randomDigits = blockDigits - revisionDigits;
 const secretsPerDigest = 4;
-const generatedId = new RegExp(`^[0-9a-f]{${idPrefixDigits + blockDigits + 2 + secretDigits}}$`);
-/** Follows the prefix of a generated id in its name. `encodeName` escapes it, so no chosen id sorts within a block. */
-const generatedMark = '=';
 
 export function hex(value: number | bigint, digits: number): string {
   return value.toString(16).padStart(digits, '0');
@@ -106,19 +102,10 @@ export function namesOf(stretch: Pick<Stretch, 'position' | 'count' | 'seed' | '
   return names;
 }
 
-export function idOf(name: string): string {
-  return name[idPrefixDigits] === generatedMark ? name.replace(generatedMark, '') : decodeName(name);
-}
-
-/** Returns the names that a job with this id can have. A caller can choose an id that looks generated. */
-export function namesFor(id: string): readonly string[] {
-  if (!generatedId.test(id)) return [encodeName(id)];
-  return [id, id.slice(0, idPrefixDigits) + generatedMark + id.slice(idPrefixDigits)];
-}
-
-/** Returns the position at which a job was enqueued, if its name was generated. */
-export function firstPositionOf(name: string): string | undefined {
-  return name[idPrefixDigits] === generatedMark ? name.slice(idPrefixDigits + 1, -secretDigits) : undefined;
+/** Returns the names of the first job of a stretch, and of its last if that is another. */
+export function endsOf(stretch: Stretch): readonly string[] {
+  const first = namesOf(slice(stretch, 0, 1));
+  return stretch.count > 1 ? [...first, ...namesOf(slice(stretch, stretch.count - 1))] : first;
 }
 
 /** Returns the offset of a job in a stretch, or -1. @param born the create revision of the job's body */

@@ -1,13 +1,11 @@
 /* The features that format 2 lacks. They would read or write the keys of format 1, so they fail before any I/O. */
 import { UnsupportedError } from '../../base/errors.js';
 
-const asyncMethods =
-  'enqueueFlow workBatches change clear jobs recent schedule scheduleAll unschedule schedules pause resume setLimits limits groupLimits';
+const asyncMethods = 'workBatches pause resume setLimits limits groupLimits';
 
 export function restrict(queue: object, title: string): void {
   for (const name of asyncMethods.split(' '))
     Reflect.set(queue, name, () => Promise.try(reject, title, name));
-  Reflect.set(queue, 'nextJob', () => reject(title, 'nextJob'));
 }
 
 export function rejectOptions(what: string, options: Readonly<Record<string, unknown>>): void {

@@ -5,15 +5,26 @@
  */
 import { toBytes } from '../../base/bytes.js';
 import { abortOn } from '../../base/cancellation.js';
+import { encodeName } from '../../base/keys.js';
 import { get } from '../../store/model/operations.js';
 import type { KeyValue } from '../../store/model/results.js';
 import { bisectDeletion } from '../../store/read/bisect-deletion.js';
 import { mirror, type MirrorOptions } from '../../store/read/mirror.js';
 import type { Store } from '../../store/store.js';
 import type { QueueContext } from '../model/context.js';
-import { finishedAt, fromHistory, readHistory } from '../model/history.js';
+import { deletedIn, deletionReads, finishedAt, fromHistory, readHistory } from '../model/history.js';
 import type { MovedTo } from '../model/job-changes.js';
-import type { AtRevision, RunningLocation, WaitingLocation } from '../model/location.js';
+import {
+  type AbsentLocation,
+  type AtRevision,
+  type FinishedLocation,
+  isUnfinished,
+  type JobLocation,
+  type RunningLocation,
+  type WaitingLocation,
+  withBody,
+} from '../model/location.js';
+import { bodyIn } from '../model/records.js';
 import { listKeysOf } from './keys.js';
 import { entryIn, type Listed, locateEntry } from './locate.js';
 
@@ -30,6 +41,58 @@ interface Condition {
 
 /** See `StoredForm.untilMoved`. */
 export async function* untilMoved(
+  context: QueueContext,
+  { location, revision }: AtRevision<JobLocation>,
+  signal: AbortSignal,
+): AsyncGenerator<KeyValue | AtRevision<MovedTo>, void, undefined> {
+  if (isUnfinished(location))
+    return yield* untilJobMoved(context, { location, revision } as Unfinished, signal);
+  const move = await untilNextRunMoved(context, { location, revision }, signal);
+  if (move) yield move;
+}
+
+/** Waits until the pending next run of a finished job is enqueued or dropped. @returns as `nextMove` does */
+async function untilNextRunMoved(
+  context: QueueContext,
+  { location: from, revision: start }: AtRevision<FinishedLocation | AbsentLocation>,
+  signal: AbortSignal,
+): Promise<AtRevision<MovedTo> | undefined> {
+  const {
+    client: { store },
+    layout,
+  } = context;
+  const { generation } = store;
+  const { id, nextRun: { createRevision = 0n, modRevision = 0n } = {} } = from;
+  const key = layout.heldOf(id);
+  const holds = (kv: KeyValue | undefined): boolean => kv?.createRevision === createRevision;
+  const kv = {
+    key: toBytes(key),
+    value: new Uint8Array(),
+    createRevision,
+    modRevision,
+    version: 1n,
+    lease: 0n,
+  };
+  const known = { revision: start, kvs: [kv] };
+  const revision = await untilBroken(store, { key, keysOnly: true, holds }, { signal, known });
+  const reads = [
+    ...deletionReads(key, revision),
+    // An operator can retry a dead job while its next run is pending.
+    get(layout.deadOf(id), { revision: revision - 1n, keysOnly: true }),
+    get(layout.job(id), { revision }),
+  ];
+  const past = await readHistory(context, reads, signal);
+  if (!past || !holds(deletedIn(past)) || store.generation !== generation) return undefined;
+  const [dead, body] = past.slice(2).map(({ kvs }) => kvs[0]);
+  if (from.state === 'dead' && dead?.modRevision !== from.modRevision) return undefined;
+  if (!body) return { revision, location: { id, state: 'cancelled' } };
+  const job = { name: encodeName(id), born: Number(revision), pointer: undefined, body: bodyIn(body) };
+  const scope = { revision, signal, movedWithin: listKeysOf(layout).assigned };
+  const location = await fromHistory(context, scope, () => locateEntry(context, job, scope));
+  return location && { revision, location: withBody(location, body) };
+}
+
+async function* untilJobMoved(
   context: QueueContext,
   from: Unfinished,
   signal: AbortSignal,
@@ -168,7 +231,7 @@ function conditionsOf({ layout }: QueueContext, { location, revision }: Unfinish
   const isSameList = (kv: KeyValue | undefined): kv is KeyValue => kv?.createRevision === list.createRevision;
   if (location.state !== 'running') {
     const holds = (kv: KeyValue | undefined): boolean =>
-      isSameList(kv) && entryIn(kv, name, stretch.born) !== undefined;
+      isSameList(kv) && (location.state === 'held' || entryIn(kv, name, stretch.born) !== undefined);
     return [{ key: location.key, known: [list], keysOnly: false, holds }, body];
   }
   return [

@@ -45,16 +45,17 @@ import { readsIn } from '../model/batch.js';
 import type { QueueContext } from '../model/context.js';
 import { markIfInterrupted } from '../worker/interruption-marker.js';
 import { inUploadWindow } from '../worker/upload-window.js';
-import { type Assignee, Assignments, type Settling } from './assignments.js';
+import { type Assignee, Assignments } from './assignments.js';
 import type { Calls } from './calls.js';
 import { ListChange, maxCompares } from './change.js';
 import type { RunClaim } from './claim.js';
-import { bodyReads, withBodies } from './bodies.js';
+import { bodyReads, byKey, withBodies } from './bodies.js';
 import { type ListKeys, listKeysOf } from './keys.js';
 import { Pace } from './pace.js';
 import { maxJobsPerList } from './planner.js';
 import { Role } from './role.js';
-import { blockOf, countOf, type Stretch } from './stretch.js';
+import type { Settling } from './settlement-batch.js';
+import { countOf, type Stretch } from './stretch.js';
 import { encodeValue, type WorkerEntry, type WorkerSettings } from './values.js';
 
 /** Every etcd member loads the bodies of a claim while writes wait. */
@@ -213,14 +214,13 @@ export class Worker implements Assignee {
 
   #build(): Request | undefined {
     const { keys, context } = this;
-    const { store, runtime } = context.client;
+    const { store } = context.client;
     const assignments = this.#assignments;
     const calls = this.#calls;
     if (this.#waitsForMirror() || (!this.#isWatching && this.#registeredAt === 0n)) return undefined;
     const change = new ListChange(keys);
     const budget = store.txnLimit.scale(maxCompares);
-    const block = (): string => blockOf(store.context.highWater.latest.revision, runtime.id());
-    const settling = assignments.addSettlements(change, { maxRuns: Math.ceil(budget / 2), block });
+    const settling = assignments.addSettlements(change, Math.ceil(budget / 2));
     const capacity = calls.size + assignments.running - settling.count;
     if (settling.isAlone)
       return { change, settling, reads: [], entry: this.#entry, hasPlan: false, claims: [] };
@@ -277,7 +277,6 @@ export class Worker implements Assignee {
     change: ListChange,
     { capacity, claimed }: { capacity: number; claimed: readonly Stretch[] },
   ): string | undefined {
-    const { keys } = this;
     const session = this.#session;
     const isUnused = capacity === 0 && claimed.length === 0;
     if (isUnused && this.#registeredAt === 0n) {
@@ -311,7 +310,7 @@ export class Worker implements Assignee {
     change.change(put(this.#key, entry, { lease: session.leaseId }));
     // A mirror that has missed the latest enqueue notices the gap before it responds to the poll or call. A mirror
     // that is loaded without this key would have to be loaded again.
-    if (poll !== undefined || hasNewCall || this.#registeredAt === 0n) change.add(put(keys.arrivals, ''));
+    if (poll !== undefined || hasNewCall || this.#registeredAt === 0n) change.isArrival = true;
     return entry;
   }
 
@@ -329,14 +328,14 @@ export class Worker implements Assignee {
 
   /** Never rejects. @returns how long to wait before the next transaction */
   async #send(request: Request): Promise<number> {
-    const { change, reads } = request;
+    const { change, reads, settling } = request;
     const session = this.#session;
     const { runtime } = session.options;
     const { if: compares, then } = change.toMove(reads);
     const parts = {
       if: [this.isRegistered, ...compares],
       then,
-      else: this.#ownReads,
+      else: [...this.#ownReads, ...settling.settlements.flatMap((each) => each.explainingReads)],
       waitsForBatch: true,
       hasSessionReceipt: this.#hasSessionReceipt,
     };
@@ -414,7 +413,9 @@ export class Worker implements Assignee {
     return results;
   }
 
-  #onRefused({ hasPlan }: Request, revision: bigint, results: readonly GetResult[]): void {
+  #onRefused({ hasPlan, settling }: Request, revision: bigint, results: readonly GetResult[]): void {
+    const explaining = byKey(results.slice(this.#ownReads.length));
+    for (const settlement of settling.settlements) settlement.onRefused(explaining);
     this.#onRead(revision, results);
     if (hasPlan) this.#role.dispatcher?.onRefused();
   }
@@ -442,7 +443,7 @@ export class Worker implements Assignee {
       settlement.mayBeApplied ||= isUnknown && !isSpaceExceeded(error);
       settlement.mustGoAlone ||= isRejected;
       if (isConclaveError(error, 'NOT_FOUND')) settlement.forgetLease();
-      if (isRejected && isAlone) settlement.abandon(error);
+      if (isRejected && isAlone) settlement.onRejected(error);
       else settlement.prepare();
     }
     if (isRejected && settlements.length > 0) return 0;

@@ -74,7 +74,7 @@ export class MaintenanceCatchUp {
     const { groups } = this.#context;
     // Decided before the search, which can miss the result of work that finishes while it is in flight.
     const steps = [
-      ...(groups.isFilling ? [() => groups.untilFilled()] : []),
+      ...(groups?.isFilling ? [() => groups.untilFilled()] : []),
       ...(this.#isBehind ? [() => this.#runs.add(undefined, wait)] : []),
     ];
     let step: Promise<unknown> | undefined;
@@ -145,7 +145,7 @@ export class MaintenanceCatchUp {
       await Promise.all(loops.map((loop) => loop.untilCaughtUp()));
       const isMaintained = loops.length > 0 && loops.every((loop) => loop.isHealthy);
       if (isFirst || hasWritten) await this.#promote(isFirst && !isMaintained ? 'all' : 'unblocked');
-      await groups.untilFilled();
+      await groups?.untilFilled();
     } catch (error) {
       this.reset();
       throw error;
@@ -185,12 +185,14 @@ export class MaintenanceCatchUp {
     const context = this.#contextBeside(ticket);
     if (scope === 'all')
       await Promise.all([
-        TaskLoop.once(context, rescueOrphans),
+        context.groups && TaskLoop.once(context, rescueOrphans),
         TaskLoop.once(context, fireSchedules),
-        TaskLoop.once(context, (loop) => promoteOverdue(loop, ticket?.createRevision ?? revision)),
+        context.groups &&
+          TaskLoop.once(context, (loop) => promoteOverdue(loop, ticket?.createRevision ?? revision)),
       ]);
     const limit = scope === 'unblocked' && this.#hasReportedEmpty ? maxRechecked : Infinity;
     if (held.count > 0 && held.count <= limit) await resolveOnce(context);
+    if (!context.groups) return;
     // Last, because the other steps, here or in another process, move jobs into their groups.
     const lanes = await store.get(prefix(layout.groups), { countOnly: true, signal });
     if (lanes.count === 0 || lanes.count > limit) return;

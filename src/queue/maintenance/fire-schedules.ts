@@ -2,13 +2,13 @@ import { toBytes, toText } from '../../base/bytes.js';
 import { chunks } from '../../base/collections.js';
 import { isConclaveError } from '../../base/errors.js';
 import { mapInTurns } from '../../base/in-turns.js';
-import { compare, get, type GetOp, put, txn } from '../../store/model/operations.js';
+import { compare, get, type GetOp, put } from '../../store/model/operations.js';
 import type { KeyValue } from '../../store/model/results.js';
 import { readTogether } from '../../store/read/read-together.js';
-import { floorReads, type Floors, floorsIn, lanesOf, pinFloors } from '../model/floors.js';
+import { pinFloors } from '../model/floors.js';
 import { ifReadable } from '../model/if-readable.js';
+import type { Intake } from '../model/intake.js';
 import { encode, type NewBody } from '../model/records.js';
-import { transition } from '../model/transition.js';
 import { type Calendar, calendarOf } from '../schedule/calendar.js';
 import {
   dueOccurrences,
@@ -161,7 +161,7 @@ function* inBatches(schedules: readonly StoredSchedule[], now: number): Generato
   let jobs = 0;
   let bytes = 0;
   for (const schedule of schedules) {
-    const firing = ifReadable(() => plan(schedule, now));
+    const firing = ifReadable(() => firingOf(schedule, now));
     if (!firing) continue;
     const count = Math.max(1, firing.occurrences.length);
     const size = count * schedule.kv.value.length;
@@ -178,7 +178,7 @@ function* inBatches(schedules: readonly StoredSchedule[], now: number): Generato
   if (batch.length > 0) yield batch;
 }
 
-function plan(schedule: StoredSchedule, now: number): Firing | undefined {
+function firingOf(schedule: StoredSchedule, now: number): Firing | undefined {
   const due = dueOccurrences(schedule.record, schedule.calendar, now);
   if (!due) return undefined;
   const count = Math.min(jobsPerTransaction, Math.ceil(bytesPerTransaction / schedule.kv.value.length));
@@ -212,7 +212,7 @@ async function fire(
 ): Promise<readonly KeyValue[] | undefined> {
   const { client, layout, groups, signal } = context;
   const { runtime, store } = client;
-  const { firings, floors } = await refresh(context, batch);
+  const { firings, intake } = await refresh(context, batch);
   if (firings.length === 0) return [];
   const updated = firings.map(({ kv, record, occurrences, upTo }) => ({
     ...kv,
@@ -222,16 +222,12 @@ async function fire(
     const body: NewBody = { ...record.job, enqueuedAt: runtime.wallNow(), isNamed: true, isScheduled: true };
     return occurrences.map((time) => ({ id: firedId(nameIn(kv, layout.schedules), time), body }));
   });
-  const enqueues = jobs.map(({ id, body }, i) =>
-    transition(layout, {
-      cause: 'enqueue',
-      from: { id, state: 'absent' },
-      to: { kind: 'lane', position: floors.at(i) },
-      body,
-    }),
+  const enqueues = jobs.map(({ id, body }) =>
+    intake.admit(layout, { cause: 'enqueue', from: { id, state: 'absent' }, body }),
   );
+  const floors = intake.close();
   const onMaybeApplied = (): void => {
-    for (const { body } of jobs) groups.promote(body.group);
+    for (const { body } of jobs) groups?.promote(body.group);
     if (jobs.some(({ body }) => body.group === undefined)) context.onReady();
     for (const firing of firings) reportIfBlocked(context, firing);
   };
@@ -240,11 +236,7 @@ async function fire(
     .commitAlone(
       {
         if: [...firings.map(({ kv }) => compare.modRevision(kv.key, '=', kv.modRevision)), ...floors.if],
-        then: [
-          ...updated.map(({ key, value }) => put(key, value)),
-          ...floors.then,
-          ...enqueues.map((move) => txn(move)),
-        ],
+        then: [...updated.map(({ key, value }) => put(key, value)), ...floors.then, ...enqueues],
       },
       { signal },
     )
@@ -277,20 +269,18 @@ function reportIfBlocked({ client, layout }: MaintenanceContext, { kv, blockedBy
 
 /** Reads the floors, drops the schedules that have changed, and applies `overlap: 'skip'`. */
 async function refresh(
-  { client, layout, signal }: MaintenanceContext,
+  { client, layout, form, signal }: MaintenanceContext,
   batch: readonly Firing[],
-): Promise<{ readonly firings: readonly Firing[]; readonly floors: Floors }> {
-  const lanes = lanesOf(
-    layout,
-    batch.map(({ record }) => record.job),
-  );
+): Promise<{ readonly firings: readonly Firing[]; readonly intake: Intake }> {
+  const jobs = batch.map(({ record }) => ({ layout, routing: record.job }));
+  const plan = form.planIntake(client, jobs);
   const lastIdOf = ({ kv, record }: Firing): string =>
     firedId(nameIn(kv, layout.schedules), record.last ?? 0);
   const readsOf = (firing: Firing): readonly GetOp[] => [
     get(firing.kv.key, { keysOnly: true }),
     get(layout.job(lastIdOf(firing)), { countOnly: true }),
   ];
-  const reads = [...batch.flatMap(readsOf), ...floorReads(lanes)];
+  const reads = [...batch.flatMap(readsOf), ...plan.reads];
   const { revision, results } = await readTogether(client.store, reads, { signal });
   const firings = batch.flatMap((firing, i) => {
     const [stored, lastJob] = results.slice(2 * i);
@@ -301,5 +291,5 @@ async function refresh(
     const becomesOverdue = !isOverdue(firing, record.upTo) && isOverdue(firing, upTo);
     return { ...firing, occurrences: [], blockedBy: becomesOverdue ? lastIdOf(firing) : undefined };
   });
-  return { firings, floors: floorsIn(lanes, results.slice(2 * batch.length), revision) };
+  return { firings, intake: plan.open(results.slice(2 * batch.length), revision) };
 }

@@ -40,7 +40,7 @@ export async function promoteWaiting(
 ): Promise<readonly GroupLane[]> {
   const empty = await emptyAmong(context, lanes);
   const waiting = new Set(lanes.filter((lane) => !empty.has(lane)).map(({ group }) => group));
-  await context.groups.promoteUnlessFull([...waiting], context.signal);
+  await context.groups?.promoteUnlessFull([...waiting], context.signal);
   return [...empty];
 }
 

@@ -132,7 +132,7 @@ class LimitKeeper {
       else this.#keysByGroup.delete(group);
       if (!this.#hasListed) continue; // the first pass checks every group
       changed.add(group);
-      if (name === 'overrides' || name === 'paused') groups.promote(group, 'recheck');
+      if (name === 'overrides' || name === 'paused') groups?.promote(group, 'recheck');
     }
     for (const group of changed) this.#due.set(group, this.#dueAt(group));
     this.#wakeAt(this.#due.next);
@@ -176,9 +176,9 @@ class LimitKeeper {
     });
     const pauses = [pause, ...due.map((group) => this.#stateOf(group).pause)];
     await this.#endPauses(pauses.flatMap((kv) => (kv && this.#endOf(kv) <= now + 1 ? [kv] : [])));
-    for (const group of due) groups.promote(group);
+    for (const group of due) groups?.promote(group);
     if (this.#endOf(pause) > now + 1) this.#wakeAt(this.#endOf(pause));
-    await groups.untilStarted(signal);
+    await groups?.untilStarted(signal);
   }
 
   #dueAt(group: string): number {
@@ -212,8 +212,8 @@ class LimitKeeper {
       const busy = await whereFound(context, reserving, (group) =>
         get(prefix(context.layout.slotsOf(group)), { limit: 1, keysOnly: true }),
       );
-      for (const group of reserving) if (!busy.has(group)) context.groups.promote(group);
-      await context.groups.untilStarted(context.signal);
+      for (const group of reserving) if (!busy.has(group)) context.groups?.promote(group);
+      await context.groups?.untilStarted(context.signal);
     }
   }
 
@@ -237,7 +237,7 @@ class LimitKeeper {
   async #hasExtraSlots(): Promise<boolean> {
     const { client, layout, groups, signal } = this.#loop.context;
     for await (const page of scan(client.store, prefix(layout.slots), { pageSize: 1_000, signal }))
-      if (Math.max(...slotsIn(page).keys()) >= groups.defaults.groupConcurrency) return true;
+      if (Math.max(...slotsIn(page).keys()) >= (groups?.defaults.groupConcurrency ?? 1)) return true;
     return false;
   }
 

@@ -30,13 +30,9 @@ import {
 import { rescueOrphans } from './rescue-orphans.js';
 import { resolveDependencies, sweepOnce } from './resolve-dependencies.js';
 
-const tasks: readonly MaintenanceTask[] = [
-  rescueOrphans,
-  promoteDelayed,
-  checkGroups,
-  fireSchedules,
-  resolveDependencies,
-];
+const tasks: readonly MaintenanceTask[] = [fireSchedules, resolveDependencies];
+/** In format 2, the dispatcher does this work. */
+const keyedTasks: readonly MaintenanceTask[] = [rescueOrphans, promoteDelayed, checkGroups];
 
 /** The first and the longest interval at which a process checks whether an unused queue is empty. */
 const unusedMs = 60_000;
@@ -53,7 +49,7 @@ interface Candidacy {
   recent: QueueContext['recent'];
   readonly stop: AbortController;
   readonly campaigns: Campaign[];
-  readonly catchUp: MaintenanceCatchUp | undefined;
+  readonly catchUp: MaintenanceCatchUp;
   /** The `groupRate` in each of its tickets for limit keeper. */
   readonly groupRates: (Rate | undefined)[];
 }
@@ -70,18 +66,15 @@ const candidaciesOf = weakMemo<ClientContext, Map<string, Candidacy>>(() => new 
  */
 export class QueueMaintenance {
   readonly #context: QueueContext;
-  readonly #taskContext: Omit<MaintenanceContext, 'signal'> | undefined;
+  readonly #taskContext: Omit<MaintenanceContext, 'signal'>;
 
-  /** @param options without them, it runs no tasks, and only expires outcomes */
-  constructor(context: QueueContext, options?: Pick<MaintenanceContext, 'maxCrashes' | 'groups'>) {
+  constructor(context: QueueContext, options: Pick<MaintenanceContext, 'maxCrashes' | 'groups'>) {
     this.#context = context;
-    if (!options) return;
     const onError = (error: unknown): void => this.#resignIfRejected(error);
     const onReady = (): void => this.catchUp?.noteReady();
-    options.groups.onError = onError;
-    options.groups.onReady = onReady;
-    const { client, layout } = context;
-    const recentWriter = (): QueueContext['recent'] => candidaciesOf(client).get(layout.prefix)?.recent;
+    if (options.groups) Object.assign(options.groups, { onError, onReady });
+    const { client } = context;
+    const recentWriter = (): QueueContext['recent'] => recentWriterOf(context);
     const dueBy = (): number => client.runtime.wallNow();
     this.#taskContext = { ...context, ...options, onError, onReady, recentWriter, dueBy };
   }
@@ -108,21 +101,22 @@ export class QueueMaintenance {
       stop: new AbortController(),
       campaigns: [],
       groupRates: [],
-      catchUp: shared && new MaintenanceCatchUp({ ...shared, signal: client.closing }),
+      catchUp: new MaintenanceCatchUp({ ...shared, signal: client.closing }),
     };
     candidacy.recent ??= this.#context.recent;
     if (!candidacies.has(layout.prefix)) {
       candidacies.set(layout.prefix, candidacy);
       QueueLimits.open(this.#context, candidacy.stop.signal);
-      const loops = candidacy.catchUp?.loops;
+      const { loops } = candidacy.catchUp;
       this.#campaign(candidacy, {
         prefix: layout.maintenance,
         spec: exclusive,
         work: (signal) => {
-          if (!shared || !loops) return expireOutcomes(inTerm(this.#context, signal));
           const context = inTerm(shared, signal);
           return Promise.all([
-            ...tasks.map((task) => reconcile(context, task, loops)),
+            ...[...(context.groups ? keyedTasks : []), ...tasks].map((task) =>
+              reconcile(context, task, loops),
+            ),
             expireOutcomes(context),
           ]);
         },
@@ -146,8 +140,8 @@ export class QueueMaintenance {
     const { client, layout } = this.#context;
     const candidacy = candidaciesOf(client).get(layout.prefix);
     const shared = this.#taskContext;
-    const rate = shared?.groups.defaults.groupRate;
-    if (!shared || !candidacy?.catchUp || candidacy.groupRates.some((each) => isSameRate(each, rate))) return;
+    const rate = shared.groups?.defaults.groupRate;
+    if (!candidacy || candidacy.groupRates.some((each) => isSameRate(each, rate))) return;
     candidacy.groupRates.push(rate);
     candidacy.catchUp.limitLoops ??= new Map<MaintenanceTask, TaskLoop>();
     const loops = candidacy.catchUp.limitLoops;
@@ -182,7 +176,6 @@ export class QueueMaintenance {
   /** Never rejects: the next process that runs maintenance deletes what remains. */
   async #sweep(): Promise<void> {
     const shared = this.#taskContext;
-    if (!shared) return;
     const { client, layout } = shared;
     const wait = Wait.start(client.runtime, { timeoutMs: lastSweepMs }, `${layout.title}: maintenance`);
     wait.abortOn(client.closed);
@@ -228,6 +221,11 @@ export class QueueMaintenance {
     const { client, layout } = this.#context;
     for (const campaign of candidaciesOf(client).get(layout.prefix)?.campaigns ?? []) campaign.resign(error);
   }
+}
+
+/** Returns the writer of any `Queue` object with `keepRecent` that takes part in the maintenance. */
+export function recentWriterOf({ client, layout }: QueueContext): QueueContext['recent'] {
+  return candidaciesOf(client).get(layout.prefix)?.recent;
 }
 
 /** All workers depend on the work of a role. A catch-up serves only its caller, and waits like any other call. */

@@ -21,7 +21,8 @@ export interface TermContext extends QueueContext {
 export interface MaintenanceContext extends TermContext {
   /** Applies to an orphan whose worker did not record its own limit. */
   readonly maxCrashes: number;
-  readonly groups: GroupPromotion;
+  /** Only format 1 has slots to fill, and tasks that move its ready, delayed and running jobs. */
+  readonly groups?: GroupPromotion;
   /** Returns the wall-clock time up to which jobs and schedules are due. */
   readonly dueBy: () => number;
   /** Returns the writer of a `Queue` object with `keepRecent`, which may join after maintenance has started. */
@@ -131,7 +132,7 @@ export function fillIfUnknown(
   if (!isConclaveError(error, 'OUTCOME_UNKNOWN')) return;
   const named = groups.filter((group) => group !== undefined);
   uncertainGroups.set(error, named);
-  for (const group of named) context.groups.promote(group);
+  for (const group of named) context.groups?.promote(group);
 }
 
 /** Publishes an error after which maintenance continues. @throws the signal's reason if it has aborted */
@@ -335,7 +336,7 @@ export class TaskLoop {
 
   #recovered(): void {
     this.#backoff.reset();
-    for (const group of this.#groupsToFill) this.context.groups.promote(group);
+    for (const group of this.#groupsToFill) this.context.groups?.promote(group);
     this.#groupsToFill.clear();
   }
 

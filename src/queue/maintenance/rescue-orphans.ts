@@ -108,7 +108,7 @@ function moveOf(
   const { id, body, record, routing } = from;
   const { groupConcurrency } = record;
   const at = context.client.runtime.wallNow();
-  const build: PlannedMove['build'] = (position, expiry) => {
+  const build: PlannedMove['build'] = ({ position, expiry }) => {
     if (!body) return discard(layout, from);
     const recent = context.recentWriter()?.next(record.since);
     if (from.cancelRevision)

@@ -15,7 +15,6 @@ import { idIn } from '../model/lane.js';
 import type { WaitingLocation } from '../model/location.js';
 import { maxRecordBytes } from '../model/recent-list.js';
 import type { HeldRecord } from '../model/records.js';
-import { whenDue } from '../model/target.js';
 import { transition } from '../model/transition.js';
 import { DependencyCheck, type DependencyFailure, type Evidence } from './check-dependencies.js';
 import { deadPerPass, DependencyGraph, type DependentJob, type Pending } from './dependency-graph.js';
@@ -109,8 +108,10 @@ export async function resolveDependencies(loop: TaskLoop): Promise<TaskPass> {
         get(layout.deadOf(location.id), { keysOnly: true }),
       );
       for (const job of dead) if (!kept.has(job)) graph.removeDead(job);
-      const queued = await whereFound(context, ids, (id) => get(layout.job(id), { keysOnly: true }));
-      for (const id of ids) if (!queued.has(id)) graph.checkDependentsOf(id);
+      const bodies = ids.flatMap((id) => layout.bodiesOf(id));
+      const queued = await whereFound(context, bodies, (key) => get(key, { keysOnly: true }));
+      for (const id of ids)
+        if (!layout.bodiesOf(id).some((key) => queued.has(key))) graph.checkDependentsOf(id);
       graph.checkSkipped();
     }
     await resolveLeftovers(context, graph);
@@ -270,20 +271,19 @@ function release(
 ): PlannedMove {
   const { id, record } = location;
   const guarded = [...after.keys()].slice(0, maxGuarded);
-  const build: PlannedMove['build'] = (position) => {
-    const to = whenDue(nextRun ?? location, dueBy(), position);
-    if (nextRun)
-      return transition(layout, {
-        cause: 'startNextRun',
-        from: { id, state: 'absent', nextRun },
-        to,
-        body: nextRun.body,
-      });
+  const build: PlannedMove['build'] = ({ intake }) => {
+    const due = { runAt: (nextRun ?? location).runAt, now: dueBy() };
+    if (nextRun) {
+      const from = { id, state: 'absent', nextRun } as const;
+      return intake.admit(layout, { cause: 'startNextRun', from, body: nextRun.body, ...due });
+    }
     // If a dependency beyond these is enqueued again at this moment, the job starts without waiting for that run.
-    const compared = guarded.slice(0, client.store.txnLimit.scale(maxGuarded));
-    const areFinished = { if: compared.flatMap((other) => isFinished(layout, other)), then: [] };
-    const needs = { if: [], then: [storeNeeds(layout, location, [...after.keys()])] };
-    return combineMoves([areFinished, needs, transition(layout, { cause: 'unblock', from: location, to })]);
+    const areFinished = guarded.flatMap((other) => isFinished(layout, other));
+    const also = {
+      if: areFinished.slice(0, 2 * client.store.txnLimit.scale(maxGuarded)),
+      then: [storeNeeds(layout, location, [...after.keys()])],
+    };
+    return intake.admit(layout, { cause: 'unblock', from: location, ...due }, also);
   };
   const bytes =
     guarded.length > maxGuardedInBatch ? Infinity : bytesOf(nextRun && record, guarded, guarded, guarded);
@@ -310,7 +310,7 @@ async function failDependents(
       chunk.map(([job, failure]) => ({ ...withSatisfied(job), failure })),
     );
     const moves = jobs.map(({ failure: { cause, error, keepDeadMs = context.keepDeadMs }, ...from }) => {
-      const build: PlannedMove['build'] = (_, expiry) => {
+      const build: PlannedMove['build'] = ({ expiry }) => {
         if (!from.body) return discard(layout, from);
         const to = { kind: 'dead', reason: 'failed', at: client.runtime.wallNow(), expiry } as const;
         const wasNotRetried = cause === undefined ? [] : isFinished(layout, cause);

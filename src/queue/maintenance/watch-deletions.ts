@@ -24,6 +24,9 @@ export function watchDeletions(
   const { jobs, dead } = loop.context.layout;
   const exclude = ['put'] as const;
   let cancelHints: (() => void) | undefined;
+  const report = (events: readonly StoreEvent[], deletion: Omit<Deletion, 'key'>): void => {
+    for (const key of events.map(({ kv }) => toText(kv.key))) onDeletion(idIn(key), { key, ...deletion });
+  };
   const onBehind = (): void => {
     cancelHints = loop.watch(jobs, { exclude }, (events) => onHint(idsIn(events)));
   };
@@ -32,11 +35,11 @@ export function watchDeletions(
     { startRevision, exclude, onBehind },
     (events, revision, isCaughtUp) => {
       if (isCaughtUp) cancelHints?.();
-      for (const id of idsIn(events)) onDeletion(id, { revision, wasDead: false });
+      report(events, { revision, wasDead: false });
     },
   );
   const cancelDead = loop.watch(dead, { startRevision, exclude }, (events, revision) => {
-    for (const id of idsIn(events)) onDeletion(id, { revision, wasDead: true });
+    report(events, { revision, wasDead: true });
   });
   return () => {
     cancelHints?.();

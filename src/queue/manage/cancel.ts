@@ -14,7 +14,7 @@ import {
   type JobLocation,
   type WaitingLocation,
 } from '../model/location.js';
-import { transition } from '../model/transition.js';
+import { dropNextRun } from '../model/transition.js';
 import { checkJobVersion, isNextRunVersion } from '../model/version.js';
 
 interface CancelledJob {
@@ -37,7 +37,7 @@ export async function cancel(
       editJob<CancelledJob | undefined>(context, id, wait, async ({ location, revision }) => {
         checkJobVersion(version, location);
         if (isNextRunVersion(version))
-          return (await dropNextRun(context, location, wait.signal)) ? { state: 'waiting' } : conflict;
+          return (await removeNextRun(context, location, wait.signal)) ? { state: 'waiting' } : conflict;
         if (!(isUnfinished(location) ? location.body : location.nextRun)) return undefined;
         const isDone = await cancelAt(context, { location, revision }, wait).catch((error: unknown) => {
           if (!isConclaveError(error, 'NOT_FOUND')) throw error;
@@ -61,15 +61,15 @@ function cancelAt(
 ): Promise<boolean> {
   if (from.state === 'running') return context.form.requestStop(context, { location: from, revision }, wait);
   if (isWaiting(from)) return removeWaiting(context, from, wait.signal);
-  return dropNextRun(context, from, wait.signal);
+  return removeNextRun(context, from, wait.signal);
 }
 
-function dropNextRun(
+function removeNextRun(
   { client, layout }: QueueContext,
   from: JobLocation,
   signal: AbortSignal,
 ): Promise<boolean> {
-  return removeAllExactlyOnce(client, transition(layout, { cause: 'dropNextRun', from }), signal);
+  return removeAllExactlyOnce(client, dropNextRun(layout, from), signal);
 }
 
 async function removeWaiting(

@@ -7,7 +7,6 @@ import { hasSchemaFor } from '../model/job-settings.js';
 import { isWaiting } from '../model/location.js';
 import { type CheckedQueueOptions, checkEnqueueOptions, type EnqueueOptions } from '../model/options.js';
 import { maxValueBytes, snapshotValue } from '../model/prepare-job.js';
-import { rewriteWaiting } from '../model/rewrite.js';
 import { checkJobVersion } from '../model/version.js';
 
 /** The properties of a waiting job that `Queue.change` can update. Omitted properties are kept. */
@@ -59,7 +58,7 @@ export async function changeJob(
       if (!isWaiting(location) || !location.body || location.modRevision === 0n) return undefined;
       const routing = { ...location.routing, ...update };
       const found = { location, revision };
-      return (await rewriteWaiting(context, found, { ...rewrite, routing }, wait.signal)) ?? conflict;
+      return (await context.form.rewriteWaiting(context, found, { ...rewrite, routing }, wait)) ?? conflict;
     });
   });
 }

@@ -4,6 +4,7 @@ import type { ReleaseMessage } from '../../core/session/release-message.js';
 import type { GetOp } from '../../store/model/operations.js';
 import type { KeyValue } from '../../store/model/results.js';
 import type { Move } from './batch.js';
+import type { IntakePlan, RoutedJob } from './intake.js';
 import type { ChangeDecoder, JobChanges, MovedTo } from './job-changes.js';
 import type { JobTypes } from './job-types.js';
 import type { QueueLayout } from './keys.js';
@@ -16,11 +17,13 @@ import type {
   RunningLocation,
   WaitingLocation,
 } from './location.js';
+import type { PreparedJob } from './prepare-job.js';
 import type { QueueState } from './queue-state.js';
 import type { RecentStamp } from './recent-list.js';
 import type { RecentWriter } from './recent-writer.js';
-import type { Dependency } from './records.js';
+import type { Dependency, Routing } from './records.js';
 import type { QueueRetention } from './retention.js';
+import type { Transition } from './transition.js';
 
 /** The dependencies that all components of one queue share. */
 export interface QueueContext {
@@ -38,8 +41,13 @@ export interface QueueContext {
 export interface StoredForm {
   /** Set while a format lacks features. @throws UnsupportedError if one of these options is set */
   rejectOptions?(what: string, options: Readonly<Record<string, unknown>>): void;
-  /** Returns the keys at which the body of a job can be. At most one of them exists. */
-  bodyKeys(layout: QueueLayout, id: string): readonly string[];
+  /**
+   * Gives new jobs their final ids, unless the format keeps those that they have.
+   *
+   * @param sequence the same object for all jobs that may share a transaction
+   */
+  identify?(context: QueueContext, jobs: readonly PreparedJob[], sequence: object): readonly PreparedJob[];
+  planIntake(client: ClientContext, jobs: readonly RoutedJob[]): IntakePlan;
   /**
    * Finds a job at one revision, with its body and its pending next run.
    *
@@ -51,6 +59,25 @@ export interface StoredForm {
   inspector(context: QueueContext, group: string | undefined): (signal?: AbortSignal) => Promise<QueueState>;
   /** Returns the move that cancels a waiting job. @param end undefined if the move must only delete */
   cancelWaiting(context: QueueContext, from: WaitingLocation, end: CancelledEnd | undefined): Move;
+  /**
+   * Rewrites a waiting job exactly once, and moves it if its due time, priority or group requires that. The job
+   * keeps its dependencies.
+   *
+   * @returns the groups that may now have a free slot and a waiting job, or undefined if the job has changed
+   *   since it was located
+   */
+  rewriteWaiting(
+    context: QueueContext,
+    found: AtRevision<WaitingLocation>,
+    rewrite: Rewrite,
+    wait: Wait,
+  ): Promise<readonly string[] | undefined>;
+  /** Returns the move that stores the next run of a job while that is still running. */
+  setNextRun(
+    context: QueueContext,
+    found: AtRevision<RunningLocation>,
+    nextRun: NonNullable<Transition['nextRun']>,
+  ): Move;
   afterCancel?(context: QueueContext, from: WaitingLocation): void;
   /** Marks a running job as canceled, and notifies its worker. @returns false if the job has changed */
   requestStop(context: QueueContext, found: AtRevision<RunningLocation>, wait: Wait): Promise<boolean>;
@@ -74,6 +101,15 @@ export interface StoredForm {
     from: AtRevision<JobLocation>,
     signal: AbortSignal,
   ): AsyncGenerator<KeyValue | AtRevision<MovedTo>, void, undefined>;
+}
+
+/** A `replace` or `change` of a waiting job. */
+export interface Rewrite extends Pick<Transition, 'cause' | 'body' | 'update'> {
+  /** The job's priority and group afterward. */
+  readonly routing: Routing;
+  /** The new due time, or undefined to keep the current one. */
+  readonly runAt: number | undefined;
+  readonly delayMs: number | undefined;
 }
 
 export interface LastState {

@@ -27,8 +27,8 @@ export interface DependencyStatus {
     | Error;
 }
 
-/** The number of ids per read, given etcd's limit on operations. */
-const maxStatusReads = 21;
+/** The reads of statuses in one request, given etcd's limit on operations. */
+const maxStatusReads = 126;
 
 /** Reads the status of jobs, by id, each at one revision. Transfers no bodies or dead letters. */
 export async function readStatuses(
@@ -37,7 +37,8 @@ export async function readStatuses(
   signal: AbortSignal,
 ): Promise<ReadonlyMap<string, DependencyStatus>> {
   const statuses = new Map<string, DependencyStatus>();
-  for (const some of chunks(ids, maxStatusReads))
+  const hasTwoBodyKeys = ids.some((id) => context.layout.bodiesOf(id).length > 1);
+  for (const some of chunks(ids, Math.floor(maxStatusReads / (hasTwoBodyKeys ? 7 : 6))))
     for (const [id, status] of await readSome(context, some, signal)) statuses.set(id, status);
   return statuses;
 }
@@ -48,10 +49,14 @@ async function readSome(
   signal: AbortSignal,
 ): Promise<ReadonlyMap<string, DependencyStatus>> {
   const reads = ids.map((id) => [
-    ...[layout.job(id), layout.heldOf(id), layout.deadOf(id), layout.cancelledOf(id), layout.keptOf(id)].map(
-      (key) => get(key, { keysOnly: true }),
-    ),
     get(layout.result(id)),
+    ...[
+      layout.heldOf(id),
+      layout.deadOf(id),
+      layout.cancelledOf(id),
+      layout.keptOf(id),
+      ...layout.bodiesOf(id),
+    ].map((key) => get(key, { keysOnly: true })),
   ]);
   // The marker comes last, because it is written before any dead letter that expires.
   const found = await new ReadPacer(client.store).readAll([...reads, [get(layout.deadExpires)]], { signal });
@@ -61,7 +66,8 @@ async function readSome(
   return new Map(
     ids.map((id, i) => {
       const { revision = 0n, kvs = [] } = found[i] ?? {};
-      const [body, held, dead, cancelled, kept, result] = kvs;
+      const [result, held, dead, cancelled, kept, chosen, generated] = kvs;
+      const body = chosen ?? generated;
       const withoutOutcome = kept ? 'completed' : 'absent';
       const outcome: DependencyStatus['outcome'] = dead
         ? { state: 'dead', modRevision: dead.modRevision }
@@ -105,7 +111,7 @@ export function holdsWhileDead({ ifFailed = 'hold', failsAfter }: Dependency, mo
   return failsAfter === undefined ? ifFailed === 'hold' : failsAfter === String(modRevision);
 }
 
-/** Returns the two comparisons that hold unless a job is waiting, running or has a pending next run. */
+/** Returns the comparisons that hold unless a job is waiting, running or has a pending next run. */
 export function isFinished(layout: QueueLayout, id: string): readonly Compare[] {
-  return [layout.job(id), layout.heldOf(id)].map((key) => compare.createRevision(key, '=', 0n));
+  return [...layout.bodiesOf(id), layout.heldOf(id)].map((key) => compare.createRevision(key, '=', 0n));
 }

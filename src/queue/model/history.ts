@@ -36,10 +36,10 @@ export async function finishedWithin(
   span: RevisionRange,
   signal: AbortSignal,
 ): Promise<PastRun | undefined> {
-  const { layout, form } = context;
+  const { layout } = context;
   const resultKey = layout.result(id);
   const revision = span.from;
-  const bodies = form.bodyKeys(layout, id).map((key) => get(key, { revision, keysOnly: true }));
+  const bodies = layout.bodiesOf(id).map((key) => get(key, { revision, keysOnly: true }));
   const found = await readHistory(context, [...bodies, get(resultKey, { revision })], signal);
   const [body] = kvsOf(found?.slice(0, -1) ?? []);
   const result = found?.at(-1)?.kvs[0];

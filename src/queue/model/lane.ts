@@ -1,7 +1,8 @@
 import { toText } from '../../base/bytes.js';
-import { decodeName, encodeName } from '../../base/keys.js';
+import { encodeName } from '../../base/keys.js';
 import { compare, type Compare, get, type GetOp, range } from '../../store/model/operations.js';
 import type { KeyValue } from '../../store/model/results.js';
+import { idOf } from './names.js';
 
 /** The length of `<revision>-<index>` in a key. */
 const positionLength = 21;
@@ -100,7 +101,7 @@ export class Lane {
 
 /** Returns the job id at the end of a key. */
 export function idIn(key: string): string {
-  return decodeName(key.slice(key.lastIndexOf('/') + 1));
+  return idOf(key.slice(key.lastIndexOf('/') + 1));
 }
 
 /** Returns the key that pins a floor, or the same key if it is not a floor's. */

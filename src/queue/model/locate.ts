@@ -103,11 +103,11 @@ export interface FinishedLookup extends AtRevision<FinishedLocation | AbsentLoca
 
 /** Finds out whether a job has finished, and how, in one read that does not transfer its body. */
 export async function locateFinished(
-  { client, layout, form }: QueueContext,
+  { client, layout }: QueueContext,
   id: string,
   signal: AbortSignal,
 ): Promise<FinishedLookup> {
-  const bodies = form.bodyKeys(layout, id).map((key) => get(key, { keysOnly: true }));
+  const bodies = layout.bodiesOf(id).map((key) => get(key, { keysOnly: true }));
   const reads = [...bodies, ...finishedReads(layout, id)];
   const { revision, results } = await readTogether(client.store, reads, { signal });
   const [body] = kvsOf(results.slice(0, bodies.length));

@@ -81,6 +81,8 @@ export interface WaitingLocation extends Unfinished {
   readonly state: WaitingState;
   /** The due time of a delayed job, or of a held job that has one. */
   readonly runAt?: number | undefined;
+  /** The create revision of `key`, if the job is held. */
+  readonly createRevision?: bigint | undefined;
 }
 
 export interface RunningLocation extends Unfinished {
@@ -147,7 +149,7 @@ export function waitingAt(
   const found = { id, state, key, modRevision, record };
   if (state === 'held') {
     const held: Partial<HeldRecord> = record;
-    return { ...found, routing: routingOf(held), runAt: held.runAt };
+    return { ...found, routing: routingOf(held), runAt: held.runAt, createRevision: kv?.createRevision };
   }
   const runAt = layout.dueIn(key);
   const current: Partial<DelayRecord> = delay?.until === runAt ? delay : {};

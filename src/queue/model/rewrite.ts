@@ -1,34 +1,20 @@
 import { ConflictError } from '../../base/errors.js';
+import type { Wait } from '../../base/wait.js';
 import { commitExactlyOnceAcrossSessions } from '../../core/commit/exactly-once.js';
 import { combineMoves } from './batch.js';
-import type { QueueContext } from './context.js';
+import type { QueueContext, Rewrite } from './context.js';
 import { lanesOf, type LanePosition, pinFloors, readFloors } from './floors.js';
 import type { AtRevision, WaitingLocation } from './location.js';
-import type { HeldRecord, Routing } from './records.js';
-import { type JobTarget, whenDue } from './target.js';
-import { type Transition, transition } from './transition.js';
+import type { HeldRecord } from './records.js';
+import { type HeldTarget, type JobTarget, whenDue } from './target.js';
+import { transition } from './transition.js';
 
-/** A `replace` or `change` of a waiting job. */
-export interface Rewrite extends Pick<Transition, 'cause' | 'body' | 'update'> {
-  /** The job's priority and group afterward. */
-  readonly routing: Routing;
-  /** The new due time, or undefined to keep the current one. */
-  readonly runAt: number | undefined;
-  readonly delayMs: number | undefined;
-}
-
-/**
- * Rewrites a waiting job exactly once, and moves it if its due time, priority or group requires that. The job
- * keeps its dependencies.
- *
- * @returns the groups that may now have a free slot and a waiting job, or undefined if the job has changed
- *   since it was located
- */
+/** See `StoredForm.rewriteWaiting`. */
 export async function rewriteWaiting(
   context: QueueContext,
   { location: from, revision }: AtRevision<WaitingLocation>,
   { routing, runAt, delayMs, ...rewrite }: Rewrite,
-  signal: AbortSignal,
+  { signal }: Wait,
 ): Promise<readonly string[] | undefined> {
   const { client, layout } = context;
   const targetAt = (position: LanePosition): JobTarget => {
@@ -51,7 +37,12 @@ export async function rewriteWaiting(
     : undefined;
 }
 
-function heldTarget({ layout }: QueueContext, from: WaitingLocation, runAt: number | undefined): JobTarget {
+/** Returns the target of a held job that keeps its dependencies. @throws ConflictError */
+export function heldTarget(
+  { layout }: QueueContext,
+  from: WaitingLocation,
+  runAt: number | undefined,
+): HeldTarget {
   const { after, index = 0 }: Partial<HeldRecord> = from.record;
   if (after) return { kind: 'held', after, runAt: runAt ?? from.runAt, index };
   throw new ConflictError(

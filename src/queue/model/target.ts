@@ -6,6 +6,7 @@ import { firstLaneOf, type LanePosition } from './floors.js';
 import type { QueueLayout } from './keys.js';
 import { type Lane, revisionIn } from './lane.js';
 import { isUnfinished, isWaiting, type JobLocation } from './location.js';
+import { putRecord, type RecentStamp } from './recent-list.js';
 import {
   attemptOf,
   type DeadReason,
@@ -90,6 +91,7 @@ export interface HeldTarget {
   readonly runAt: number | undefined;
   /** The job's position within its transaction. */
   readonly index: number;
+  readonly bytes?: number;
 }
 
 export interface RunningTarget {
@@ -307,7 +309,7 @@ class Mover {
     return { states: ['delayed'], key, if: [], then };
   }
 
-  toHeld({ after, runAt, index }: HeldTarget): Placement {
+  toHeld({ after, runAt, index, bytes }: HeldTarget): Placement {
     const layout = this.#layout;
     const key = layout.heldOf(this.#id);
     const { priority, group } = this.#routing;
@@ -318,6 +320,7 @@ class Mover {
       index,
       ...(group !== undefined && { group }),
       ...(runAt !== undefined && { runAt }),
+      ...(bytes !== undefined && { bytes }),
     };
     const then = this.#store(key, record);
     if (this.#job.from.state === 'held') return { states: ['held'], key, if: [], then };
@@ -432,6 +435,22 @@ export function outcomeOps(layout: QueueLayout, job: FinishingJob, to: FinalTarg
   const value = encode(outcome);
   const retained = lease === undefined ? [] : [put(layout.result(from.id), value, { lease })];
   return isKept ? [...retained, put(layout.keptOf(from.id), value)] : retained;
+}
+
+/** Returns the write of the record for `keepRecent`, if the job finishes and has a stamp. */
+export function recentOps(
+  layout: QueueLayout,
+  { from, body = placeholderBody, record }: FinishingJob,
+  { to, recent }: { readonly to: JobTarget; readonly recent?: RecentStamp | undefined },
+): readonly Op[] {
+  if (!recent || !('at' in to)) return [];
+  const { value, group, enqueuedAt } = body;
+  // A dead letter's record already counts its last attempt.
+  const attempts = attemptOf(record) - Number(to.kind === 'dead' || from.state !== 'running');
+  const end = to.kind === 'dead' ? { reason: to.reason, error: record.error } : resultIn(to);
+  const { startedAt, position } = recent;
+  const job = { state: to.kind, at: to.at, startedAt, enqueuedAt, attempts, group, value, ...end };
+  return [putRecord(layout, position, from.id, job)];
 }
 
 /** A key at the front of a lane, and the comparison that the floor has not passed it. */

@@ -4,9 +4,8 @@ import { type StoredFailure, withFailure } from './attempts.js';
 import { combineMoves, type Move, noMove } from './batch.js';
 import type { QueueLayout } from './keys.js';
 import { isUnfinished, type JobLocation, type RunningLocation } from './location.js';
-import { putRecord, type RecentStamp } from './recent-list.js';
+import type { RecentStamp } from './recent-list.js';
 import {
-  attemptOf,
   type WorkerLosses,
   encode,
   freshRecord,
@@ -14,12 +13,10 @@ import {
   type JobRecord,
   type NewBody,
   type NextRunRecord,
-  placeholderBody,
-  resultIn,
 } from './records.js';
 import type { State } from './state.js';
 import { type TransitionCause, type TransitionRule, transitions } from './table.js';
-import { enter, type JobTarget } from './target.js';
+import { enter, type JobTarget, recentOps } from './target.js';
 
 /** A transition to build. The row of `cause` in the table determines which of the optional inputs apply. */
 export interface Transition {
@@ -70,44 +67,38 @@ export function transition(layout: QueueLayout, request: Transition): Move {
       ...(body && body !== before ? [put(layout.job(from.id), encode(body))] : []),
       ...(cancelledAt === undefined ? [] : [put(layout.cancelOf(from.id), encode({ at: cancelledAt }))]),
     ];
-    return combineMoves([source, nextRunMove(layout, rule, request), { if: [], then: writes }]);
+    return combineMoves([source, nextRunMove(layout, request), { if: [], then: writes }]);
   }
   const record = nextRecord(rule, isUnfinished(from) ? from.record : freshRecord, request);
   const placement = enter(layout, { from, body, isBodyChanged: body !== before, record }, to);
   for (const state of placement.states) checkEdge(cause, from.state, state);
   const exit = { if: [], then: leave(layout, from, rule, { isNamed, nextKey: placement.key }) };
-  const recent = recentMove(layout, request, record);
-  return combineMoves([source, nextRunMove(layout, rule, request), exit, placement, recent]);
+  const recent = {
+    if: [],
+    then: recentOps(layout, { from, body: before, record }, { to, recent: request.recent }),
+  };
+  return combineMoves([source, nextRunMove(layout, request), exit, placement, recent]);
 }
 
-/** Returns the part of an enqueue that takes a chosen id, if that is free, from the outcome of an earlier job. */
-export function takeId(layout: QueueLayout, id: string, cause: 'enqueue' | 'reuseId'): Move {
+/** Returns the part of a transition that takes a job with a chosen id from where it is, unless that is in a list. */
+export function departure(layout: QueueLayout, request: Transition): Move {
+  const { cause, from } = request;
   const rule = transitions[cause];
-  const from = { id, state: 'absent' } as const;
-  return {
-    if: [...guard(layout, from, rule, true), compare.createRevision(layout.heldOf(id), '=', 0n)],
+  const exit = {
+    if: guard(layout, from, rule, true),
     then: leave(layout, from, rule, { isNamed: true, nextKey: undefined }),
   };
+  return combineMoves([exit, nextRunMove(layout, request)]);
 }
 
-/** @param record the job's record after the transition */
-function recentMove(layout: QueueLayout, { from, to, recent }: Transition, record: JobRecord): Move {
-  if (!recent || !to || !('at' in to)) return noMove;
-  const { value, group, enqueuedAt } = bodyAt(from) ?? placeholderBody;
-  // A dead letter's record already counts its last attempt.
-  const attempts = attemptOf(record) - Number(to.kind === 'dead' || from.state !== 'running');
-  const end = to.kind === 'dead' ? { reason: to.reason, error: record.error } : resultIn(to);
-  const job = {
-    state: to.kind,
-    at: to.at,
-    startedAt: recent.startedAt,
-    enqueuedAt,
-    attempts,
-    group,
-    value,
-    ...end,
-  };
-  return { if: [], then: [putRecord(layout, recent.position, from.id, job)] };
+/** Returns the move that deletes a pending next run. A finished job must also be as it was read. */
+export function dropNextRun(layout: QueueLayout, from: JobLocation): Move {
+  return (isUnfinished(from) ? nextRunMove : transition)(layout, { cause: 'dropNextRun', from });
+}
+
+/** Returns the body that a transition leaves. It is the same object if nothing changes. */
+export function bodyAfter(request: Transition): JobBody | undefined {
+  return nextBody(transitions[request.cause], bodyAt(request.from), request);
 }
 
 function checkEdge(cause: TransitionCause, from: State, to: State | undefined): void {
@@ -180,11 +171,8 @@ function history(
 }
 
 /** Applies the column `nextRun`. */
-function nextRunMove(
-  layout: QueueLayout,
-  rule: TransitionRule,
-  { from, to, body, nextRun }: Transition,
-): Move {
+export function nextRunMove(layout: QueueLayout, { cause, from, to, body, nextRun }: Transition): Move {
+  const rule = transitions[cause];
   if (rule.nextRun === 'keep') return noMove;
   const key = layout.heldOf(from.id);
   const isUnchanged = from.nextRun ? [compare.modRevision(key, '=', from.nextRun.modRevision)] : [];
@@ -196,7 +184,11 @@ function nextRunMove(
     case 'start':
     case 'drop':
       // The key of a held job is its own, and such a job has no next run.
-      return from.state === 'held' || to?.kind === 'held' ? noMove : { if: isUnchanged, then: [remove(key)] };
+      if (from.state === 'held' || to?.kind === 'held') return noMove;
+      return {
+        if: isUnchanged,
+        then: [remove(key), ...(from.nextRun ? [remove(layout.nextRunOf(from.id))] : [])],
+      };
   }
 }
 
@@ -214,7 +206,8 @@ export function guard(
   const { id } = from;
   if (from.state === 'dead') return [compare.modRevision(layout.deadOf(id), '=', from.modRevision)];
   if (!isUnfinished(from)) {
-    const keys = [layout.job(id), ...(isNamed && !reusesId(rule) ? outcomeKeys(layout, id) : [])];
+    if (!isNamed) return [compare.createRevision(layout.job(id), '=', 0n)];
+    const keys = [...layout.bodiesOf(id), ...(reusesId(rule) ? [] : outcomeKeys(layout, id))];
     return keys.map((key) => compare.createRevision(key, '=', 0n));
   }
   if (from.state === 'running') return runningGuard(layout, from);

@@ -121,8 +121,8 @@ async function mayHaveDroppedResult(
   { id, state, deleteRevision }: PastRun,
   signal: AbortSignal,
 ): Promise<boolean> {
-  const { layout, form } = context;
-  const keys = state === 'cancelled' ? [layout.cancelOf(id)] : form.bodyKeys(layout, id);
+  const { layout } = context;
+  const keys = state === 'cancelled' ? [layout.cancelOf(id)] : layout.bodiesOf(id);
   const reads = keys.map((key) => get(key, { revision: deleteRevision - 1n }));
   const past = await readHistory(context, reads, signal);
   const [kv] = kvsOf(past ?? []);
@@ -164,11 +164,11 @@ async function waitForNextRun(
   const revision = await waitForDeletion(context, seen, wait.signal);
   const reads = [
     ...deletionReads(seen.key, revision),
-    get(context.layout.job(id), { revision, keysOnly: true }),
+    ...context.layout.bodiesOf(id).map((key) => get(key, { revision, keysOnly: true })),
   ];
   const past = await readHistory(context, reads, wait.signal);
   if (past && deletedIn(past)?.createRevision === createRevision) {
-    const body = past[2]?.kvs[0];
+    const [body] = kvsOf(past.slice(2));
     const deletion = { revision, since: revision };
     if (body?.modRevision === revision) return { ...deletion, body, location: { id, state: 'absent' } };
     return { ...deletion, body: undefined, location: { id, state: 'cancelled' } };

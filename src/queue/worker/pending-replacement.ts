@@ -42,9 +42,14 @@ export class PendingReplacement {
     return get(this.#key);
   }
 
+  /** Checks whether `observe` would change the run. It does not need the value. */
+  differsFrom(kv: KeyValue | undefined): boolean {
+    return !this.#isIgnored && kv?.modRevision !== this.run?.modRevision;
+  }
+
   /** @param kv the result of `read` @returns whether the run has changed */
   observe(kv: KeyValue | undefined): boolean {
-    if (this.#isIgnored || kv?.modRevision === this.run?.modRevision) return false;
+    if (!this.differsFrom(kv)) return false;
     this.#values++;
     const isContended = this.#values > maxValues;
     if (isContended) this.maxDelayMs = contendedDelayMs;

@@ -1,8 +1,12 @@
 import { HoldLostError, OutcomeUnknownError, ResourceExhaustedError } from '../../base/errors.js';
+import { stringifyDeep } from '../../base/json.js';
 import type { Runtime } from '../../base/runtime.js';
 import type { Ticket } from '../../core/wait-queue/ticket.js';
+import { get, prefix } from '../../store/model/operations.js';
 import type { KeyValue } from '../../store/model/results.js';
+import { readTogether } from '../../store/read/read-together.js';
 import { backoffMs } from '../../store/request/retry.js';
+import { type PreparedNextJob, requestBytes } from '../enqueue/next-job.js';
 import type { PauseRequest } from '../limits/pause.js';
 import { type StoredFailure, storedFailure } from '../model/attempts.js';
 import type { Move } from '../model/batch.js';
@@ -102,10 +106,12 @@ export type JobVerdict = Disposition & { readonly failure?: { readonly error: un
 
 export interface Completion extends StoredResult {
   readonly kind: 'completed';
-  /** Builds the move that enqueues the follow-up jobs. */
-  readonly next?: () => Promise<Move>;
+  /** The follow-up jobs, if there are any. */
+  readonly next?: readonly PreparedNextJob[];
 }
 
+/** Leaves room in the request for the job's keys, and for its record of `keepRecent`. */
+const maxBytesWithCopy = 1_200_000;
 const resultOfJob = 'the result of a job (ack, or the return value of its handler)';
 const withoutResult: Completion = { kind: 'completed', result: undefined };
 
@@ -172,6 +178,30 @@ export function effectOf(verdict: JobVerdict, record: JobRecord): Pick<Transitio
 /** Checks whether the outcome of a completed job has a reader, because the job has a result or a chosen id. */
 export function hasReader({ result, isResultIncomplete }: Completion, { isNamed }: JobBody): boolean {
   return result !== undefined || isResultIncomplete === true || isNamed === true;
+}
+
+/** Checks whether the job has dependents, and a copy of its result fits in the request. Maintenance copies the others. */
+export function keepsResult({ result, next = [] }: Completion, { hasDependents }: JobBody): boolean {
+  if (!hasDependents) return false;
+  return 2 * Buffer.byteLength(stringifyDeep([result])) + requestBytes(next) <= maxBytesWithCopy;
+}
+
+/** Checks whether a completed job can be settled without storing anything, as it must be while etcd is over quota. */
+export function mayDropOutcome(verdict: JobVerdict, { hasDependents }: JobBody): boolean {
+  return verdict.kind === 'completed' && !verdict.next && !hasDependents;
+}
+
+/** Checks whether an expiring dead letter needs a tombstone. It may cost a read. */
+export async function needsTombstone(
+  { layout }: QueueContext,
+  { body, ticket }: OwnedJob,
+  reason: DeadReason,
+): Promise<boolean> {
+  const { hasDependents, isNamed = reason === 'unreadable' } = body;
+  if (hasDependents || !isNamed) return hasDependents ?? false;
+  // Only an existing dependent, held or dead, can have seen an earlier run of this job complete.
+  const reads = [layout.held, layout.ended].map((start) => get(prefix(start), { countOnly: true }));
+  return (await readTogether(ticket.session.store, reads)).results.some(({ count }) => count > 0);
 }
 
 /** Publishes the failed attempt and the dead letter that a settlement has stored, if any. */

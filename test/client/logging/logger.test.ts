@@ -156,7 +156,6 @@ describe('the lines of a job', () => {
   const types = { mail: jobType(), report: jobType() };
 
   it('have its group and type after a failure, a lost worker and a failed dependency', async () => {
-    notInFormat2Yet('replace');
     await using world = await World.open();
     const { client, log } = await logged(world);
     const queue = client.queue('q', { types, maxCrashes: 1 });
@@ -435,7 +434,6 @@ describe('values and secrets', () => {
   });
 
   it('are not logged if a schema quotes a job or a configuration value', async () => {
-    notInFormat2Yet('flows');
     const validate = (value: unknown) => ({ issues: [{ message: `got ${String(value)}` }] });
     const schema: StandardSchema = { '~standard': { version: 1, vendor: 'test', validate } };
     await using world = await World.open();

@@ -69,7 +69,6 @@ describe.each(Object.entries(workers))('a worker (%s)', (way, start) => {
 
 describe('a queue', () => {
   it('runs each job of a flow once and in order, whenever the shutdown starts', async () => {
-    notInFormat2Yet('flows');
     for (let delayMs = 0; delayMs < 150; delayMs += 7) {
       await using world = await World.open({ trace: false });
       const [client, successor] = [await world.client(), await world.client()];
@@ -95,7 +94,6 @@ describe('a queue', () => {
   });
 
   it('runs the occurrences of a schedule once each, also those during the drain', async () => {
-    notInFormat2Yet('schedules');
     await using world = await World.open({ trace: false });
     const [client, successor] = [await world.client(), await world.client()];
     await client.queue('q').schedule('tick', { everyMs: 10_000 });

@@ -15,7 +15,6 @@ import {
 import { describeRequest, isMutation } from '../../../src/store/request/caller.js';
 import { type Transport, TransportError } from '../../../src/store/transport.js';
 import { World } from '../../../src/testing/index.js';
-import { notInFormat2Yet } from '../../support/queue-format.js';
 import { resendWrites } from '../../support/resending-proxy.js';
 
 /** Opens a client behind a proxy that may resend writes. It does so once `resend` is called. */
@@ -402,7 +401,6 @@ describe('behind a proxy that may resend writes', () => {
   });
 
   it('deletes work over quota, and a resent one is not reported as a miss', async () => {
-    notInFormat2Yet('schedules');
     await using world = await World.open();
     const { client, resend } = await proxied(world);
     const queue = client.queue('q');
@@ -417,7 +415,6 @@ describe('behind a proxy that may resend writes', () => {
   });
 
   it('maintenance fires schedules, promotes jobs and records the ages of results', async () => {
-    notInFormat2Yet('schedules');
     await using world = await World.open({ trace: false });
     const { client, resend } = await proxied(world);
     resend();

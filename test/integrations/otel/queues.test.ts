@@ -48,7 +48,6 @@ it.each([
   ['process', 'process', SpanKind.CONSUMER],
   ['ack', 'settle', SpanKind.CLIENT],
 ])('the %s span follows the messaging semantic conventions', async (name, type, kind) => {
-  notInFormat2Yet('flows');
   await using seen = await Observed.open();
   await seen.queue.enqueueFlow([{ id: 'x', value: 'secret' }]);
   await seen.work(() => 'secret');
@@ -107,7 +106,6 @@ it('a value that the schema rejects is recorded as a failed attempt', async () =
 });
 
 it('the trace continues through receive and next jobs, and records a next job that was not enqueued', async () => {
-  notInFormat2Yet('next jobs');
   await using seen = await Observed.open();
   const bills = seen.client.queue('bills');
   await seen.queue.enqueue(1);
@@ -152,7 +150,6 @@ it.each<[string, (job: Delivery, queue: Queue, value: number) => Promise<unknown
 ])(
   'if each job enqueues the next %s, a linked trace starts after every ten jobs',
   async (way, enqueueNext) => {
-    if (way === 'with its acknowledgment') notInFormat2Yet('next jobs');
     await using seen = await Observed.open();
     await seen.queue.enqueue(1);
     await seen.work((job) => job.value === 25 || enqueueNext(job, seen.queue, Number(job.value) + 1));
@@ -179,7 +176,6 @@ it.each([
 });
 
 it('a job continues the trace that replaced it, not a trace that changed it or enqueued a duplicate', async () => {
-  notInFormat2Yet('replace');
   await using seen = await Observed.open();
   for (const replace of [false, true, false]) await seen.queue.enqueue(1, { id: 'x', replace });
   await seen.queue.change('x', { value: 2 });
@@ -223,7 +219,6 @@ it.each([undefined, null, 'text', { traceparent: 7, baggage: {} }, { traceparent
 );
 
 it('outbox rows are counted as sent, and each job starts its own trace', async () => {
-  notInFormat2Yet('the outbox');
   await using seen = await Observed.open();
   let rows = [1, 2].map((id) => ({ id, value: id }));
   const stop = new AbortController();

@@ -152,7 +152,6 @@ export function controlContract(harness: Harness): void {
   });
 
   it('fires each occurrence of a schedule once, even if two processes run maintenance', async () => {
-    notInFormat2Yet('schedules');
     const { one, other } = pairOn(harness);
     const everyMs = 1_000;
     const [mine, theirs] = [

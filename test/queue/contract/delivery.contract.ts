@@ -2,7 +2,6 @@ import { expect, it } from 'vitest';
 import { HoldLostError } from '../../../src/index.js';
 import { outcome } from '../../lock/observe.js';
 import type { Harness } from '../../lock/harness.js';
-import { notInFormat2Yet } from '../../support/queue-format.js';
 import { expectNothing, pairOn, completeNext, completeAll, untilAborted, untilState } from '../pair.js';
 import { deleteClaim } from '../stored.js';
 
@@ -129,7 +128,6 @@ export function deliveryContract(harness: Harness): void {
   );
 
   it('is acknowledged together with 40 grouped jobs for 40 new queues', async () => {
-    notInFormat2Yet('next jobs');
     const { one, name } = pairOn(harness);
     await one.enqueue('x', { id: 'x', group: 'g' });
     const delivery = await one.receive();

@@ -2,7 +2,6 @@ import { expect, it } from 'vitest';
 import * as z from 'zod';
 import { outcome } from '../../lock/observe.js';
 import type { Harness } from '../../lock/harness.js';
-import { notInFormat2Yet } from '../../support/queue-format.js';
 import {
   expectNothing,
   pairOn,
@@ -155,7 +154,6 @@ export function enqueueContract(harness: Harness): void {
   });
 
   it('with replace, uses the value of the latest call, even while the job is running', async () => {
-    notInFormat2Yet('replace');
     const { one, other } = pairOn(harness);
     const latest = { id: 'job', replace: true };
     expect(await one.enqueue(1, latest)).toEqual({ id: 'job', created: true });
@@ -179,7 +177,6 @@ export function enqueueContract(harness: Harness): void {
   });
 
   it('debounces with replace and delayMs, keeping the latest value', async () => {
-    notInFormat2Yet('replace');
     const { one, other } = pairOn(harness);
     const settled = { id: 'index', replace: true, delayMs: hourMs };
     for (const value of ['a', 'b', 'c']) await one.enqueue(value, settled);
@@ -188,7 +185,6 @@ export function enqueueContract(harness: Harness): void {
   });
 
   it('does not rerun a canceled job, even if replace requested another run', async () => {
-    notInFormat2Yet('replace');
     const { one, other } = pairOn(harness);
     await one.enqueue(1, { id: 'job' });
     const running = await other.receive();

@@ -1,12 +1,9 @@
 import { describe, expect, it } from 'vitest';
 import type { Harness } from '../../lock/harness.js';
-import { notInFormat2Yet } from '../../support/queue-format.js';
 import { expectNothing, mark, pairOn, completeNext, collectEventsUntil, untilState } from '../pair.js';
 
 /** Tests job dependencies. */
 export function flowContract(harness: Harness): void {
-  notInFormat2Yet('flows');
-
   it('keeps the order of more dependents than one transaction can unblock', async () => {
     const { one, other } = pairOn(harness);
     const ids = Array.from({ length: 600 }, (_, i) => `dependent ${i}`);

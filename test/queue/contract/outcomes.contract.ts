@@ -3,7 +3,6 @@ import type { DeadLetter, Queue } from '../../../src/index.js';
 import { outcome } from '../../lock/observe.js';
 import type { Harness } from '../../lock/harness.js';
 import { eventually } from '../../support/eventually.js';
-import { notInFormat2Yet } from '../../support/queue-format.js';
 import { expectNothing, pairOn, completeNext, completeAll } from '../pair.js';
 
 const hourMs = 3_600_000;
@@ -40,7 +39,6 @@ export function outcomesContract(harness: Harness): void {
   });
 
   it('is listed by recent, trimmed, and deleted by clearFinished', async () => {
-    notInFormat2Yet('keepRecent');
     const { one, other } = pairOn(harness, { keepRecent: 2 });
     await deadLetter({ one, other }, ['dead']);
     await one.enqueueAll([0, 1, 2, 3].map((value) => ({ value, id: value })));

@@ -2,7 +2,6 @@ import { describe, expect, it } from 'vitest';
 import { type Conclave, isConclaveError, type Queue, ResourceExhaustedError } from '../../../src/index.js';
 import { World } from '../../../src/testing/index.js';
 import { outcome } from '../../lock/observe.js';
-import { notInFormat2Yet } from '../../support/queue-format.js';
 import { isEnqueue } from '../requests.js';
 
 const timeoutMs = 5_000;
@@ -36,7 +35,6 @@ describe('during an outage', () => {
         ]),
     ],
   ])('each %s ends in its own time', async (way, call, maxSize) => {
-    if (!/^enqueue( |$)/.test(way)) notInFormat2Yet('replace, flows');
     await using world = await World.open({ trace: false });
     const { client, queue } = await producer(world, maxSize);
     world.partition(client);
@@ -159,7 +157,6 @@ describe('the error of a call that stored some jobs', () => {
   });
 
   it('lists the jobs of a flow in the given order', async () => {
-    notInFormat2Yet('flows');
     await using world = await World.open({ trace: false });
     const { queue } = await producer(world, 41);
 
@@ -171,7 +168,6 @@ describe('the error of a call that stored some jobs', () => {
   });
 
   it('omits only the job whose replacement failed', async () => {
-    notInFormat2Yet('replace');
     await using world = await World.open();
     const { queue } = await producer(world);
     await world.store.put('conclave/queue/q/job/a', 'not a job');

@@ -1,12 +1,10 @@
 import { describe, expect, it } from 'vitest';
 import { World } from '../../../src/testing/index.js';
-import { notInFormat2Yet } from '../../support/queue-format.js';
 
 describe.each([
   ['enqueueAll', '{ value, ...options }'],
   ['enqueueFlow', '{ id, value, after, ...options }'],
 ] as const)('%s', (method, shape) => {
-  if (method === 'enqueueFlow') notInFormat2Yet('flows');
   it.each([1, 'text', null, undefined, { id: 'b' }, { type: 'mail' }])(
     'explains that %j is not a job, and stores nothing',
     async (bare) => {

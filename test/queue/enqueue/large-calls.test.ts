@@ -3,7 +3,6 @@ import { sleep } from '../../../src/base/runtime.js';
 import type { Conclave, Queue, StandardSchema } from '../../../src/index.js';
 import { World } from '../../../src/testing/index.js';
 import { outcome } from '../../lock/observe.js';
-import { notInFormat2Yet } from '../../support/queue-format.js';
 
 const jobs = (): { id: string; value: unknown }[] =>
   Array.from({ length: 300 }, (_, i) => ({ id: `${i}`, value: i }));
@@ -24,7 +23,6 @@ function schemaOf(validate: StandardSchema['~standard']['validate']): StandardSc
 const noStrings = schemaOf((value) => (typeof value === 'string' ? { issues: [] } : { value }));
 
 describe.each(['enqueueAll', 'enqueueFlow'] as const)('a large %s', (method) => {
-  if (method === 'enqueueFlow') notInFormat2Yet('flows');
   it('stores its arguments as they were at the time of the call', async () => {
     await using world = await World.open({ trace: false });
     const queue = (await busyClient(world)).queue('q');
@@ -112,7 +110,6 @@ describe.each(['enqueueAll', 'enqueueFlow'] as const)('a large %s', (method) => 
 });
 
 it('a large flow keeps the dependencies that it had at the time of the call', async () => {
-  notInFormat2Yet('flows');
   await using world = await World.open({ trace: false });
   const queue = (await busyClient(world)).queue('q');
   const after = ['0'];
@@ -125,7 +122,6 @@ it('a large flow keeps the dependencies that it had at the time of the call', as
 });
 
 it('a replacement wins over the last job of an earlier large call', async () => {
-  notInFormat2Yet('replace');
   await using world = await World.open({ trace: false });
   const queue = (await busyClient(world)).queue('q');
   const all = jobs().map((job) => ({ ...job, replace: true }));

@@ -2,7 +2,6 @@ import { expect, it } from 'vitest';
 import { isConclaveError, toText } from '../../../src/index.js';
 import { World } from '../../../src/testing/index.js';
 import { outcome } from '../../lock/observe.js';
-import { notInFormat2Yet } from '../../support/queue-format.js';
 
 const isDone = (result: unknown): boolean =>
   typeof result === 'object' && result !== null && 'created' in result;
@@ -61,7 +60,6 @@ it('an enqueue fails with UNAVAILABLE if other producers always win the race', a
 });
 
 it('a queue that is over its limit accepts calls that add no job', async () => {
-  notInFormat2Yet('replace');
   await using world = await World.open();
   const client = await world.client();
   await client.queue('q').enqueueAll(['a', 'b'].map((id) => ({ id, value: 0 })));
@@ -73,7 +71,6 @@ it('a queue that is over its limit accepts calls that add no job', async () => {
 });
 
 it('concurrent calls keep the limits of their own Queue objects', async () => {
-  notInFormat2Yet('replace');
   await using world = await World.open();
   const client = await world.client();
   const [limited, unlimited] = [client.queue('q', { maxSize: 1 }), client.queue('q')];

@@ -2,7 +2,6 @@ import { describe, expect, it } from 'vitest';
 import type { Queue } from '../../../src/index.js';
 import { relayOutbox } from '../../../src/integrations/outbox/index.js';
 import { World } from '../../../src/testing/index.js';
-import { notInFormat2Yet } from '../../support/queue-format.js';
 import { withSlots } from '../pair.js';
 
 const id = 'sync';
@@ -37,7 +36,6 @@ describe('the queue option reuseId', () => {
   );
 
   it('is a default for each job of enqueueAll', async () => {
-    notInFormat2Yet('replace');
     await using world = await World.open();
     const queue = await afterOneRun(world);
 
@@ -53,7 +51,6 @@ describe('the queue option reuseId', () => {
   });
 
   it('does not apply to flows, next jobs, the outbox or other Queue objects', async () => {
-    notInFormat2Yet('flows, next jobs');
     await using world = await World.open();
     const queue = await afterOneRun(world);
     const client = await world.client();
@@ -89,7 +86,6 @@ it.each([
 ])(
   'repeating an enqueue with an id and %j after an unknown outcome gives %i runs',
   async (options, expected) => {
-    if ('replace' in options) notInFormat2Yet('replace');
     await using world = await World.open();
     const producer = await world.client();
     const call = new AbortController();

@@ -6,7 +6,7 @@ import { DependencyGraph } from '../../../src/queue/maintenance/dependency-graph
 import type { MaintenanceContext } from '../../../src/queue/maintenance/reconcile.js';
 import { Queue } from '../../../src/queue/queue.js';
 import { type RequestTo, World } from '../../../src/testing/index.js';
-import { byFormat, isFormat2, notInFormat2Yet } from '../../support/queue-format.js';
+import { byFormat, isFormat2 } from '../../support/queue-format.js';
 import { jobsOf, named } from '../crashes.js';
 import { collectEventsUntil, expectNothing } from '../pair.js';
 
@@ -135,7 +135,6 @@ describe('a dead letter', () => {
   });
 
   it.each([0, keepDeadMs])('does not take a pending next run along, with %i', async (ms) => {
-    notInFormat2Yet('replace');
     await using world = await World.open();
     const [queue] = await open(world, { keepDeadMs: ms });
     await queue.enqueue(1, { id: 'a' });
@@ -243,7 +242,6 @@ describe('a dead letter', () => {
   });
 
   it.each([1, 2, 3])('is kept for its own time under random faults, seed %i', async (seed) => {
-    notInFormat2Yet('replace, flows');
     await using world = await World.open({ seed, trace: false });
     const { runtime } = world.peer();
     const pick = <T>(items: readonly T[]): T => items[Math.floor(runtime.random() * items.length)]!;
@@ -323,7 +321,6 @@ describe('a dead letter', () => {
 
 // guarantees.md: job-dependencies
 describe('a dependent', () => {
-  notInFormat2Yet('flows');
   const flow = [...jobsOf(['a', 'b']), { id: 'c', value: null, after: ['a', 'b'] }];
 
   it('dies when its dependency expires, even after a retry', async () => {

@@ -105,7 +105,6 @@ describe.each<[string, Omit<QueueOptions, 'schema'>, typeof slowKeeperIn?]>([
 ])('a script that polls %s', (_, options, startOther) => {
   if (options.maxRunning) notInFormat2Yet('maxRunning');
   it.each(backlogs)('finds %s', async (backlog, fill, values) => {
-    if (/schedule|next run|dependents/.test(backlog)) notInFormat2Yet('schedules, replace, flows');
     await using world = await World.open({ trace: false });
     const producer = await scriptIn(world);
     await world.run(fill(strictQueueOf(producer)));
@@ -244,7 +243,6 @@ it('a poll does not start a job whose due time maintenance has yet to correct', 
 });
 
 it('a poll does not fail a dependent for lack of an outcome that maintenance knows', async () => {
-  notInFormat2Yet('flows');
   await using world = await World.open();
   const maintainer = await world.client();
   const queue = maintainer.queue('q');
@@ -286,7 +284,6 @@ it('a repeated empty poll costs one request, whatever is waiting', async () => {
 });
 
 it('a settlement makes a poll read many held jobs and groups only until the first empty result', async () => {
-  notInFormat2Yet('flows');
   await using world = await World.open();
   const [maintainer, client] = [await world.client(), await world.client()];
   const [producer, queue] = [maintainer.queue('q'), client.queue('q')];

@@ -3,7 +3,7 @@ import { describe, expect, it, onTestFinished } from 'vitest';
 import type { Queue } from '../../../src/index.js';
 import { hex16 } from '../../../src/queue/model/lane.js';
 import { World } from '../../../src/testing/index.js';
-import { assertsFormat1, byFormat, notInFormat2Yet } from '../../support/queue-format.js';
+import { assertsFormat1, byFormat } from '../../support/queue-format.js';
 import { completeAll, startMaintenance } from '../pair.js';
 import { isCorrection, isPromotion } from '../requests.js';
 
@@ -124,7 +124,6 @@ describe('jobs with one due time keep their enqueue order', () => {
   const upTo = (length: number): number[] => Array.from({ length }, (_, n) => n);
 
   it('across producers, batches and changes', async () => {
-    notInFormat2Yet('change');
     await using world = await World.open();
     const [one, other] = [(await world.client()).queue('q'), (await world.client()).queue('q')];
     const options = (n: number) => ({ id: 9 - n, delayMs: 1_000, group: 'g' });
@@ -156,7 +155,6 @@ describe('jobs with one due time keep their enqueue order', () => {
 });
 
 describe.each([300_000, -300_000])('just before a skew of %i ms is corrected', (byMs) => {
-  notInFormat2Yet('change, replace');
   it.each<[string, (queue: Queue) => Promise<unknown>, number]>([
     ['a new value keeps the delay', (queue) => queue.change('a', { value: 1 }), 20_000],
     ['a new priority keeps the delay', (queue) => queue.change('a', { priority: 1 }), 20_000],

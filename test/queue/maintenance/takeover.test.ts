@@ -47,7 +47,7 @@ const duties: [string, (queue: Queue) => Promise<unknown>][] = [
 // guarantees.md: queue-progress
 describe('a process that stalls with the keep-alive thread', () => {
   it.each(duties)('hands over %s, keeps its holds, and reports no loss', async (duty, add) => {
-    if (duty !== 'a delayed job') notInFormat2Yet('schedules, rates');
+    if (/rate|token|pause/.test(duty)) notInFormat2Yet('rates');
     await using world = await World.open({ trace: false });
     const fleet = new Fleet(world);
     const logged: unknown[] = [];
@@ -103,7 +103,7 @@ describe('a process that stalls with the keep-alive thread', () => {
     { when: 'that arrived during its stall', stalls: 1, awakeMs: 0, hasDeploys: true },
     { when: 'that changes in each of its rare stalls', stalls: 3, awakeMs: takeoverMs, hasDeploys: true },
   ])('leaves timing to a healthy holder $when', async ({ stalls, awakeMs, hasDeploys }) => {
-    notInFormat2Yet('schedules, rates');
+    notInFormat2Yet('rates');
     await using world = await World.open({ trace: false });
     const fleet = new Fleet(world);
     const hourMs = 3_600_000;
@@ -285,7 +285,7 @@ describe('a process that etcd rejects', () => {
 
   describe.each(rejections)('%s', (_, reject) => {
     it.each(duties)('hands over %s, keeps its lock, and returns once it is allowed', async (duty, add) => {
-      if (duty !== 'a delayed job') notInFormat2Yet('schedules, rates');
+      if (/rate|token|pause/.test(duty)) notInFormat2Yet('rates');
       await using world = await World.open({ trace: false });
       const fleet = new Fleet(world);
       const [rejected, healthy] = [await fleet.client(), await fleet.client()];
@@ -345,7 +345,6 @@ describe('a process that etcd rejects', () => {
   });
 
   it.each(rejections.toSpliced(2, 1))('%s gives up a ticket whose response it lost', async (_, reject) => {
-    notInFormat2Yet('schedules');
     await using world = await World.open({ trace: false });
     const fleet = new Fleet(world);
     const [rejected, observer] = [await fleet.client(), await fleet.client()];
@@ -363,7 +362,6 @@ describe('a process that etcd rejects', () => {
   });
 
   it.each(rejections)('%s backs off, and reports that in its health', async (_, reject) => {
-    notInFormat2Yet('schedules');
     await using world = await World.open({ trace: false });
     const client = await new Fleet(world).client();
     let terms = 0;

@@ -3,7 +3,7 @@ import { inspect } from 'node:util';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { type Delivery, FailJob, isConclaveError, WaitTimeoutError } from '../../../src/index.js';
 import { World } from '../../../src/testing/index.js';
-import { byFormat, notInFormat2Yet } from '../../support/queue-format.js';
+import { byFormat } from '../../support/queue-format.js';
 import { deleteClaim } from '../stored.js';
 
 /** Records the events of both channels, as in `a failed 1` and `a dead crashed`. */
@@ -96,7 +96,6 @@ describe('each failed attempt and dead letter is published once', () => {
   });
 
   it('for an expired job and its dependent, which had no attempt', async () => {
-    notInFormat2Yet('flows');
     const events = recordEvents();
     await using world = await World.open();
     const { queue } = await openQueue(world);

@@ -221,7 +221,6 @@ describe('a value that the schema of the worker rejects', () => {
     ['no schema', {}, current, 0],
     ['a schema', current, {}, 1],
   ])('follows change, after a producer with %s', async (_name, first, second, dead) => {
-    notInFormat2Yet('change');
     await using world = await World.open();
     const [producer, changer] = await open(world, first, second);
     await producer.enqueue('en', { id: 'j' });

@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import type { Conclave, Queue } from '../../../src/index.js';
 import { World } from '../../../src/testing/index.js';
-import { byFormat, notInFormat2Yet } from '../../support/queue-format.js';
+import { byFormat } from '../../support/queue-format.js';
 
 let world: World;
 let client: Conclave;
@@ -25,7 +25,6 @@ async function read(id = 'a'): Promise<unknown[]> {
 }
 
 it('a new job has made no attempt, and has expiresAt only if it was enqueued with one', async () => {
-  notInFormat2Yet('flows');
   await world.run(queue.enqueue(1, { id: 'b', group: 'g', attempts: 2, expiresAt }));
   await world.run(
     queue.enqueueFlow([
@@ -73,7 +72,6 @@ it('a dead-letter job keeps all fields, in one request, until it is retried', as
 });
 
 it('a pending next run has its own expiresAt', async () => {
-  notInFormat2Yet('replace');
   const later = new Date(expiresAt.getTime() + 1);
   await world.run(queue.receive());
   await world.run(queue.enqueue(2, { id: 'a', group: 'g', replace: true, expiresAt: later }));

@@ -59,7 +59,6 @@ class Harness implements AsyncDisposable {
 
 describe('queue events', () => {
   it('report an enqueued job once, even if it is changed', async () => {
-    notInFormat2Yet('change');
     await using harness = await Harness.open();
     const queue = harness.client.queue('q');
     await queue.enqueue('old', { id: 'a', delayMs: 60_000 });

@@ -1,7 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import type { Queue, QueueOptions } from '../../../src/index.js';
 import { World } from '../../../src/testing/index.js';
-import { notInFormat2Yet } from '../../support/queue-format.js';
 
 const notFound = { code: 'NOT_FOUND' };
 
@@ -82,7 +81,6 @@ describe('waitFor, for a job that finished without storing an outcome', () => {
   });
 
   it('reports the next run that replace requested', async () => {
-    notInFormat2Yet('replace');
     await using world = await World.open();
     const { queue, other } = await open(world, { keepMs: 0 });
     await queue.enqueue(1, { id: 'a' });

@@ -218,8 +218,6 @@ describe('the events of one job', () => {
   });
 
   describe('with a pending next run', () => {
-    notInFormat2Yet('replace');
-
     /** Dead-letters the job while its worker, which runs maintenance, is slow to notice. */
     async function open(
       world: World,

@@ -17,7 +17,7 @@ it.each<[string, unknown, unknown, true | undefined]>([
   ['NaN', NaN, null, true],
   ['a Date and a function', { at: new Date(0), format() {} }, { at: '1970-01-01T00:00:00.000Z' }, undefined],
 ])('every reader knows whether a result with %s is incomplete', async (_, returned, result, flag) => {
-  notInFormat2Yet('jobs, keepRecent');
+  notInFormat2Yet('jobs');
   await using world = await World.open({ trace: false });
   const queue = (await world.client()).queue('q', { keepRecent: 10 });
   const events = await collectEventsUntil(queue, 'completed');
@@ -64,7 +64,6 @@ it.each<[string, (job: Delivery, queue: Queue) => Promise<unknown>, string]>([
 ])(
   'a rejected ack completes the job only through its own error: the handler %s',
   async (way, handler, state) => {
-    if (way === 'passed a next job') notInFormat2Yet('next jobs');
     await using world = await World.open({ trace: false });
     const queue = (await world.client()).queue('q', { attempts: 1 });
     await queue.enqueue(1, { id: 'a' });

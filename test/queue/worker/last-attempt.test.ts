@@ -274,7 +274,6 @@ it('onError sees one last attempt if a shutdown interrupts a wait on stopping', 
 });
 
 it('a replaced job has all its attempts again', async () => {
-  notInFormat2Yet('replace');
   await using world = await World.open();
   const queue = (await world.client()).queue('q', { attempts: 2 });
   await queue.enqueue(1, { id: 'a' });

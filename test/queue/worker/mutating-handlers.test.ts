@@ -1,7 +1,7 @@
 import { describe, expect, it, vi } from 'vitest';
 import { z } from 'zod';
 import { World } from '../../../src/testing/index.js';
-import { byFormat, notInFormat2Yet } from '../../support/queue-format.js';
+import { byFormat } from '../../support/queue-format.js';
 import { startMaintenance } from '../pair.js';
 import { isSettlement } from '../requests.js';
 
@@ -49,7 +49,6 @@ it('a schema that mutates its input does not affect what is enqueued', async () 
 });
 
 describe('an ack with next jobs that is not awaited', () => {
-  notInFormat2Yet('next jobs');
   it('enqueues them when the handler returns first', async () => {
     await using world = await World.open();
     const client = await world.client();
@@ -87,7 +86,6 @@ describe('an ack with next jobs that is not awaited', () => {
 });
 
 it('a second ack resolves only if its next jobs were enqueued', async () => {
-  notInFormat2Yet('next jobs');
   await using world = await World.open();
   const queue = (await world.client()).queue('q');
   await queue.enqueue(1);

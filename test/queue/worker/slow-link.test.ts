@@ -93,7 +93,7 @@ describe('large values on a slow link', () => {
   });
 
   it('can be listed, cleared, and listed as dead letters', async () => {
-    notInFormat2Yet('jobs, clear');
+    notInFormat2Yet('jobs');
     await using world = await World.open({ trace: false });
     const queue = await filledQueue(world, large);
     await using slow = slowClient(world);

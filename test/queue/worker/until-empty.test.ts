@@ -22,7 +22,6 @@ describe.each<[string, Start]>([
 ])('%s with untilEmpty', (way, start) => {
   if (way !== 'work') notInFormat2Yet('prefetch, workBatches');
   it('runs retries, groups, flows and next runs, and ignores dead letters and schedules', async () => {
-    notInFormat2Yet('flows');
     await using world = await World.open();
     const queue = (await world.client()).queue('q');
     await queue.schedule('yearly', '0 0 1 7 *', 'scheduled');
@@ -47,7 +46,6 @@ describe.each<[string, Start]>([
   });
 
   it('resolves once every remaining job is held behind a dead letter', async () => {
-    notInFormat2Yet('flows');
     await using world = await World.open();
     const queue = (await world.client()).queue('q', { keepMs: 1_000 });
     await queue.enqueueFlow([
@@ -72,7 +70,6 @@ describe.each<[string, Start]>([
   }
 
   describe.each([0, 1, 30, 200])('at a latency of %i ms', (ms) => {
-    notInFormat2Yet('schedules');
     it.each<[ScheduleOptions, number]>([
       [{}, 1],
       [{ group: 'g' }, 1],
@@ -92,7 +89,6 @@ describe.each<[string, Start]>([
   });
 
   it('runs a missed occurrence although etcd is unreachable at first', async () => {
-    notInFormat2Yet('schedules');
     await using world = await World.open({ trace: false });
     await missOccurrences(world);
     const client = await world.client();
@@ -109,7 +105,6 @@ describe.each<[string, Start]>([
   });
 
   it('stops if etcd has no space for a missed occurrence', async () => {
-    notInFormat2Yet('schedules');
     await using world = await World.open({ trace: false });
     await missOccurrences(world);
     const queue = (await world.client()).queue('q');
@@ -121,7 +116,6 @@ describe.each<[string, Start]>([
   });
 
   it('fires nothing by its own clock while another process runs maintenance', async () => {
-    notInFormat2Yet('schedules');
     await using world = await World.open({ trace: false });
     await (await world.client()).queue('q').schedule('s', { everyMs: hourMs }, 1);
     await world.advance(100);
@@ -135,7 +129,6 @@ describe.each<[string, Start]>([
   });
 
   it('stops between the occurrences of a frequent schedule', async () => {
-    notInFormat2Yet('schedules');
     await using world = await World.open({ trace: false });
     const client = await world.client();
     world.latency(client, { requestMs: 20, replyMs: 20 });
@@ -149,7 +142,6 @@ describe.each<[string, Start]>([
   });
 
   it('runs a chain of next jobs', async () => {
-    notInFormat2Yet('next jobs');
     await using world = await World.open();
     const queue = (await world.client()).queue('q');
     await queue.enqueue(1);
@@ -231,7 +223,6 @@ it('counts a large backlog less often', async () => {
 });
 
 describe('untilEmpty after a failure in a flow', () => {
-  notInFormat2Yet('flows');
   it.each(['released', 'dead-lettered'])('waits for a job that is about to be %s', async (fate) => {
     await using world = await World.open();
     const leader = await world.client({ sessionTtlMs: 10 * minute });

@@ -2,13 +2,11 @@ import { expect, it } from 'vitest';
 import { ConflictError, prefix } from '../../../src/index.js';
 import { World } from '../../../src/testing/index.js';
 import { outcome } from '../../lock/observe.js';
-import { notInFormat2Yet } from '../../support/queue-format.js';
 import { isClaim } from '../requests.js';
 
 const bodyKey = 'conclave/queue/q/job/first';
 
 it('a canceled job whose worker stops before reading it frees its slot and keeps its details', async () => {
-  notInFormat2Yet('keepRecent');
   await using world = await World.open();
   const queue = (await world.client()).queue('q', { keepRecent: 1 });
   await queue.enqueueAll(['first', 'second'].map((id) => ({ id, value: id, group: 'g' })));

@@ -291,7 +291,6 @@ describe.each([
   });
 
   it('jobs of twelve groups are stored, whether the groups are new or idle', async () => {
-    notInFormat2Yet('clear');
     await using world = await worldWith(limit);
     const queue = (await clientOf(world)).queue('q');
     for (let round = 0; round < 3; round++) {
@@ -321,7 +320,6 @@ describe.each([
   });
 
   it('a job with many dependencies runs after them', async () => {
-    notInFormat2Yet('flows');
     await using world = await worldWith(limit);
     const queue = (await clientOf(world)).queue<string>('q');
     const ids = times(60, (i) => `j${i}`);

@@ -1,0 +1,183 @@
+import { toText } from '../../base/bytes.js';
+import { compare, get, type Op, prefix, put, remove, txn } from '../../store/model/operations.js';
+import type { KeyValue } from '../../store/model/results.js';
+import { maxBatchOps } from '../../store/request/txn-limit.js';
+import { Clearing, maxUnreadBytes, type Removal } from '../manage/clear.js';
+import { bytesPerTransaction } from '../model/batch.js';
+import { fromHistory } from '../model/history.js';
+import { ifReadable } from '../model/if-readable.js';
+import type { WaitingLocation } from '../model/location.js';
+import { idOf } from '../model/names.js';
+import { bodyIn, decode, hasOwnFormat, type HeldRecord, type NextRunRecord } from '../model/records.js';
+import { validJobs } from './bodies.js';
+import { deleteOps } from './change.js';
+import { entryDeletion } from './edits.js';
+import { listKeysOf } from './keys.js';
+import type { Listed } from './locate.js';
+import { endsOf, namesOf, type Stretch } from './stretch.js';
+import { listIn } from './values.js';
+import { type Waiting, waitingIn } from './view.js';
+
+/** The removal of a whole list. */
+interface ListRemoval extends Removal {
+  readonly stretch: Stretch;
+}
+
+/** etcd applies no other write while it deletes the bodies of one transaction. */
+const maxJobsPerCommit = 1_000;
+
+/**
+ * Deletes each list that is unchanged together with its jobs. It removes the jobs of other lists and of offers one by
+ * one, which leaves their entries stale.
+ */
+export class ListClearing extends Clearing {
+  readonly #keys = listKeysOf(this.context.layout);
+
+  protected async clearUnblocked(): Promise<void> {
+    const keys = this.#keys;
+    const { group } = this.options;
+    const starts = group === undefined ? [keys.grouped, keys.ready] : [keys.listsOf(group)];
+    for (const start of [keys.delayed, ...starts])
+      for await (const page of this.scan.records(prefix(start))) {
+        const lists = page.flatMap((kv) => ifReadable(() => waitingIn(keys, toText(kv.key), kv)) ?? []);
+        for (const some of this.#inBatches(lists.filter(({ content }) => this.#isInScope(content))))
+          await this.#clearLists(some);
+      }
+    for await (const page of this.scan.records(prefix(keys.assigned))) {
+      const offers = page.filter(({ key }) => !keys.isRun(toText(key)));
+      const stretches = offers.flatMap((kv) => ifReadable(() => listIn(kv))?.stretches ?? []);
+      await this.clearJobs(await this.#idsIn(stretches.filter((each) => this.#isInScope(each))));
+    }
+  }
+
+  protected inGroup(page: readonly KeyValue[]): Promise<readonly KeyValue[]> {
+    const isInGroup = (kv: KeyValue): boolean => {
+      const record: Partial<HeldRecord & NextRunRecord> = ifReadable(() => decode(kv)) ?? {};
+      return this.#isInGroup((record.next ?? record).group);
+    };
+    return Promise.resolve(page.filter(isInGroup));
+  }
+
+  protected override removalOf(from: Listed<WaitingLocation>): Pick<Removal, 'move' | 'leaves'> {
+    return from.state === 'held' ? super.removalOf(from) : entryDeletion(this.#keys, from);
+  }
+
+  protected prepare(removals: readonly Removal[]): Promise<() => readonly Op[]> {
+    const keys = this.#keys;
+    return Promise.resolve(() => {
+      const isListed = removals.some(({ leaves }) => leaves);
+      if (!isListed || this.writer.isOverQuota)
+        return [...removals.map(({ move }) => txn(move)), ...(isListed ? [remove(keys.arrivals)] : [])];
+      let count = 0;
+      const ops = removals.map(({ move, leaves }) => {
+        if (leaves !== 'no list') return txn(move);
+        count++;
+        return txn({ ...move, else: [put(keys.duplicate(count - 1), '')] });
+      });
+      const stale = removals.some(({ leaves }) => leaves === 'entry') ? [put(keys.stale, '')] : [];
+      return [...ops, ...stale, put(keys.moves, String(count + stale.length))];
+    });
+  }
+
+  /** After a compaction, the scan also finds later jobs. */
+  #isInScope({ group, born }: Stretch): boolean {
+    return born <= this.scan.start && this.#isInGroup(group);
+  }
+
+  #isInGroup(group: string | undefined): boolean {
+    return (this.options.group ?? group) === group;
+  }
+
+  *#inBatches(lists: readonly Waiting[]): Generator<readonly Waiting[]> {
+    let batch: Waiting[] = [];
+    let jobs = 0;
+    let bytes = 0;
+    for (const list of lists) {
+      const { count, bytes: bodyBytes } = list.content;
+      // A removal repeats about a dozen keys, none of which is longer than the list.
+      const size =
+        12 * list.key.length +
+        8 * (list.content.name?.length ?? 0) +
+        (this.#needsBodies(list) ? count * bodyBytes : 0);
+      jobs += count;
+      bytes += size;
+      if (
+        batch.length > 0 &&
+        (batch.length === maxBatchOps || jobs > maxJobsPerCommit || bytes > bytesPerTransaction)
+      ) {
+        yield batch;
+        [batch, jobs, bytes] = [[], count, size];
+      }
+      batch.push(list);
+    }
+    if (batch.length > 0) yield batch;
+  }
+
+  /** An edit splits a job out of its stretch, so only a single job can have changed while its list has not. */
+  #needsBodies({ content: { count, bytes } }: Waiting): boolean {
+    return this.options.latest !== Infinity || (count === 1 && bytes > maxUnreadBytes);
+  }
+
+  async #clearLists(all: readonly Waiting[]): Promise<void> {
+    const keys = this.#keys;
+    const lists = all.filter(({ modRevision }) => !this.mayBeUncounted(modRevision));
+    const names = lists.flatMap((list) => (this.#needsBodies(list) ? namesOf(list.content) : []));
+    const found = await this.bodies.readAll(names.map((name) => [get(keys.body(name))]));
+    const bodies = new Map(found.flatMap(({ kvs: [kv] }, i) => (kv ? [[names[i], kv]] : [])));
+    const removals: ListRemoval[] = [];
+    const ids: string[] = [];
+    for (const list of lists) {
+      const read = namesOf(this.#needsBodies(list) ? list.content : { position: '', count: 0 });
+      const jobs = read.flatMap((name) => this.#judge(name, bodies.get(name)));
+      if (jobs.every(({ verdict }) => verdict === 'clear')) removals.push(this.#listRemoval(list, bodies));
+      else ids.push(...jobs.filter(({ verdict }) => verdict !== 'keep').map(({ id }) => id));
+    }
+    if (removals.length > 0) {
+      const { failed, deleted, isInDoubt } = await this.commit(removals);
+      this.writer.addToCount(deleted);
+      await this.clearJobs(await this.#idsIn(failed.map(({ stretch }) => stretch)), isInDoubt);
+    }
+    await this.clearJobs(ids);
+  }
+
+  /** Decides on a job from its body, unless that is missing. */
+  #judge(
+    name: string,
+    kv: KeyValue | undefined,
+  ): readonly { id: string; verdict: 'clear' | 'keep' | 'locate' }[] {
+    if (!kv) return [];
+    const body = ifReadable(() => bodyIn(kv));
+    const isOld = body !== undefined && kv.modRevision <= this.scan.start;
+    if (body && body.enqueuedAt > this.options.latest) return [{ id: idOf(name), verdict: 'keep' }];
+    return [{ id: idOf(name), verdict: isOld ? 'clear' : 'locate' }];
+  }
+
+  #listRemoval(list: Waiting, bodies: ReadonlyMap<string | undefined, KeyValue>): ListRemoval {
+    const keys = this.#keys;
+    const { key, modRevision, content: stretch } = list;
+    const [name = '', last = name] = endsOf(stretch);
+    const body = keys.body(name);
+    const checks = this.#needsBodies(list)
+      ? [compare.modRevision(body, '=', bodies.get(name)?.modRevision ?? 0n)]
+      : [compare.modRevision(body, '<', this.scan.start + 1n), ...hasOwnFormat(body)];
+    const isSingle = stretch.count === 1;
+    const isOwnBody = compare.createRevision(body, '=', BigInt(stretch.born));
+    const move = {
+      if: [compare.modRevision(key, '=', modRevision), ...(isSingle ? [isOwnBody, ...checks] : [])],
+      then: [
+        ...(isSingle ? deleteOps(keys, { name, stretch }) : [remove(keys.bodies(name, last))]),
+        remove(key),
+      ],
+    };
+    return { id: idOf(name), isNextRun: false, group: stretch.group, move, leaves: 'no list', stretch };
+  }
+
+  /** Returns the jobs that existed at the revision of the scan, or all if that is compacted. */
+  async #idsIn(stretches: readonly Stretch[]): Promise<readonly string[]> {
+    const { context, options, scan } = this;
+    const past = { revision: scan.revision, signal: options.signal ?? context.client.closing };
+    const parts = stretches.map((stretch) => ({ stretch }));
+    const jobs = await fromHistory(context, past, () => validJobs(context, parts, past));
+    return (jobs?.map(({ name }) => name) ?? stretches.flatMap((each) => namesOf(each))).map(idOf);
+  }
+}
