@@ -2,8 +2,9 @@
 import { toText } from '../../src/base/bytes.js';
 import { encodeName } from '../../src/base/keys.js';
 import { type KeyValue, prefix } from '../../src/index.js';
-import { idOf, namesOf } from '../../src/queue/lists/stretch.js';
+import { namesOf } from '../../src/queue/lists/stretch.js';
 import { listIn } from '../../src/queue/lists/values.js';
+import { idOf } from '../../src/queue/model/names.js';
 import type { World } from '../../src/testing/index.js';
 import { isFormat2 } from '../support/queue-format.js';
 
@@ -51,7 +52,7 @@ export async function leftoverKeys(world: World): Promise<string[]> {
     ? /^(live\/(ready|group|delayed|assigned\/[^/]+\/run)|record|progress)\//
     : /^(ready|group|delayed|active|slot)\//;
   return (await keysBelow(world, '')).filter(
-    (key) => ofJobs.test(key) || /^(job|place|held|cancel)\//.test(key),
+    (key) => ofJobs.test(key) || /^(job|place|held|next-run|cancel)\//.test(key),
   );
 }
 

@@ -175,7 +175,9 @@ export class ListChange {
     const ops = [...this.#ops, ...(intake?.close().then ?? []), ...arrivals, ...reads];
     const length = Math.max(minPackedLength, Math.ceil(ops.length / maxCompares));
     const moves = `${this.isSettlement ? settlementMark : ''}${this.#count}`;
-    return { if: this.if, then: [put(this.keys.moves, moves), ...packed(ops, length)] };
+    // Without the counter, the transaction can share a request with others.
+    const counter = this.#count > 0 ? [put(keys.moves, moves)] : [];
+    return { if: this.if, then: [...counter, ...packed(ops, length)] };
   }
 }
 

@@ -1,10 +1,10 @@
 import { toText } from '../../base/bytes.js';
+import { isConclaveError } from '../../base/errors.js';
 import { compare, get, type Op, prefix, put, remove, txn } from '../../store/model/operations.js';
 import type { KeyValue } from '../../store/model/results.js';
 import { maxBatchOps } from '../../store/request/txn-limit.js';
 import { Clearing, maxUnreadBytes, type Removal } from '../manage/clear.js';
 import { bytesPerTransaction } from '../model/batch.js';
-import { fromHistory } from '../model/history.js';
 import { ifReadable } from '../model/if-readable.js';
 import type { WaitingLocation } from '../model/location.js';
 import { idOf } from '../model/names.js';
@@ -46,7 +46,12 @@ export class ListClearing extends Clearing {
     for await (const page of this.scan.records(prefix(keys.assigned))) {
       const offers = page.filter(({ key }) => !keys.isRun(toText(key)));
       const stretches = offers.flatMap((kv) => ifReadable(() => listIn(kv))?.stretches ?? []);
-      await this.clearJobs(await this.#idsIn(stretches.filter((each) => this.#isInScope(each))));
+      await this.clearJobs(
+        await this.#idsIn(
+          stretches.filter((each) => this.#isInScope(each)),
+          0n,
+        ),
+      );
     }
   }
 
@@ -132,11 +137,7 @@ export class ListClearing extends Clearing {
       if (jobs.every(({ verdict }) => verdict === 'clear')) removals.push(this.#listRemoval(list, bodies));
       else ids.push(...jobs.filter(({ verdict }) => verdict !== 'keep').map(({ id }) => id));
     }
-    if (removals.length > 0) {
-      const { failed, deleted, isInDoubt } = await this.commit(removals);
-      this.writer.addToCount(deleted);
-      await this.clearJobs(await this.#idsIn(failed.map(({ stretch }) => stretch)), isInDoubt);
-    }
+    if (removals.length > 0) ids.push(...(await this.#removeLists(removals)));
     await this.clearJobs(ids);
   }
 
@@ -172,12 +173,27 @@ export class ListClearing extends Clearing {
     return { id: idOf(name), isNextRun: false, group: stretch.group, move, leaves: 'no list', stretch };
   }
 
-  /** Returns the jobs that existed at the revision of the scan, or all if that is compacted. */
-  async #idsIn(stretches: readonly Stretch[]): Promise<readonly string[]> {
-    const { context, options, scan } = this;
-    const past = { revision: scan.revision, signal: options.signal ?? context.client.closing };
+  /** @returns the jobs that are left, because their lists have changed */
+  async #removeLists(removals: readonly ListRemoval[]): Promise<readonly string[]> {
+    const { highWater } = this.context.client.store.context;
+    const before = highWater.latest.revision;
+    const { failed, deleted, isInDoubt } = await this.commit(removals);
+    const stretches = failed.map(({ stretch }) => stretch);
+    const left = await this.#idsIn(stretches, 0n);
+    // A request without a response may have removed the jobs that existed before it.
+    const gone = isInDoubt ? (await this.#idsIn(stretches, before)).length - left.length : 0;
+    this.writer.addToCount(deleted + gone);
+    return left;
+  }
+
+  /** Returns the jobs that existed at a revision, or all if that is compacted. @param revision 0n for the latest */
+  async #idsIn(stretches: readonly Stretch[], revision: bigint): Promise<readonly string[]> {
+    const { context, options } = this;
+    const scope = { revision, signal: options.signal ?? context.client.closing };
     const parts = stretches.map((stretch) => ({ stretch }));
-    const jobs = await fromHistory(context, past, () => validJobs(context, parts, past));
+    const jobs = await validJobs(context, parts, scope).catch((error: unknown) => {
+      if (!isConclaveError(error, 'COMPACTED')) throw error;
+    });
     return (jobs?.map(({ name }) => name) ?? stretches.flatMap((each) => namesOf(each))).map(idOf);
   }
 }

@@ -1,66 +1,25 @@
 import { toText } from '../../base/bytes.js';
-import { weakMemo, without } from '../../base/collections.js';
+import { without } from '../../base/collections.js';
 import type { ExactlyOnceParts, ExactlyOnceResult } from '../../core/commit/exactly-once.js';
 import { get, type Op, prefix } from '../../store/model/operations.js';
 import type { GetResult } from '../../store/model/results.js';
 import { readInBatches } from '../../store/read/read-together.js';
 import { type EnqueueFormat, EnqueueTransaction, type ExistingJobs } from '../enqueue/enqueue-transaction.js';
 import { packed } from '../model/batch.js';
-import type { QueueContext } from '../model/context.js';
 import { ifReadable } from '../model/if-readable.js';
 import type { KnownJobState } from '../model/locate.js';
-import { idOf } from '../model/names.js';
 import { type JobBatch, type PreparedJob, withArrival } from '../model/prepare-job.js';
 import { onEnqueued } from './consumer.js';
 import { ListIntake } from './intake.js';
 import { listKeysOf } from './keys.js';
-import { blockOf, blockSize, hex, namesOf, offsetOf, positionIn } from './stretch.js';
+import { offsetOf } from './stretch.js';
 import { listIn } from './values.js';
 
 /** Short enough for a nested list to fit below the longest list of a transaction. */
 const packedLength = 16;
 
-/** The block from which a client takes the positions of a queue, while its enqueues follow each other. */
-interface OpenBlock {
-  revision: bigint;
-  random: bigint;
-  seed: string;
-  next: number;
-}
-
-const openBlockOf = weakMemo<object, OpenBlock>(() => ({ revision: -1n, random: 0n, seed: '', next: 0 }));
-
 export const listEnqueue: EnqueueFormat = (context, strategy, batches) =>
   new ListEnqueue(context, strategy, batches);
-
-/** Gives each job a position after those of the jobs before it, and the id that follows from it unless it has its own. */
-export function identify(
-  { client }: QueueContext,
-  jobs: readonly PreparedJob[],
-  sequence: object,
-): readonly PreparedJob[] {
-  const { runtime, store } = client;
-  const open = openBlockOf(sequence);
-  const { revision } = store.context.highWater.latest;
-  const identified: PreparedJob[] = [];
-  while (identified.length < jobs.length) {
-    if (revision !== open.revision || open.next === blockSize) {
-      // Leaves room for the blocks that follow at the same revision.
-      open.random = revision === open.revision ? open.random + 1n : runtime.id() >> 8n;
-      Object.assign(open, { revision, seed: hex(runtime.id(), 16) + hex(runtime.id(), 16), next: 0 });
-    }
-    const { seed, next } = open;
-    const block = blockOf(revision, open.random);
-    const count = Math.min(jobs.length - identified.length, blockSize - next);
-    namesOf({ position: positionIn(block, next), count, seed }).forEach((name, i) => {
-      const job = jobs[identified.length] as PreparedJob;
-      const origin = { position: positionIn(block, next + i), seed, name };
-      identified.push(Object.assign({}, job, job.body.isNamed ? { origin } : { origin, id: idOf(name) }));
-    });
-    open.next += count;
-  }
-  return identified;
-}
 
 class ListEnqueue<Batch extends JobBatch> extends EnqueueTransaction<Batch> {
   build(reached: bigint): ExactlyOnceParts {

@@ -19,10 +19,12 @@ import { readsIn } from '../model/batch.js';
 import type { QueueContext } from '../model/context.js';
 import { idOf } from '../model/names.js';
 import { ListChange, maxCompares } from './change.js';
+import { onEnqueued } from './consumer.js';
 import { replacing, startsWithin } from './edits.js';
-import { listOp, positionsFor } from './intake.js';
+import { listOp } from './intake.js';
 import { listKeysOf } from './keys.js';
 import type { Entry } from './locate.js';
+import { positionsFor } from './positions.js';
 import { blockSize, offsetOf, positionAt, slice, type Stretch } from './stretch.js';
 import { encodeValue, listIn } from './values.js';
 
@@ -76,11 +78,9 @@ async function serve(context: QueueContext, batch: readonly Call[]): Promise<voi
       if (included.length === 0) break;
       const read = get(kv.key);
       const parts = { ...change.toMove([read]), else: [read] };
-      const { isDone, responses = [] } = await commitExactlyOnceAcrossSessions(
-        context.client,
-        parts,
-        wait.signal,
-      );
+      const result = await commitExactlyOnceAcrossSessions(context.client, parts, wait.signal);
+      const { isDone, responses = [] } = result;
+      if (isDone && change.isArrival) onEnqueued(context, result.revision);
       if (isDone) for (const { resolve } of included) resolve(true);
       else if (hasLost) break;
       else rest = [...included, ...later];

@@ -4,19 +4,21 @@
  *     then put `arrivals`, put each body with a generated id, put a list for each stretch of those
  *          for each other job: if its comparisons hold, put its body and a list, and otherwise a placeholder
  */
+import { ConflictError } from '../../base/errors.js';
 import { encodeName } from '../../base/keys.js';
 import type { ClientContext } from '../../core/context/client-context.js';
 import { type Op, put, txn, type TxnOp } from '../../store/model/operations.js';
 import { combineMoves, type Move, noMove } from '../model/batch.js';
 import type { Arrival, Intake } from '../model/intake.js';
-import { dueTimeOf, type QueueLayout } from '../model/keys.js';
+import { dueTimeOf, priorities, type QueueLayout } from '../model/keys.js';
 import type { WaitingLocation } from '../model/location.js';
 import { maxValueBytes, type PreparedJob } from '../model/prepare-job.js';
 import { type Dependency, encode, type HeldRecord, placeholderBody } from '../model/records.js';
 import { bodyAfter, departure, transition, type Transition } from '../model/transition.js';
 import { type ListKeys, listKeysOf } from './keys.js';
-import { blockOf, blockSize, positionAt, positionIn, type StoredStretch, type Stretch } from './stretch.js';
-import { encodeValue } from './values.js';
+import { positionsFor } from './positions.js';
+import { positionAt, type StoredStretch, type Stretch } from './stretch.js';
+import { encodeValue, isStretch } from './values.js';
 
 /** A claim counts each job of a stretch as its largest. This much of an excess leaves it half of its bytes. */
 const maxExcessBytes = 256 * 1024;
@@ -140,6 +142,11 @@ export class ListIntake implements Intake {
     arrival: Arrival,
     { stretch, write }: { stretch: StoredStretch; write: Op },
   ): TxnOp {
+    // No mirror would accept such a list. Only a record or a schedule that another application wrote can cause it.
+    if (!isStretch(stretch) || !priorities.includes(stretch.priority))
+      throw new ConflictError(
+        `${layout.title}: the stored options of job ${JSON.stringify(arrival.from.id)} are invalid. Delete the key that another application overwrote.`,
+      );
     const additions = this.#additionsTo(layout);
     const { keys, conditional } = additions;
     const { if: compares, then } = departure(layout, arrival);
@@ -163,18 +170,6 @@ export class ListIntake implements Intake {
       plain: [],
     }));
   }
-}
-
-/** Returns a source of ascending positions that no other job has. */
-export function positionsFor({ store, runtime }: ClientContext): () => string {
-  let start: { readonly revision: bigint; readonly random: bigint } | undefined;
-  let index = -1;
-  return () => {
-    start ??= { revision: store.context.highWater.latest.revision, random: runtime.id() >> 8n };
-    index++;
-    const block = blockOf(start.revision, start.random + BigInt(Math.floor(index / blockSize)));
-    return positionIn(block, index % blockSize);
-  };
 }
 
 /** Returns an upper bound on the size of the body that a transition gives a held job. */

@@ -1,14 +1,16 @@
 import { toText } from '../../base/bytes.js';
 import { weakMemo } from '../../base/collections.js';
-import { isConclaveError } from '../../base/errors.js';
 import { raceSignal } from '../../base/wait.js';
 import { get, type GetOp, prefix, range } from '../../store/model/operations.js';
 import { type GetResult, type KeyValue, kvsOf } from '../../store/model/results.js';
-import { readTogether } from '../../store/read/read-together.js';
-import type { CallOptions } from '../../store/request/caller.js';
 import type { Store } from '../../store/store.js';
-import type { QueueContext } from '../model/context.js';
-import { finishedIn, finishedReads } from '../model/locate.js';
+import {
+  despiteCompaction,
+  finishedIn,
+  finishedReads,
+  type LocateContext,
+  readFor,
+} from '../model/locate.js';
 import {
   type Located,
   type LocateOptions,
@@ -48,51 +50,48 @@ interface AssignedScope {
 const assignedReadsOf = weakMemo<Store, Map<string, Promise<readonly GetResult[]>>>(() => new Map());
 
 /** See `StoredForm.locate`. Costs one read, and for an unfinished job a second one, of its list and all offers and runs. */
-export async function locate(
-  context: QueueContext,
+export function locate(context: LocateContext, id: string, options: LocateOptions = {}): Promise<Located> {
+  return despiteCompaction(() => locateOnce(context, id, options));
+}
+
+async function locateOnce(
+  context: LocateContext,
   id: string,
-  options: LocateOptions = {},
+  { signal, also = [] }: LocateOptions,
 ): Promise<Located> {
   const { client, layout } = context;
-  const { signal, also = [] } = options;
   const keys = listKeysOf(layout);
   const names = namesFor(id);
   const ofJob = names.flatMap((name) => [keys.body(name), prefix(`${keys.pointers}${name}/`)]);
   const reads = [...ofJob.map((each) => get(each)), ...finishedReads(layout, id), ...also];
   client.closing.throwIfAborted();
-  const first = await readTogether(client.store, reads, { signal });
+  const first = await readFor(context, reads, signal);
   const read = { revision: first.revision, also: kvsOf(first.results.slice(reads.length - also.length))[0] };
-  const stored = byKey(first.results);
+  const stored = byKey(first.results.slice(0, reads.length - also.length));
   const name = names.find((each) => stored.has(keys.body(each))) ?? '';
   const body = stored.get(keys.body(name));
   if (!body) return { ...read, location: finishedIn(id, first.results.slice(ofJob.length)) };
 
   const born = Number(body.createRevision);
   const pointer = stored.get(keys.pointer(name, born));
-  try {
-    const job = { name, born, pointer, body: bodyIn(body) };
-    const held = stored.get(layout.heldOf(id));
-    const waiting =
-      held?.createRevision === body.createRevision && waitingAt(layout, layout.heldOf(id), held);
-    if (waiting) {
-      const entry = { ...unlisted(name, body).entry, kv: held };
-      return { ...read, location: withBody({ ...waiting, entry }, body) };
-    }
-    const found = await locateEntry(context, job, { revision: read.revision, signal });
-    if (!found) return { ...read, location: withBody(unlisted(name, body), body) };
-    return {
-      ...read,
-      location: { ...withBody(found, body), nextRun: nextRunIn(held) },
-    };
-  } catch (error) {
-    if (!isConclaveError(error, 'COMPACTED')) throw error;
-    return locate(context, id, options);
+  const job = { name, born, pointer, body: bodyIn(body) };
+  const held = stored.get(layout.heldOf(id));
+  const waiting = held?.createRevision === body.createRevision && waitingAt(layout, layout.heldOf(id), held);
+  if (waiting) {
+    const entry = { ...unlisted(name, body).entry, kv: held };
+    return { ...read, location: withBody({ ...waiting, entry }, body) };
   }
+  const found = await locateEntry(context, job, { revision: read.revision, signal });
+  if (!found) return { ...read, location: withBody(unlisted(name, body), body) };
+  return {
+    ...read,
+    location: { ...withBody(found, body), nextRun: nextRunIn(held) },
+  };
 }
 
 /** Finds the list, offer or run of an unfinished job. The result lacks the body. */
 export async function locateEntry(
-  context: QueueContext,
+  context: LocateContext,
   {
     name,
     born,
@@ -120,25 +119,20 @@ export async function locateEntry(
  * One revision moves many jobs, so the concurrent callers of a client share that part.
  */
 export async function readWithAssigned(
-  { client: { store }, layout }: QueueContext,
+  context: LocateContext,
   reads: readonly GetOp[],
   { revision, signal, movedWithin }: AssignedScope,
 ): Promise<ReadonlyMap<string, KeyValue>> {
+  const { client, layout } = context;
   const keys = listKeysOf(layout);
-  const read = async (ops: readonly GetOp[], options?: CallOptions): Promise<readonly GetResult[]> =>
-    ops.length > 0
-      ? (
-          await readTogether(
-            store,
-            ops.map((op) => ({ ...op, revision })),
-            options,
-          )
-        ).results
-      : [];
-  const inFlight = assignedReadsOf(store);
+  const read = async (ops: readonly GetOp[], abort?: AbortSignal): Promise<readonly GetResult[]> => {
+    const past = ops.map((op) => ({ ...op, revision }));
+    return ops.length > 0 ? (await readFor(context, past, abort)).results : [];
+  };
+  const inFlight = assignedReadsOf(client.store);
   const scope = `${revision} ${movedWithin ?? layout.prefix}`;
   const shared = inFlight.get(scope);
-  if (shared) return byKey((await Promise.all([raceSignal(shared, signal), read(reads, { signal })])).flat());
+  if (shared) return byKey((await Promise.all([raceSignal(shared, signal), read(reads, signal)])).flat());
   const assigned =
     movedWithin === undefined
       ? [get(prefix(keys.assigned)), get(prefix(keys.workers), { keysOnly: true })]

@@ -10,11 +10,11 @@ import { transitions } from '../model/table.js';
 import { bodyAfter, nextRunMove, transition } from '../model/transition.js';
 import { valueBytesOf } from '../worker/upload-window.js';
 import { ListChange } from './change.js';
-import { onEnqueued } from './consumer.js';
 import { editEntry, type EntryEdit } from './entry-edits.js';
-import { dueOf, heldBytes, positionsFor } from './intake.js';
+import { dueOf, heldBytes } from './intake.js';
 import { listKeysOf } from './keys.js';
 import type { Listed } from './locate.js';
+import { positionsFor } from './positions.js';
 import type { Stretch } from './stretch.js';
 
 /** See `StoredForm.rewriteWaiting`. */
@@ -27,11 +27,11 @@ export async function rewriteWaiting(
   const { client, layout } = context;
   const keys = listKeysOf(layout);
   const request = { ...rewrite, from };
-  const commit = async (move: Move): Promise<boolean> =>
-    (await commitExactlyOnceAcrossSessions(client, move, wait.signal)).isDone;
+  const commit = async (move: Move): Promise<readonly string[] | undefined> =>
+    (await commitExactlyOnceAcrossSessions(client, move, wait.signal)).isDone ? [] : undefined;
   if (from.state === 'held') {
     const to = { ...heldTarget(context, from, rewrite.runAt), bytes: heldBytes(layout, request) };
-    return (await commit(transition(layout, { ...request, to }))) ? [] : undefined;
+    return commit(transition(layout, { ...request, to }));
   }
   // Without its body, the job may be in a list that was not found.
   if (!from.body) return undefined;
@@ -62,16 +62,12 @@ export async function rewriteWaiting(
     change.isArrival = true;
     return undefined;
   };
-  const relist = (): Promise<boolean> => {
-    const change = new ListChange(keys);
-    apply(change, positionsFor(client));
-    return commit(change.toMove());
-  };
-  // Another application has deleted the list of a job whose mod revision is 0.
-  if (!(await (from.modRevision > 0n ? editEntry(context, { entry, bytes, apply }, wait) : relist())))
-    return undefined;
-  onEnqueued(context, client.store.context.highWater.latest.revision);
-  return [];
+  if (from.modRevision > 0n)
+    return (await editEntry(context, { entry, bytes, apply }, wait)) ? [] : undefined;
+  // Another application has deleted the job's list.
+  const change = new ListChange(keys);
+  apply(change, positionsFor(client));
+  return commit(change.toMove());
 }
 
 /** Returns the entry of a job with its new priority, group and due time, at its old position. */

@@ -4,7 +4,8 @@ import type { PreparedNextJob } from '../enqueue/next-job.js';
 import type { PreparedJob } from '../model/prepare-job.js';
 import { forgetOps, ListChange } from './change.js';
 import type { RunClaim } from './claim.js';
-import { ListIntake, positionsFor } from './intake.js';
+import { ListIntake } from './intake.js';
+import { positionsFor } from './positions.js';
 import type { RunSettlement } from './settlement.js';
 
 /** The most jobs that one transaction settles, apart from those that it only deletes. Each may need a new position. */

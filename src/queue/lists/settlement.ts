@@ -188,10 +188,11 @@ export class RunSettlement {
     if (this.#lease !== undefined) this.#claim.context.retention.select(this.#job.body).forget();
   }
 
-  /** Completes the job by deleting its body, which needs no space. A verdict that has to store something waits in the background. */
+  /** Finishes the job by deleting its body, which needs no space. A verdict that has to store something waits in the background. */
   onOverQuota(error: unknown): void {
     if (this.#state === 'ended' || this.#state === 'deleting') return;
-    if (!mayDropOutcome(this.#verdict, this.#job.body))
+    const isUnretained = this.#verdict.kind === 'cancelled' && !this.#needsLease();
+    if (!isUnretained && !mayDropOutcome(this.#verdict, this.#job.body))
       return this.#outcome.reject(overQuotaError(this.#claim.ticket, error));
     this.#state = 'deleting';
     this.isReady = false;

@@ -89,7 +89,7 @@ export function isPending(
   return turn.content?.waiting === 'startable' || (arrivals?.modRevision ?? 0n) > turn.modRevision;
 }
 
-function isStretch(value: unknown): boolean {
+export function isStretch(value: unknown): boolean {
   if (!isObject(value)) return false;
   const { position, count = 0, seed, name, priority, bytes }: Partial<Stretch> = value;
   const maxCount = typeof name === 'string' ? 1 : Number(typeof seed === 'string') * blockSize;

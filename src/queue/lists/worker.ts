@@ -60,6 +60,8 @@ import { encodeValue, type WorkerEntry, type WorkerSettings } from './values.js'
 
 /** Every etcd member loads the bodies of a claim while writes wait. */
 const maxClaimBytes = 512 * 1024;
+/** The comparisons that settle one job and dispatch another, whatever the limit of etcd. */
+const minCompares = 8;
 /** How long a worker without calls or jobs stays, so that a loop of `receive` calls keeps its key and its mirror. */
 const lingerMs = 60_000;
 
@@ -219,7 +221,7 @@ export class Worker implements Assignee {
     const calls = this.#calls;
     if (this.#waitsForMirror() || (!this.#isWatching && this.#registeredAt === 0n)) return undefined;
     const change = new ListChange(keys);
-    const budget = store.txnLimit.scale(maxCompares);
+    const budget = Math.max(minCompares, store.txnLimit.scale(maxCompares));
     const settling = assignments.addSettlements(change, Math.ceil(budget / 2));
     const capacity = calls.size + assignments.running - settling.count;
     if (settling.isAlone)

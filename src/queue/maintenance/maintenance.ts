@@ -25,6 +25,7 @@ import {
   type MaintenanceTask,
   reconcile,
   type TaskLoop,
+  type TaskPass,
   type TermContext,
 } from './reconcile.js';
 import { rescueOrphans } from './rescue-orphans.js';
@@ -114,7 +115,7 @@ export class QueueMaintenance {
         work: (signal) => {
           const context = inTerm(shared, signal);
           return Promise.all([
-            ...[...(context.groups ? keyedTasks : []), ...tasks].map((task) =>
+            ...[...(context.groups ? keyedTasks : [trimRecent]), ...tasks].map((task) =>
               reconcile(context, task, loops),
             ),
             expireOutcomes(context),
@@ -226,6 +227,15 @@ export class QueueMaintenance {
 /** Returns the writer of any `Queue` object with `keepRecent` that takes part in the maintenance. */
 export function recentWriterOf({ client, layout }: QueueContext): QueueContext['recent'] {
   return candidaciesOf(client).get(layout.prefix)?.recent;
+}
+
+/** A writer may have exited before its trim. */
+function trimRecent(loop: TaskLoop): TaskPass {
+  return () => {
+    loop.context.recentWriter()?.trimSoon();
+    loop.resyncWithin(maxUnusedMs);
+    return Promise.resolve();
+  };
 }
 
 /** All workers depend on the work of a role. A catch-up serves only its caller, and waits like any other call. */

@@ -36,14 +36,15 @@ export interface LocateContext extends Pick<QueueContext, 'layout'> {
  * @throws TypeError or RangeError for an invalid id, before any I/O
  * @throws ConflictError if a newer version of Conclave wrote the job
  */
-export async function locate(
-  context: LocateContext,
-  id: string,
-  options: LocateOptions = {},
-): Promise<Located> {
+export function locate(context: LocateContext, id: string, options: LocateOptions = {}): Promise<Located> {
+  return despiteCompaction(() => locateOnce(context, id, options));
+}
+
+/** Repeats a lookup whose second read is at the revision of its first. */
+export async function despiteCompaction(lookUp: () => Promise<Located>): Promise<Located> {
   for (;;) {
     try {
-      return await locateOnce(context, id, options);
+      return await lookUp();
     } catch (error) {
       // This also fails a first read that shares a request with the second read of another job.
       if (!isConclaveError(error, 'COMPACTED')) throw error;
@@ -56,7 +57,7 @@ async function locateOnce(
   id: string,
   { signal, also = [] }: LocateOptions,
 ): Promise<Located> {
-  const { client, layout, batcher } = context;
+  const { client, layout } = context;
   const reads = [
     get(layout.job(id)),
     get(layout.placeOf(id)),
@@ -67,9 +68,7 @@ async function locateOnce(
     ...also,
   ];
   client.closing.throwIfAborted();
-  const { revision, results } = await (batcher
-    ? raceSignal(batcher.read(reads), signal)
-    : readTogether(client.store, reads, { signal }));
+  const { revision, results } = await readFor(context, reads, signal);
   const read = { revision, also: kvsOf(results.slice(reads.length - also.length))[0] };
   const [body, pointer, active, claim, marker, held] = results.map(({ kvs }) => kvs[0]);
   if (!body) return { ...read, location: finishedIn(id, results.slice(5)) };
@@ -91,6 +90,14 @@ async function readRecord(
 ): Promise<KeyValue | undefined> {
   if (!batcher) return (await client.store.get(key, { signal, revision })).kvs[0];
   return (await raceSignal(batcher.read([get(key, { revision })]), signal)).results[0]?.kvs[0];
+}
+
+export function readFor(
+  { client, batcher }: LocateContext,
+  reads: readonly GetOp[],
+  signal: AbortSignal | undefined,
+): Promise<{ readonly revision: bigint; readonly results: readonly GetResult[] }> {
+  return batcher ? raceSignal(batcher.read(reads), signal) : readTogether(client.store, reads, { signal });
 }
 
 /** What `locateFinished` found. */

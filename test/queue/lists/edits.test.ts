@@ -581,15 +581,6 @@ it('features that format 2 lacks fail before any request', async () => {
   await world.settle();
   const before = world.calls(client).length;
   const calls = [
-    () => queue.enqueue('x', { id: 'a', replace: true }),
-    () => queue.enqueueAll([{ value: 1 }, { value: 2, id: 'a', replace: true }]),
-    () => queue.enqueueFlow([{ id: 'a', value: 1 }]),
-    () => queue.change('a', { priority: 1 }),
-    () => queue.clear(),
-    () => queue.jobs(),
-    () => queue.recent(),
-    () => queue.schedule('s', { everyMs: 1_000 }, 1),
-    () => queue.scheduleAll('s', []),
     () => queue.pause(),
     () => queue.setLimits({ concurrency: 1 }),
     () => queue.workBatches(() => {}),
@@ -598,8 +589,7 @@ it('features that format 2 lacks fail before any request', async () => {
     () => delivery.postpone({ delayMs: 1, pause: 'queue' }),
   ];
   for (const call of calls) await expect(call()).rejects.toMatchObject({ code: 'UNSUPPORTED' });
-  expect(() => queue.nextJob(1)).toThrow('queue "q": nextJob is not supported');
-  for (const options of [{ maxRunning: 1 }, { keepRecent: 1 }, { groupRate: { max: 1, perMs: 1_000 } }])
+  for (const options of [{ maxRunning: 1 }, { groupRate: { max: 1, perMs: 1_000 } }])
     expect(() => client.queue('q', options)).toThrow('is not supported');
   expect(world.calls(client)).toHaveLength(before);
   await delivery.ack();

@@ -6,7 +6,6 @@ import { DependencyGraph } from '../../../src/queue/maintenance/dependency-graph
 import type { MaintenanceContext } from '../../../src/queue/maintenance/reconcile.js';
 import { Queue } from '../../../src/queue/queue.js';
 import { type RequestTo, World } from '../../../src/testing/index.js';
-import { byFormat, isFormat2 } from '../../support/queue-format.js';
 import { jobsOf, named } from '../crashes.js';
 import { collectEventsUntil, expectNothing } from '../pair.js';
 
@@ -31,10 +30,7 @@ async function open(
 /** Starts a process that runs maintenance, but no jobs. */
 async function maintain(world: World, options?: Options): Promise<[Queue, Conclave]> {
   const [queue, client] = await open(world, options);
-  // In format 2, a process runs maintenance while it waits for a job or has one.
-  if (isFormat2())
-    await world.run(queue.enqueue(null, { id: 'never', priority: 9 }).then(() => queue.receive()));
-  else await world.run(queue.schedule('never', { everyMs: 100 * year }, null));
+  await world.run(queue.schedule('never', { everyMs: 100 * year }, null));
   await world.advance(500);
   return [queue, client];
 }
@@ -102,13 +98,14 @@ describe('a dead letter', () => {
 
   it('has the setting of the worker that crashed', async () => {
     await using world = await World.open();
-    await maintain(world, { keepDeadMs: 1_000 });
+    const [other] = await maintain(world, { keepDeadMs: 1_000 });
     for (const ms of [0, minute, Infinity]) {
       const [queue, client] = await open(world, { keepDeadMs: ms, maxCrashes: 1 }, 3_000);
       await queue.enqueue(0, { id: String(ms) });
       await world.run(queue.receive());
       world.crash(client);
     }
+    other.receive().catch(() => {});
     await world.advance(minute);
     expect(await keys(world, 'dead/')).toEqual(['60000', 'Infinity']);
     await world.advance(minute);
@@ -198,14 +195,14 @@ describe('a dead letter', () => {
     for (const id of ['a', 'b', 'c']) {
       for (const lease of await keys(world, 'expiry/lease/'))
         await world.store.lease.revoke(BigInt(`0x${lease}`));
-      await queue[byFormat('enqueueFlow', 'enqueueAll')]([
+      await queue.enqueueFlow([
         { id, value: 0 },
-        ...(id === 'b' && !isFormat2() ? [{ id: 'd', value: 0, after: [id] }] : []),
+        ...(id === 'b' ? [{ id: 'd', value: 0, after: [id] }] : []),
       ]);
       await world.advance(minute);
       await failNext(world, queue);
     }
-    expect(await keys(world, 'dead/')).toEqual(byFormat(['c', 'd'], ['c']));
+    expect(await keys(world, 'dead/')).toEqual(['c', 'd']);
   });
 
   it.each([
@@ -500,7 +497,7 @@ describe('a dependent', () => {
     const graph = new DependencyGraph(layout);
     const key = layout.heldOf('c');
     graph.apply({ key, kv: (await world.store.get(key)).kvs[0] });
-    graph.applyDeletion('a', { revision, wasDead: false });
+    graph.applyDeletion('a', { key: layout.job('a'), revision, wasDead: false });
     const { edges, deletions } = graph.takePending();
     const check = new DependencyCheck(context, { deletions });
     await check.run(new Map([...edges.keys()].map((job) => [job, new Set(['a'])])));

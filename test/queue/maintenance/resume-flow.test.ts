@@ -264,9 +264,12 @@ describe('300 dead dependents', () => {
     await world.run(before.enqueueFlow(pairs));
     await world.run(Promise.all(named(300).map(() => before.receive().then((job) => job.fail('no')))));
     await world.advance(1_000);
-    world.lagWatches(client, minute);
     await before.enqueueFlow([...flow, { id: 'mail', value: 0, after: ['charge'] }]);
-    await settle(world, before, 'ack');
+    const charge = await world.run(before.receive());
+    await world.advance(500);
+    world.lagWatches(client, minute);
+    await world.run(charge.ack('no'));
+    await world.advance(500);
     await world.run(client.close());
     const leader = await maintain(world);
     return [(await open(world))[0], leader];

@@ -2,6 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { Conclave, type Queue } from '../../../src/index.js';
 import { World } from '../../../src/testing/index.js';
 import { isRead } from '../requests.js';
+import { byFormat } from '../../support/queue-format.js';
 
 const hourMs = 3_600_000;
 const roundTripMs = 100;
@@ -120,7 +121,7 @@ describe.each([{}, { group: 'a' }])('clear(%j)', (scope) => {
       for (const isCompacted of [false, true])
         if (!isCompacted || prepare !== later['retried by the worker that was running it'])
           expect(await stateAfter(prepare, requests, { isCompacted }), `${requests}`).toMatch(
-            /ready|delayed/,
+            /ready|grouped|delayed/,
           );
   });
 
@@ -244,7 +245,7 @@ describe('clear', () => {
 
     expect(await scene.during(clear, fill)).toBe(50);
     world.engine.noSpace = false;
-    expect(await queue.get('job')).toMatchObject({ state: 'ready' });
+    expect(await queue.get('job')).toMatchObject({ state: byFormat('ready', 'grouped') });
   });
 
   it('removes a chain of jobs without dead-lettering a dependent', async () => {

@@ -68,7 +68,7 @@ describe.each(Object.entries(changes))('%s', (_, { add, run, remaining }) => {
     await world.run(
       add(
         queue,
-        Array.from({ length: 90 }, (_, i) => `job-${i}`),
+        Array.from({ length: 130 }, (_, i) => `job-${i}`),
       ),
     );
     await world.run(operator.mutex('m').run(() => {})); // opens the session
@@ -87,8 +87,8 @@ describe.each(Object.entries(changes))('%s', (_, { add, run, remaining }) => {
 
     await world.advance(10_000);
     expect(count).toBeGreaterThan(0);
-    expect(count).toBeLessThan(90);
-    expect(await world.run(remaining(queue))).toBe(90 - count);
+    expect(count).toBeLessThan(130);
+    expect(await world.run(remaining(queue))).toBe(130 - count);
   });
 });
 

@@ -5,6 +5,7 @@ import { positionOf } from '../../../src/queue/model/recent-list.js';
 import { TransportError } from '../../../src/store/transport.js';
 import { type RequestTo, World } from '../../../src/testing/index.js';
 import { fullAfter } from '../../lock/wait-queues.js';
+import { assertsFormat1, notInFormat2Yet } from '../../support/queue-format.js';
 import { largestVisit, visitsDuring } from '../../support/visits.js';
 import { completeNext, mark } from '../pair.js';
 import { isSettlement } from '../requests.js';
@@ -117,6 +118,7 @@ describe('a record', () => {
     await Promise.all([1, 2].map(() => lost.queue('q', { maxCrashes: 1 }).receive()));
     world.crash(lost);
     await queue.cancel('canceled');
+    queue.receive().catch(() => {});
     await world.advance(60_000);
 
     const { jobs } = await queue.recent();
@@ -196,6 +198,7 @@ describe('a record', () => {
     ['a low --max-txn-ops', { concurrency: 120 }, 16],
     ['prefetching', { prefetch: 20 }, 128],
   ])('is written for every job with %s', async (_, options, maxTxnOps) => {
+    if ('prefetch' in options) notInFormat2Yet('prefetch');
     await using world = await World.open({ trace: false });
     const queue = (await world.client()).queue('q', { keepRecent: 1_000 });
     await world.run(queue.enqueueAll(numbers(240).map((value) => ({ value, id: value }))));
@@ -207,6 +210,7 @@ describe('a record', () => {
   });
 
   it('is written for the jobs of a batch, and beside follow-up jobs', async () => {
+    notInFormat2Yet('workBatches');
     await using world = await World.open();
     const queue = (await world.client()).queue('q', { keepRecent: 100 });
     await queue.enqueue('first');
@@ -258,6 +262,7 @@ describe('a record never fails a settlement', () => {
   });
 
   it('the end of a canceled orphan over quota drops it', async () => {
+    assertsFormat1('recovery that only deletes');
     await using world = await World.open();
     const queue = (await world.client()).queue('q', { keepRecent: 10, keepMs: 0 });
     await queue.schedule('runs maintenance', { everyMs: 86_400_000 }, 0);
@@ -555,7 +560,7 @@ describe('trimming', () => {
     world.lagWatches(client, 2_000);
     for (const value of numbers(6)) {
       await queue.enqueue(value);
-      await completeNext(queue);
+      await world.run(completeNext(queue));
     }
     await world.advance(1_000);
 
