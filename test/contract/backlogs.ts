@@ -82,9 +82,7 @@ const backlogs: Readonly<Record<string, (filling: Filling) => Promise<readonly s
   },
 };
 
-export const backlogStates: readonly string[] = Object.keys(backlogs).filter(
-  (state) => !isFormat2() || !/held|cleared/.test(state),
-); // notInFormat2Yet: flows, clear
+export const backlogStates: readonly string[] = Object.keys(backlogs);
 
 export interface Backlog {
   readonly state: string;
@@ -96,7 +94,7 @@ export interface Backlog {
 export async function fill(world: World, { state, ids, size }: Backlog): Promise<readonly string[]> {
   const client = await world.client();
   const queue = client.queue(queueName, {
-    keepRecent: state === 'completed with results' && !isFormat2() ? 20 : 0,
+    keepRecent: state === 'completed with results' ? 20 : 0,
   });
   const enqueue: Filling['enqueue'] = async (optionsOf = () => ({})) => {
     const all: string[] = [];

@@ -1,8 +1,7 @@
 import { isFormat2 } from '../support/queue-format.js';
 
 /** Matches the names of the rows that need a feature that format 2 lacks. */
-const notInFormat2Yet =
-  /flow|pause|resume|limits|change|schedule|replace|one id|\bjobs\b|clear|recent|prefetch|maxRunning|batches|next job|\brate\b/i;
+const notInFormat2Yet = /pause|resume|limits|prefetch|maxRunning|batches|\brate\b/i;
 
 /** Returns all rows on format 1, and on format 2 those of the job queue's features that it has. */
 export function forQueueFormat<Row extends { readonly name: string }>(rows: readonly Row[]): readonly Row[] {

@@ -224,7 +224,8 @@ const activities: Readonly<Record<string, (scene: Scene) => Promise<unknown>>> =
       { id: 'a', value: 0, delayMs: day },
       { id: 'b', value: 0, after: ['a'] },
     ];
-    if (!isFormat2()) await world.run(operator.enqueueFlow(flow).then(() => operator.pause()));
+    await world.run(operator.enqueueFlow(flow));
+    if (!isFormat2()) await world.run(operator.pause());
     const stop = new AbortController();
     const { signal } = stop;
     // Without a pause, the worker keeps its first job, so that the backlog remains.

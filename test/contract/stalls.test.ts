@@ -142,9 +142,7 @@ const calls: Readonly<Record<string, (caller: Caller) => Promise<unknown>>> = {
   'Queue.setLimits': ({ queue }) => queue.setLimits({ group: 'g', concurrency: 2 }),
   'Queue.change': ({ queue, id }) => queue.change(id, { priority: 1 }),
   'Queue.cancel': ({ queue, id }) => queue.cancel(id),
-  'Delivery.ack': settling((job, queue) =>
-    job.ack('result', isFormat2() ? {} : { next: queue.nextJob(1, { group: 'g' }) }),
-  ),
+  'Delivery.ack': settling((job, queue) => job.ack('result', { next: queue.nextJob(1, { group: 'g' }) })),
   'Delivery.retry': settling((job) => job.retry({ delayMs: 86_400_000 })),
   'Delivery.postpone': settling((job) => job.postpone({ delayMs: 86_400_000 })),
   'Delivery.release': settling((job, queue) => job.release().then(() => queue.cancel(job.id))),

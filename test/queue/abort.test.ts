@@ -70,10 +70,8 @@ async function fill(world: World): Promise<void> {
   await queue.enqueueAll(['dead', 'running', 'waiting'].map((id) => ({ id, value: 0 })));
   await (await queue.receive()).fail('broken');
   await queue.receive();
-  if (!isFormat2()) {
-    await queue.scheduleAll('app', [{ name: 'old', when: { everyMs: 1e9 } }]);
-    await owner.queue('paused').pause();
-  }
+  await queue.scheduleAll('app', [{ name: 'old', when: { everyMs: 1e9 } }]);
+  if (!isFormat2()) await owner.queue('paused').pause();
   await world.advance(10);
 }
 

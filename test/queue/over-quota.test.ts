@@ -13,10 +13,8 @@ it('operations that only delete work while etcd is over quota, and workers resum
   const queue = producer.queue('q');
   for (const id of ['a', 'b', 'c']) await queue.enqueue(id, { id });
   await queue.enqueue('later', { id: 'later', delayMs: 3_600_000 });
-  if (!isFormat2()) {
-    await queue.schedule('s', { everyMs: 86_400_000 }, 'x');
-    await queue.pause();
-  }
+  await queue.schedule('s', { everyMs: 86_400_000 }, 'x');
+  if (!isFormat2()) await queue.pause();
   const end = queue.waitFor('a');
   await world.settle();
   world.engine.noSpace = true;
@@ -24,10 +22,8 @@ it('operations that only delete work while etcd is over quota, and workers resum
   expect(await queue.cancel('a')).toBe('waiting');
   expect(await queue.cancel('later')).toBe('waiting');
   expect(await queue.cancel('a')).toBeUndefined();
-  if (!isFormat2()) {
-    await queue.resume();
-    expect(await queue.unschedule('s')).toBe(true);
-  }
+  if (!isFormat2()) await queue.resume();
+  expect(await queue.unschedule('s')).toBe(true);
 
   expect(await end).toEqual({ state: 'cancelled' });
   expect(await queue.inspect()).toMatchObject({ isPaused: false, ready: 2, delayed: 0 });
@@ -42,12 +38,12 @@ it('a process that starts while etcd is over quota can also cancel and unschedul
   await using world = await World.open();
   const queue = (await world.client()).queue('q');
   await queue.enqueue('a', { id: 'a' });
-  if (!isFormat2()) await queue.schedule('s', { everyMs: 86_400_000 }, 'x');
+  await queue.schedule('s', { everyMs: 86_400_000 }, 'x');
   world.engine.noSpace = true;
   const late = (await world.client()).queue('q');
 
   expect(await world.run(late.cancel('a'))).toBe('waiting');
-  if (!isFormat2()) expect(await world.run(late.unschedule('s'))).toBe(true);
+  expect(await world.run(late.unschedule('s'))).toBe(true);
 
   expect(await queue.inspect()).toMatchObject({ ready: 0 });
   world.engine.noSpace = false;

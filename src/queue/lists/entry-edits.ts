@@ -10,6 +10,7 @@
  */
 import { type Batched, Batcher } from '../../base/batcher.js';
 import { toText } from '../../base/bytes.js';
+import { compareStrings } from '../../base/collections.js';
 import type { Wait } from '../../base/wait.js';
 import { commitExactlyOnceAcrossSessions } from '../../core/commit/exactly-once.js';
 import { perClient } from '../../core/context/per-client.js';
@@ -68,7 +69,10 @@ export function editEntry(context: QueueContext, edit: EntryEdit, wait: Wait): P
 
 async function serve(context: QueueContext, batch: readonly Call[]): Promise<void> {
   const keys = listKeysOf(context.layout);
-  let calls = batch;
+  // The key of a list stays with its last jobs, so the edits that have to wait still find theirs in it.
+  let calls: readonly Call[] = batch.toSorted((a, b) =>
+    compareStrings(a.input.entry.stretch.position, b.input.entry.stretch.position),
+  );
   let kv = batch.at(-1)?.input.entry.kv;
   for (let hasLost = false; kv && calls[0];) {
     const [{ wait, reject }] = calls;

@@ -5,7 +5,7 @@ import { describe, expect, it } from 'vitest';
 import type { Conclave } from '../../../src/index.js';
 import { World } from '../../../src/testing/index.js';
 import { outcome, ticketsOf } from '../../lock/observe.js';
-import { byFormat, isFormat2, notInFormat2Yet } from '../../support/queue-format.js';
+import { byFormat, notInFormat2Yet } from '../../support/queue-format.js';
 import { collectWarnings } from '../../support/warnings.js';
 
 async function open() {
@@ -139,8 +139,7 @@ describe('a shutdown', () => {
     const working = (async () => {
       await world.sleep(client, 1_000);
       await using hold = await client.mutex('m').acquire();
-      if (isFormat2()) await client.queue('q').enqueue(null, { id: 'b' });
-      await job.ack('done', isFormat2() ? {} : { next: client.queue('q').nextJob(null, { id: 'b' }) });
+      await job.ack('done', { next: client.queue('q').nextJob(null, { id: 'b' }) });
       await world.sleep(client, 1_000);
       await client.counter('credits').add(1);
       return hold.signal;

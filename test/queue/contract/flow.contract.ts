@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import type { Harness } from '../../lock/harness.js';
+import { byFormat } from '../../support/queue-format.js';
 import { expectNothing, mark, pairOn, completeNext, collectEventsUntil, untilState } from '../pair.js';
 
 /** Tests job dependencies. */
@@ -11,7 +12,7 @@ export function flowContract(harness: Harness): void {
     await one.enqueueFlow([{ id: 'first', value: null }, ...dependents]);
 
     const started: string[] = [];
-    await other.work(({ id }) => void started.push(id), { prefetch: 50, untilEmpty: true });
+    await other.work(({ id }) => void started.push(id), { prefetch: byFormat(50, 0), untilEmpty: true });
 
     expect(started).toEqual(['first', ...ids]);
   });

@@ -3,6 +3,7 @@ import { World } from '../../../src/testing/index.js';
 import { outcome } from '../../lock/observe.js';
 import { errorMatching } from '../../support/error-matching.js';
 import { isSettlement } from '../requests.js';
+import { deleteClaim } from '../stored.js';
 
 describe('a next job', () => {
   it('is enqueued into any queue by the transaction that acknowledges the previous job', async () => {
@@ -40,7 +41,7 @@ describe('a next job', () => {
     world.dropReply(client, { method: 'txn', where: isSettlement });
 
     await world.run(first.ack(undefined, { next: mails.nextJob('after a') }));
-    await world.store.remove(second.key);
+    await deleteClaim(world, second);
     const late = await world.run(outcome(second.ack(undefined, { next: mails.nextJob('after b') })));
 
     expect(late).toMatchObject({ code: 'HOLD_LOST' });

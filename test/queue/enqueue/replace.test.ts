@@ -223,9 +223,11 @@ describe('a replaced job', () => {
     await world.settle();
 
     expect(await queue.get(id)).toMatchObject({ state: 'grouped', group: 'new' });
-    expect(await queue.get('behind')).toMatchObject({ state: 'ready' });
-    const { kvs } = await world.store.get(prefix('conclave/queue/q/slot/'));
-    expect(kvs.map(({ value }) => Buffer.from(value).toString())).toEqual(['ahead', 'behind']);
+    const started = await world.run(Promise.all([queue.receive(), queue.receive()]));
+    expect(started.map((job) => job.id).sort()).toEqual(['ahead', 'behind']);
+    await expect(world.run(queue.receive({ timeoutMs: 1_000 }))).rejects.toMatchObject({
+      code: 'WAIT_TIMEOUT',
+    });
   });
 
   it('keeps its dependencies, including the record of those that have finished', async () => {

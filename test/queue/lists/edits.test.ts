@@ -2,8 +2,6 @@ import { describe, expect, it } from 'vitest';
 import { toText } from '../../../src/base/bytes.js';
 import { Conclave, type Delivery, ForcedRelease, prefix, put, type Queue } from '../../../src/index.js';
 import { locate } from '../../../src/queue/lists/locate.js';
-import { countOf } from '../../../src/queue/lists/stretch.js';
-import { listIn } from '../../../src/queue/lists/values.js';
 import { Queue as QueueClass } from '../../../src/queue/queue.js';
 import { isSpaceExceeded } from '../../../src/store/request/outcome.js';
 import { World } from '../../../src/testing/index.js';
@@ -11,41 +9,15 @@ import { outcome } from '../../lock/observe.js';
 import { expectNothing } from '../pair.js';
 import { isCancel, isCancelled, isEnqueue } from '../requests.js';
 import { leftoverKeys } from '../stored.js';
+import { drain, enqueue, mirrorLoads, sizesOf, upTo } from './stretches.js';
 
 const hourMs = 3_600_000;
-const upTo = (count: number): number[] => Array.from({ length: count }, (_, i) => i);
-
-/** Enqueues one stretch, whose values are its offsets. @returns the ids */
-async function enqueue(queue: Queue, count: number): Promise<string[]> {
-  return (await queue.enqueueAll(upTo(count).map((value) => ({ value })))).map(({ id }) => id);
-}
 
 /** Claims jobs in one run. */
 async function claim(world: World, queue: Queue, count: number): Promise<Delivery[]> {
   const deliveries = await world.run(Promise.all(upTo(count).map(() => queue.receive())));
   expect(new Set(deliveries.map(({ fencingToken }) => fencingToken)).size).toBe(1);
   return deliveries;
-}
-
-/** Completes all jobs, and asserts that they leave no key. @returns their values */
-async function drain(world: World, queue: Queue): Promise<unknown[]> {
-  const values: unknown[] = [];
-  await world.run(queue.work(({ value }) => void values.push(value), { untilEmpty: true }));
-  await world.advance(1_000);
-  expect(await leftoverKeys(world)).toEqual([]);
-  return values;
-}
-
-/** Returns the number of entries in each list, offer or run below a prefix of `live/`. */
-async function sizesOf(world: World, start: string): Promise<number[]> {
-  const { kvs } = await world.store.get(prefix(`conclave/queue/q/live/${start}`));
-  return kvs.map((kv) => countOf(listIn(kv)!.stretches));
-}
-
-function mirrorLoads(world: World, client: Conclave): number {
-  return world
-    .calls(client)
-    .filter((call) => call.method === 'get' && toText(call.request.range.key).endsWith('/live/')).length;
 }
 
 async function open(world: World): Promise<[Conclave, Queue]> {

@@ -307,7 +307,7 @@ it('a settlement makes a poll read many held jobs and groups only until the firs
 
   await world.run(drain(queue));
 
-  expect(world.calls(client).length - before).toBe(4);
+  expect(world.calls(client).length - before).toBe(byFormat(4, 6));
   world.mend();
 });
 

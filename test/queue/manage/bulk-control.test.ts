@@ -36,7 +36,7 @@ const changes: Record<string, Change> = {
 };
 const controlled = (control: BulkControl): object => ({ [bulkControl]: control });
 
-describe.each(Object.entries(changes))('%s', (_, { add, run, remaining }) => {
+describe.each(Object.entries(changes))('%s', (name, { add, run, remaining }) => {
   it.each([false, true])(
     'spares what came after an earlier revision (compacted: %s)',
     async (isCompacted) => {
@@ -63,12 +63,13 @@ describe.each(Object.entries(changes))('%s', (_, { add, run, remaining }) => {
   });
 
   it('counts the write that is in flight when it is stopped, even if the response is lost', async () => {
+    const total = name === 'clear' ? 130 : 90; // more than one write has
     await using world = await World.open({ trace: false });
     const [queue, operator] = [(await world.client()).queue('q'), await world.client()];
     await world.run(
       add(
         queue,
-        Array.from({ length: 130 }, (_, i) => `job-${i}`),
+        Array.from({ length: total }, (_, i) => `job-${i}`),
       ),
     );
     await world.run(operator.mutex('m').run(() => {})); // opens the session
@@ -87,8 +88,8 @@ describe.each(Object.entries(changes))('%s', (_, { add, run, remaining }) => {
 
     await world.advance(10_000);
     expect(count).toBeGreaterThan(0);
-    expect(count).toBeLessThan(130);
-    expect(await world.run(remaining(queue))).toBe(130 - count);
+    expect(count).toBeLessThan(total);
+    expect(await world.run(remaining(queue))).toBe(total - count);
   });
 });
 

@@ -1,5 +1,6 @@
 import { expect, it } from 'vitest';
 import { World } from '../../../src/testing/index.js';
+import { byFormat } from '../../support/queue-format.js';
 
 it.each([
   ['ready', {}],
@@ -18,7 +19,10 @@ it.each([
 
   expect(await queue.change('raised', { priority: 5 })).toBe(true);
 
-  expect(await queue.get('raised')).toMatchObject({ state, priority: 5 });
+  expect(await queue.get('raised')).toMatchObject({
+    state: state === 'ready' && 'group' in options ? byFormat('ready', 'grouped') : state,
+    priority: 5,
+  });
   await (await queue.receive()).ack();
   await world.advance(2_000);
   expect((await queue.receive()).id).toBe('raised');
@@ -28,10 +32,11 @@ it('a grouped job whose priority is raised gets the next slot of its group', asy
   await using world = await World.open();
   const queue = (await world.client()).queue('q');
   await queue.enqueueAll(['a', 'b', 'c'].map((id) => ({ id, value: 0, group: 'g' })));
+  const first = await queue.receive();
 
   await queue.change('c', { priority: 1 });
 
-  await (await queue.receive()).ack();
+  await first.ack();
   expect((await world.run(queue.receive())).id).toBe('c');
 });
 

@@ -3,6 +3,7 @@ import { prefix, type Queue, toText } from '../../../src/index.js';
 import type { World } from '../../../src/testing/index.js';
 import { fill, openWorld, queueName } from '../../contract/backlogs.js';
 import { largestVisit, type VisitingRequest, visitsDuring } from '../../support/visits.js';
+import { assertsFormat1, byFormat } from '../../support/queue-format.js';
 import { isRead } from '../requests.js';
 
 const hourMs = 3_600_000;
@@ -26,7 +27,10 @@ function clearing(
 /** Returns the largest number of bodies that one request deletes. */
 function largestCommit(requests: readonly VisitingRequest[]): number {
   const removals = requests.map(({ visits }) => visits.filter(({ kind }) => kind === 'remove'));
-  return Math.max(...removals.map((visits) => visits.filter(({ from }) => from.includes('/job/')).length));
+  const ofBodies = removals.map((visits) => visits.filter(({ from }) => from.includes('/job/')));
+  return Math.max(
+    ...ofBodies.map((visits) => visits.reduce((sum, { to, keys: count }) => sum + (to ? count : 1), 0)),
+  );
 }
 
 async function rewrite(world: World, key: string, edit: (value: string) => string): Promise<void> {
@@ -41,7 +45,7 @@ const states = [
 ] as const;
 
 describe('clear of a backlog', () => {
-  it.each(states)('removes 120 %s jobs per request, and reads few bodies', async (_, options) => {
+  it.each(states)('removes many %s jobs per request, and reads few bodies', async (state, options) => {
     await using world = await openWorld();
     const queue = await queueOf(world);
     await world.run(queue.enqueueAll(jobs(1_200, () => options)));
@@ -51,16 +55,23 @@ describe('clear of a backlog', () => {
     expect(
       requests.filter(({ visits }) => visits.some(({ from }) => from.includes('/job/'))).length,
     ).toBeLessThan(20);
-    expect(largestCommit(requests)).toBe(120);
+    expect(largestCommit(requests)).toBe(byFormat(120, state === 'ready' ? 960 : 120));
     expect((await world.store.get(prefix(`${keys}job/`))).count).toBe(0);
   });
 
   it('keeps its commits small if large values follow small ones', async () => {
     await using world = await openWorld();
     const queue = await queueOf(world);
-    await world.run(queue.enqueueAll(jobs(130, (i) => ({ value: 'x'.repeat(i < 70 ? 1 : 5_000) }))));
+    await world.run(
+      queue.enqueueAll(
+        jobs(130, (i) => ({
+          value: 'x'.repeat(i < 70 ? 1 : byFormat(5_000, 200_000)),
+          ...byFormat({}, { id: i }),
+        })),
+      ),
+    );
 
-    expect(largestCommit(await clearing(world, queue, 130))).toBe(40);
+    expect(largestCommit(await clearing(world, queue, 130))).toBe(byFormat(40, 77));
   });
 
   it('fits long names into its requests', async () => {
@@ -79,7 +90,7 @@ describe('clear of a backlog', () => {
     const queue = await queueOf(world);
     world.engine.noSpace = true;
 
-    expect(largestCommit(await clearing(world, queue, 250))).toBe(120);
+    expect(largestCommit(await clearing(world, queue, 250))).toBe(byFormat(120, 250));
     world.engine.noSpace = false;
   });
 
@@ -137,9 +148,9 @@ describe('clear', () => {
   it('keeps a job whose record alone has a newer format', async () => {
     await using world = await openWorld();
     const queue = await queueOf(world);
-    await queue.enqueueAll(jobs(2));
-    const { kvs } = await world.store.get(prefix(`${keys}ready/`));
-    await rewrite(world, toText(kvs[0]!.key), (value) => value.replace('"v":1', '"v":2'));
+    await queue.enqueueAll(jobs(2, (id) => ({ id })));
+    const { kvs } = await world.store.get(prefix(keys + byFormat('ready/', 'live/ready/')));
+    await rewrite(world, toText(kvs[0]!.key), (value) => value.replace(/"v":\d/, '"v":3'));
 
     expect(await world.run(queue.clear())).toBe(1);
   });
@@ -158,6 +169,7 @@ describe('clear', () => {
   });
 
   it('keeps a delayed job whose body alone names another group', async () => {
+    assertsFormat1('records that may lack their group');
     await using world = await openWorld();
     const queue = await queueOf(world);
     await queue.enqueue(0, { id: 'job', group: 'a', delayMs: hourMs });
@@ -191,7 +203,7 @@ describe('clear', () => {
     await world.advance(700);
     expect(await queue.enqueue('later', { id: '5' })).toMatchObject({ created: true });
 
-    expect(await world.run(removing)).toBe(7);
+    expect(await world.run(removing)).toBe(byFormat(7, 6));
     expect(await queue.inspect()).toMatchObject({ ready: 3 });
   });
 });

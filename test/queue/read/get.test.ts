@@ -59,7 +59,7 @@ it('a job with a key that another client deleted is not found but can be cancele
   await client.store.remove(prefix(`conclave/queue/q/${byFormat('ready', 'live/ready')}/`));
 
   expect(await queue.get('a')).toBeUndefined();
-  if (!isFormat2()) expect(await queue.change('a', { value: 'x' })).toBe(false);
+  expect(await queue.change('a', { value: 'x' })).toBe(false);
   expect(await queue.cancel('a')).toBe('waiting');
   expect(await queue.enqueue('again', { id: 'a' })).toMatchObject({ created: true });
 });

@@ -3,6 +3,7 @@ import * as v from 'valibot';
 import { type Conclave, prefix, type Queue } from '../../../src/index.js';
 import { type Peer, World } from '../../../src/testing/index.js';
 import { errorMatching } from '../../support/error-matching.js';
+import { withSlots } from '../pair.js';
 
 /** The wall-clock time at which every world starts. */
 const start = Date.parse('2023-11-14T22:13:20.000Z');
@@ -258,7 +259,7 @@ describe('a schedule', () => {
 
     await world.advance(31_000);
 
-    expect(await queue.inspect()).toMatchObject({ ready: 1, grouped: 2 });
+    expect(await queue.inspect()).toMatchObject(withSlots(1, { ready: 0, grouped: 3 }));
   });
 
   it('stops firing after unschedule, and its existing jobs remain', async () => {
@@ -517,11 +518,11 @@ describe('occurrences that were missed while no process was running', () => {
     await first.close();
     await world.advance(downtimeMs);
     const second = await world.client();
-    const queue = second.queue('q', { maxRunning: 1 });
-    await queue.pause();
-    await expect(queue.receive({ timeoutMs: 0 })).rejects.toMatchObject({ code: 'WAIT_TIMEOUT' });
+    const queue = second.queue('q');
+    const ids: string[] = [];
+    void queue.work(({ id }) => void ids.push(id));
     await world.advance(1_000);
-    return await waiting(world);
+    return ids;
   }
   const at = (minutes: number): string => `s@${iso(start + minutes * minute)}`;
 

@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import type { Delivery, EnqueueOptions, Queue } from '../../../src/index.js';
 import { World } from '../../../src/testing/index.js';
+import { byFormat, notInFormat2Yet } from '../../support/queue-format.js';
 
 const id = 'doc';
 const latest = { id, replace: true };
@@ -68,6 +69,7 @@ describe('a pending next run', () => {
     ['group', false],
     ['group', true],
   ] as const)('waits for the pause of the %s (strict order: %s)', async (pause, strictGroupOrder) => {
+    notInFormat2Yet('pauses');
     await using world = await World.open();
     const queue = (await world.client()).queue('q', { strictGroupOrder });
     const delivery = await replaceRunning(world, queue, { group: 'g' });
@@ -83,7 +85,7 @@ describe('a pending next run', () => {
   it.each([
     [false, 'g', ['other', 'new']],
     [true, 'g', ['new', 'other']],
-    [true, undefined, ['new', 'other']],
+    [true, undefined, byFormat(['new', 'other'], ['other', 'new'])],
   ])(
     'with strictGroupOrder %s and group %s, runs in the order %j',
     async (strictGroupOrder, group, order) => {

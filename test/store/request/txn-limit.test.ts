@@ -16,7 +16,7 @@ import {
 import { etcdError } from '../../../src/transport/memory/etcd-error.js';
 import { depthOf, regroup } from '../../../src/store/request/txn-limit.js';
 import { World } from '../../../src/testing/index.js';
-import { assertsFormat1, isFormat2, notInFormat2Yet } from '../../support/queue-format.js';
+import { assertsFormat1, notInFormat2Yet } from '../../support/queue-format.js';
 
 const times = <T>(length: number, make: (i: number) => T): T[] => Array.from({ length }, (_, i) => make(i));
 
@@ -353,6 +353,6 @@ describe.each([
     await failAll();
     expect(await (await queue()).deadLetters.dropAll()).toBe(50);
     await (await queue()).enqueueAll(jobs);
-    if (!isFormat2()) expect(await (await queue()).clear()).toBe(50);
+    expect(await (await queue()).clear()).toBe(50);
   });
 });
