@@ -106,6 +106,7 @@ export class ListChange {
     this.#ops.push(...other.#ops);
     this.#count += other.#count;
     this.bytes += other.bytes;
+    this.isArrival ||= other.isArrival;
   }
 
   /** Stores an offer or a run, or deletes it if it has no jobs left. */

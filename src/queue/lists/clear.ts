@@ -1,4 +1,5 @@
 import { toText } from '../../base/bytes.js';
+import { chunks } from '../../base/collections.js';
 import { isConclaveError } from '../../base/errors.js';
 import { compare, get, type Op, prefix, put, remove, txn } from '../../store/model/operations.js';
 import type { KeyValue } from '../../store/model/results.js';
@@ -127,8 +128,11 @@ export class ListClearing extends Clearing {
     const keys = this.#keys;
     const lists = all.filter(({ modRevision }) => !this.mayBeUncounted(modRevision));
     const names = lists.flatMap((list) => (this.#needsBodies(list) ? namesOf(list.content) : []));
-    const found = await this.bodies.readAll(names.map((name) => [get(keys.body(name))]));
-    const bodies = new Map(found.flatMap(({ kvs: [kv] }, i) => (kv ? [[names[i], kv]] : [])));
+    const bodies = new Map<string, KeyValue | undefined>();
+    for (const some of chunks(names, maxBatchOps)) {
+      const found = await this.bodies.readAll(some.map((name) => [get(keys.body(name))]));
+      for (const [i, name] of some.entries()) bodies.set(name, found[i]?.kvs[0]);
+    }
     const removals: ListRemoval[] = [];
     const ids: string[] = [];
     for (const list of lists) {
@@ -153,7 +157,7 @@ export class ListClearing extends Clearing {
     return [{ id: idOf(name), verdict: isOld ? 'clear' : 'locate' }];
   }
 
-  #listRemoval(list: Waiting, bodies: ReadonlyMap<string | undefined, KeyValue>): ListRemoval {
+  #listRemoval(list: Waiting, bodies: ReadonlyMap<string, KeyValue | undefined>): ListRemoval {
     const keys = this.#keys;
     const { key, modRevision, content: stretch } = list;
     const [name = '', last = name] = endsOf(stretch);

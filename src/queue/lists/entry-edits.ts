@@ -26,6 +26,7 @@ import { listOp } from './intake.js';
 import { listKeysOf } from './keys.js';
 import type { Entry } from './locate.js';
 import { positionsFor } from './positions.js';
+import { commitAlone, commitShared, maxSharedBytes } from './shared-commit.js';
 import { blockSize, offsetOf, positionAt, slice, type Stretch } from './stretch.js';
 import { encodeValue, listIn } from './values.js';
 
@@ -49,8 +50,6 @@ interface Editing {
   readonly kv: KeyValue;
 }
 
-/** A larger edit goes alone, so that etcd cannot reject the others for its size. */
-const maxSharedBytes = 32 * 1024;
 /** The most jobs that `touch` checks. Each nests its transaction one level deeper. */
 const maxSampledJobs = 8;
 /** The nested comparisons that tell all positions of a block apart. */
@@ -80,9 +79,8 @@ async function serve(context: QueueContext, batch: readonly Call[]): Promise<voi
     let rest = later;
     try {
       if (included.length === 0) break;
-      const read = get(kv.key);
-      const parts = { ...change.toMove([read]), else: [read] };
-      const result = await commitExactlyOnceAcrossSessions(context.client, parts, wait.signal);
+      const commit: typeof commitAlone = hasLost || later.length > 0 ? commitAlone : commitShared;
+      const result = await commit(context, { change, read: get(kv.key) }, wait);
       const { isDone, responses = [] } = result;
       if (isDone && change.isArrival) onEnqueued(context, result.revision);
       if (isDone) for (const { resolve } of included) resolve(true);

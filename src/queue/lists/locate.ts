@@ -103,7 +103,7 @@ export async function locateEntry(
   const keys = listKeysOf(context.layout);
   const reads = [
     ...placeReads(keys, name, pointer ? { place: toText(pointer.value) } : body),
-    get(keys.record(name, born)),
+    ...(pointer ? [get(keys.record(name, born))] : []),
     get(prefix(`${keys.progress}${name}/`)),
   ];
   const kvs = await readWithAssigned(context, reads, scope);

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import type { Delivery, EnqueueOptions, Queue } from '../../../src/index.js';
+import { type Delivery, type EnqueueOptions, prefix, type Queue, toText } from '../../../src/index.js';
 import { World } from '../../../src/testing/index.js';
 import { isSettlement } from '../requests.js';
 import { Fleet } from './fleet.js';
@@ -144,4 +144,19 @@ it('a distant clear removes the jobs that are left of a list that a worker keeps
   expect(removed - 1 + fleet.starts.length).toBe(100);
   expect(removed).toBeGreaterThan(50);
   expect(await world.run(producer.inspect())).toMatchObject({ ready: 0, delayed: 0 });
+});
+
+it('clear with olderThanMs deletes whole lists, and only the old jobs of a list that also has new ones', async () => {
+  await using world = await World.open({ trace: false });
+  const queue = (await world.client()).queue('q');
+  await enqueue(queue, 1_000);
+  await world.advance(10_000);
+  await queue.enqueue('new');
+  const { kvs } = await world.store.get(prefix('conclave/queue/q/job/'), { sort: ['create', 'ascend'], limit: 1 });
+  await world.store.put(kvs[0]!.key, toText(kvs[0]!.value).replace(/"enqueuedAt":\d+/, `"enqueuedAt":${world.wallNow()}`));
+
+  expect(await world.run(queue.clear({ olderThanMs: 5_000 }))).toBe(999);
+
+  expect(await sizesOf(world, 'ready/')).toEqual([100, 1]);
+  expect(await drain(world, queue)).toEqual([0, 'new']);
 });

@@ -1,9 +1,10 @@
 import { describe, expect, it } from 'vitest';
 import { type Conclave, type JobChange, prefix, type Queue } from '../../../src/index.js';
+import { TransportError } from '../../../src/store/transport.js';
 import { World } from '../../../src/testing/index.js';
 import { collectEventsUntil } from '../pair.js';
 import { isRead } from '../requests.js';
-import { Fleet } from './fleet.js';
+import { Fleet, textOf } from './fleet.js';
 import { drain, enqueue, mirrorLoads, sizesOf, upTo } from './stretches.js';
 
 const hourMs = 3_600_000;
@@ -131,11 +132,31 @@ it.each([
   expect(await drain(world, queue)).toEqual(upTo(100));
 });
 
+it.each([false, true])('concurrent changes of separate lists share a transaction, unless one conflicts: %s', async (isContended) => {
+  await using world = await World.open({ trace: false });
+  const [[client, queue], [, other]] = [await open(world), await open(world)];
+  await queue.enqueueAll(upTo(20).map((id) => ({ id, value: id, delayMs: hourMs })));
+  world.latency(client, { requestMs: 5, replyMs: 5 });
+  const before = writesOf(world, client);
+
+  const changing = Promise.all(upTo(20).map((id) => queue.change(id, { delayMs: 0 })));
+  await world.advance(22);
+  if (isContended) await other.cancel(3);
+
+  expect(await world.run(changing)).toEqual(upTo(20).map((id) => !isContended || id !== 3));
+  expect(writesOf(world, client) - before).toBe(isContended ? 21 : 1);
+  expect(await drain(world, queue)).toEqual(upTo(20).filter((id) => !isContended || id !== 3));
+});
+
 it('a large change does not fail the others of its list', async () => {
   await using world = await World.open();
   const [, queue] = await open(world);
   const ids = await enqueue(queue, 3);
-  world.engine.maxRequestBytes = 100_000;
+  const execute = world.engine.execute.bind(world.engine);
+  world.engine.execute = (method, request) => {
+    if (textOf(request).length > 100_000) throw new TransportError('invalid-argument', 'etcdserver: request is too large');
+    return execute(method, request);
+  };
   const values = ['a', 'x'.repeat(200_000), 'c'];
 
   const results = await world.run(
