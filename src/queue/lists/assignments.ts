@@ -221,7 +221,7 @@ class OwnRun implements ClaimedRun {
   /** The jobs that wait for recovery. */
   orphans: readonly Stretch[] = [];
   hasUnmarkedOrphans = false;
-  /** Set while the worker leaves the run unchanged for an edit. See `marks.ts`. */
+  /** Set while the worker leaves the run unchanged for an edit. See `entry-edits.ts`. */
   yielding: Timer | undefined;
 
   constructor(

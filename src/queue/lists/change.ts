@@ -50,7 +50,7 @@ interface Finish {
 
 /**
  * Collects a transaction that changes keys in `live/`. It writes `ListKeys.moves`, from which a mirror detects that it
- * has missed a transaction, or a part of one. Only enqueues and deletions over quota are built elsewhere.
+ * has missed a transaction, or a part of one. Only enqueues, `clear` and deletions over quota are built elsewhere.
  *
  * The caller must `expect` every list that it takes a job from, and may write each key only once.
  */

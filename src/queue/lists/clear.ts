@@ -136,7 +136,7 @@ export class ListClearing extends Clearing {
     const removals: ListRemoval[] = [];
     const ids: string[] = [];
     for (const list of lists) {
-      const read = namesOf(this.#needsBodies(list) ? list.content : { position: '', count: 0 });
+      const read = this.#needsBodies(list) ? namesOf(list.content) : [];
       const jobs = read.flatMap((name) => this.#judge(name, bodies.get(name)));
       if (jobs.every(({ verdict }) => verdict === 'clear')) removals.push(this.#listRemoval(list, bodies));
       else ids.push(...jobs.filter(({ verdict }) => verdict !== 'keep').map(({ id }) => id));

@@ -8,6 +8,7 @@
  * trip. A busy list also changes more often than a distant client can read and write it. After a conflict, the client
  * therefore makes the worker leave its run alone (`touch`), or allows for the jobs that leave a ready list (`splitFront`).
  */
+import { isDeepStrictEqual } from 'node:util';
 import { type Batched, Batcher } from '../../base/batcher.js';
 import { toText } from '../../base/bytes.js';
 import { compareStrings } from '../../base/collections.js';
@@ -16,6 +17,7 @@ import { commitExactlyOnceAcrossSessions } from '../../core/commit/exactly-once.
 import { perClient } from '../../core/context/per-client.js';
 import { compare, get, type Op, put, txn } from '../../store/model/operations.js';
 import type { KeyValue } from '../../store/model/results.js';
+import { hasTooManyOps } from '../../store/request/rejections.js';
 import { readsIn } from '../model/batch.js';
 import type { QueueContext } from '../model/context.js';
 import { idOf } from '../model/names.js';
@@ -27,7 +29,7 @@ import { listKeysOf } from './keys.js';
 import type { Entry } from './locate.js';
 import { positionsFor } from './positions.js';
 import { commitAlone, commitShared, maxSharedBytes } from './shared-commit.js';
-import { blockSize, offsetOf, positionAt, slice, type Stretch } from './stretch.js';
+import { blockSize, entryAmong, offsetOf, positionAt, slice, type Stretch } from './stretch.js';
 import { encodeValue, listIn } from './values.js';
 
 export interface EntryEdit {
@@ -58,7 +60,8 @@ const maxFrontDepth = Math.log2(blockSize);
 const batchers = perClient<Batcher<EntryEdit, boolean>>();
 
 /** @returns false if the job or its list has changed */
-export function editEntry(context: QueueContext, edit: EntryEdit, wait: Wait): Promise<boolean> {
+export async function editEntry(context: QueueContext, edit: EntryEdit, wait: Wait): Promise<boolean> {
+  await context.client.store.untilNextBatch(); // lets the edits until then join the transaction
   return batchers(context.client).use(
     toText(edit.entry.kv.key),
     () => new Batcher((calls) => serve(context, calls)),
@@ -68,6 +71,7 @@ export function editEntry(context: QueueContext, edit: EntryEdit, wait: Wait): P
 
 async function serve(context: QueueContext, batch: readonly Call[]): Promise<void> {
   const keys = listKeysOf(context.layout);
+  const { txnLimit } = context.client.store;
   // The key of a list stays with its last jobs, so the edits that have to wait still find theirs in it.
   let calls: readonly Call[] = batch.toSorted((a, b) =>
     compareStrings(a.input.entry.stretch.position, b.input.entry.stretch.position),
@@ -76,6 +80,7 @@ async function serve(context: QueueContext, batch: readonly Call[]): Promise<voi
   for (let hasLost = false; kv && calls[0];) {
     const [{ wait, reject }] = calls;
     const { change, included, later } = build(context, { calls, kv }, hasLost);
+    const { maxOps } = txnLimit;
     let rest = later;
     try {
       if (included.length === 0) break;
@@ -88,10 +93,11 @@ async function serve(context: QueueContext, batch: readonly Call[]): Promise<voi
       else rest = [...included, ...later];
       const isRun = keys.isRun(toText(kv.key));
       const [current] = readsIn(responses).at(-1)?.kvs ?? [];
-      if (!isDone && !isRun && current?.modRevision === kv.modRevision) break; // a job has changed
+      if (!isDone && current?.modRevision === kv.modRevision) break; // a job has changed
       kv = !isDone && isRun ? await touch(context, { calls: rest, kv }, wait.signal) : current;
       hasLost = !isDone;
     } catch (error) {
+      if (hasTooManyOps(error) && txnLimit.maxOps < maxOps) continue;
       // After an abort, nothing was written, so the other calls start again.
       if (error === wait.signal.reason) reject(error);
       else for (const call of included) call.reject(error);
@@ -119,8 +125,7 @@ function build(
   for (const call of calls) {
     const { entry, bytes = 0, apply } = call.input;
     const { name, stretch } = entry;
-    const current = list.stretches.find((each) => offsetOf(each, name, stretch.born) >= 0);
-    const isSame = current && !current.cancel === !stretch.cancel && !current.lost === !stretch.lost;
+    const isSame = isDeepStrictEqual(entryAmong(list.stretches, name, stretch.born), stretch);
     if (!isSame || entry.kv.createRevision !== kv.createRevision || included.has(name)) continue;
     const isFull =
       change.if.length + 4 > txnLimit.scale(maxCompares) || change.bytes + bytes > maxSharedBytes;

@@ -18,7 +18,7 @@ export class ListKeys {
   readonly arrivals: string;
   /** A key that every other change in `live` writes, with the number of keys that it changes. */
   readonly moves: string;
-  /** A key that a contended cancel writes if it leaves the job's entry in a list. */
+  /** A key that a contended `cancel` or `clear` writes if it leaves the job's entry in a list. */
   readonly stale: string;
   readonly turn: string;
   readonly ready: string;

@@ -26,7 +26,7 @@ import type { WaitingState } from '../model/state.js';
 import { byKey } from './bodies.js';
 import type { ListedJob } from './change.js';
 import { type ListKeys, listKeysOf } from './keys.js';
-import { blockIn, offsetOf, slice, type Stretch } from './stretch.js';
+import { blockIn, entryAmong, type Stretch } from './stretch.js';
 import { type List, listIn, type Run } from './values.js';
 
 /** One job, and the list, offer or run that names it. */
@@ -169,11 +169,8 @@ function unlisted(name: string, body: KeyValue): Listed<WaitingLocation> {
 
 export function entryIn(kv: KeyValue, name: string, born: number): Entry | undefined {
   const content = listIn(kv);
-  for (const stretch of content?.stretches ?? []) {
-    const offset = offsetOf(stretch, name, born);
-    if (content && offset >= 0) return { name, stretch: slice(stretch, offset, offset + 1), kv, content };
-  }
-  return undefined;
+  const stretch = content && entryAmong(content.stretches, name, born);
+  return content && stretch && { name, stretch, kv, content };
 }
 
 /** @param kvs the keys of the workers and the progress reports */

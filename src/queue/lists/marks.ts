@@ -1,5 +1,6 @@
 /* The edits of a running job. `cancel` and `forceRelease` *mark* it in its run, which notifies its worker. */
 import type { Wait } from '../../base/wait.js';
+import { removeAllExactlyOnce } from '../../core/commit/exactly-once.js';
 import { messageOf } from '../../core/hold/request-release.js';
 import type { ReleaseMessage } from '../../core/session/release-message.js';
 import { compare, type Compare, put, remove } from '../../store/model/operations.js';
@@ -39,8 +40,9 @@ export async function requestStop(
 ): Promise<boolean> {
   const { client, layout } = context;
   const { id, entry, nextRun } = from;
-  if (entry.stretch.cancel && !nextRun) return true;
-  const { cancel = messageOf(client, 'cancelled') } = entry.stretch;
+  if (entry.stretch.cancel)
+    return !nextRun || removeAllExactlyOnce(client, dropNextRun(layout, from), wait.signal);
+  const cancel = messageOf(client, 'cancelled');
   const apply = (change: ListChange): Stretch => {
     change.if.push(compare.modRevision(layout.heldOf(id), '<', revision + 1n));
     change.if.push(hasBody(change.keys, entry));

@@ -4,7 +4,7 @@ import { compare, put, remove } from '../../store/model/operations.js';
 import type { Move } from '../model/batch.js';
 import type { QueueContext, Rewrite } from '../model/context.js';
 import type { AtRevision, WaitingLocation } from '../model/location.js';
-import { encode } from '../model/records.js';
+import { encode, type HeldRecord } from '../model/records.js';
 import { heldTarget } from '../model/rewrite.js';
 import { transitions } from '../model/table.js';
 import { bodyAfter, nextRunMove, transition } from '../model/transition.js';
@@ -30,7 +30,10 @@ export async function rewriteWaiting(
   const commit = async (move: Move): Promise<readonly string[] | undefined> =>
     (await commitExactlyOnceAcrossSessions(client, move, wait.signal)).isDone ? [] : undefined;
   if (from.state === 'held') {
-    const to = { ...heldTarget(context, from, rewrite.runAt), bytes: heldBytes(layout, request) };
+    const { bytes: before = 0 }: Partial<HeldRecord> = from.record;
+    // The release compares the record, so a new value should leave that unchanged.
+    const bytes = Math.max(before, heldBytes(layout, request));
+    const to = { ...heldTarget(context, from, rewrite.runAt), bytes };
     return commit(transition(layout, { ...request, to }));
   }
   // Without its body, the job may be in a list that was not found.
@@ -81,7 +84,7 @@ function redirected(
   const isSameTime = dueAt === stretch.dueAt;
   // A job that is first only because of a crash or a release must not block its group for a delay of the caller's choice.
   const mayBlock = isSameTime || (stretch.dueAt !== undefined && record.losses?.at === undefined);
-  const isFirst = group === stretch.group && (dueAt === undefined ? priority === stretch.priority : mayBlock);
+  const isFirst = group === stretch.group && (dueAt === undefined || mayBlock);
   return {
     ...stretch,
     priority,

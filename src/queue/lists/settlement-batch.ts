@@ -1,6 +1,6 @@
 import type { ClientContext } from '../../core/context/client-context.js';
 import { remove } from '../../store/model/operations.js';
-import type { PreparedNextJob } from '../enqueue/next-job.js';
+import { type PreparedNextJob, requestBytes } from '../enqueue/next-job.js';
 import type { PreparedJob } from '../model/prepare-job.js';
 import { forgetOps, ListChange } from './change.js';
 import type { RunClaim } from './claim.js';
@@ -40,8 +40,7 @@ export class SettlementBatch implements Settling {
   /** What the transaction does with each chosen id, by the key of its body. It may write a key only once. */
   readonly #uses = new Map<string, 'settle' | 'enqueue' | 'reuseId'>();
   #written = 0;
-  /** An upper bound on the size of the follow-up jobs without their values. */
-  #keyBytes = 0;
+  #bytes = 0;
 
   constructor(change: ListChange, { client, maxCompares }: { client: ClientContext; maxCompares: number }) {
     this.#change = change;
@@ -83,8 +82,8 @@ export class SettlementBatch implements Settling {
     if (!settlement.onlyDeletes) {
       own = new ListChange(change.keys);
       settlement.addTo(own, this.#nextPosition);
-      const nextBytes = next.reduce((sum, { job }) => sum + job.bytes, 0);
-      isLarge = change.bytes + this.#keyBytes + own.bytes + nextBytes > maxSettledBytes;
+      this.#bytes += own.bytes + requestBytes(next);
+      isLarge = this.#bytes > maxSettledBytes;
     }
     const key = own && change.keys.layout.job(id);
     const hasConflict =
@@ -115,7 +114,6 @@ export class SettlementBatch implements Settling {
     const key = layout.job(job.id);
     if (this.#uses.has(key)) return;
     this.#uses.set(key, useOf(job));
-    this.#keyBytes += job.bytes - job.valueBytes;
     change.intake ??= new ListIntake(this.#client);
     change.add(change.intake.enqueue(layout, job));
   }

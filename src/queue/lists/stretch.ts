@@ -118,6 +118,15 @@ export function offsetOf(stretch: Stretch, name: string, born: number): number {
   return offset >= 0 && offset < stretch.count ? offset : -1;
 }
 
+/** Returns one job of some stretches as a stretch of its own. */
+export function entryAmong(stretches: readonly Stretch[], name: string, born: number): Stretch | undefined {
+  for (const stretch of stretches) {
+    const offset = offsetOf(stretch, name, born);
+    if (offset >= 0) return slice(stretch, offset, offset + 1);
+  }
+  return undefined;
+}
+
 /** Returns the jobs from one offset up to another. The result has no jobs if they are equal. */
 export function slice(stretch: Stretch, from: number, to: number = stretch.count): Stretch {
   if (from === 0 && to === stretch.count) return stretch;

@@ -225,7 +225,7 @@ async function fire(
   const enqueues = jobs.map(({ id, body }) =>
     intake.admit(layout, { cause: 'enqueue', from: { id, state: 'absent' }, body }),
   );
-  const floors = intake.close();
+  const shared = intake.close();
   const onMaybeApplied = (): void => {
     for (const { body } of jobs) groups?.promote(body.group);
     if (jobs.some(({ body }) => body.group === undefined)) context.onReady();
@@ -235,8 +235,8 @@ async function fire(
   const { succeeded, header } = await store
     .commitAlone(
       {
-        if: [...firings.map(({ kv }) => compare.modRevision(kv.key, '=', kv.modRevision)), ...floors.if],
-        then: [...updated.map(({ key, value }) => put(key, value)), ...floors.then, ...enqueues],
+        if: [...firings.map(({ kv }) => compare.modRevision(kv.key, '=', kv.modRevision)), ...shared.if],
+        then: [...updated.map(({ key, value }) => put(key, value)), ...shared.then, ...enqueues],
       },
       { signal },
     )
@@ -252,7 +252,7 @@ async function fire(
   runtime.probe('queue.fired');
   if (succeeded || store.mayDuplicate) onMaybeApplied();
   if (succeeded) return updated.map((kv) => ({ ...kv, modRevision: header.revision }));
-  pinFloors(client, floors.if);
+  pinFloors(client, shared.if);
   return undefined;
 }
 

@@ -50,6 +50,16 @@ describe('concurrent acknowledgments with follow-up jobs', () => {
     },
   );
 
+  it('need few requests if each has 40 of them in a group', async () => {
+    await using world = await World.open({ trace: false });
+
+    const requests = await ackAll(world, ({ other }) => ({
+      next: upTo(40).map((j) => other.nextJob(j, { group: 'g' })),
+    }));
+
+    expect(requests).toBeLessThanOrEqual(8);
+  });
+
   it('enqueue one job if they name the same id', async () => {
     await using world = await World.open();
 
@@ -152,11 +162,17 @@ it('clear with olderThanMs deletes whole lists, and only the old jobs of a list 
   await enqueue(queue, 1_000);
   await world.advance(10_000);
   await queue.enqueue('new');
-  const { kvs } = await world.store.get(prefix('conclave/queue/q/job/'), { sort: ['create', 'ascend'], limit: 1 });
-  await world.store.put(kvs[0]!.key, toText(kvs[0]!.value).replace(/"enqueuedAt":\d+/, `"enqueuedAt":${world.wallNow()}`));
+  const { kvs } = await world.store.get(prefix('conclave/queue/q/job/'), {
+    sort: ['create', 'ascend'],
+    limit: 1,
+  });
+  await world.store.put(
+    kvs[0]!.key,
+    toText(kvs[0]!.value).replace(/"enqueuedAt":\d+/, `"enqueuedAt":${world.wallNow()}`),
+  );
 
   expect(await world.run(queue.clear({ olderThanMs: 5_000 }))).toBe(999);
 
-  expect(await sizesOf(world, 'ready/')).toEqual([100, 1]);
+  expect(await sizesOf(world, 'ready/')).toEqual([80, 1]);
   expect(await drain(world, queue)).toEqual([0, 'new']);
 });

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { type Conclave, type JobChange, prefix, type Queue } from '../../../src/index.js';
+import { type Conclave, type JobChange, type JobInfo, prefix, type Queue } from '../../../src/index.js';
 import { TransportError } from '../../../src/store/transport.js';
 import { World } from '../../../src/testing/index.js';
 import { collectEventsUntil } from '../pair.js';
@@ -132,21 +132,24 @@ it.each([
   expect(await drain(world, queue)).toEqual(upTo(100));
 });
 
-it.each([false, true])('concurrent changes of separate lists share a transaction, unless one conflicts: %s', async (isContended) => {
-  await using world = await World.open({ trace: false });
-  const [[client, queue], [, other]] = [await open(world), await open(world)];
-  await queue.enqueueAll(upTo(20).map((id) => ({ id, value: id, delayMs: hourMs })));
-  world.latency(client, { requestMs: 5, replyMs: 5 });
-  const before = writesOf(world, client);
+it.each([false, true])(
+  'concurrent changes of separate lists share a transaction, unless one conflicts: %s',
+  async (isContended) => {
+    await using world = await World.open({ trace: false });
+    const [[client, queue], [, other]] = [await open(world), await open(world)];
+    await queue.enqueueAll(upTo(20).map((id) => ({ id, value: id, delayMs: hourMs })));
+    world.latency(client, { requestMs: 5, replyMs: 5 });
+    const before = writesOf(world, client);
 
-  const changing = Promise.all(upTo(20).map((id) => queue.change(id, { delayMs: 0 })));
-  await world.advance(22);
-  if (isContended) await other.cancel(3);
+    const changing = Promise.all(upTo(20).map((id) => queue.change(id, { delayMs: 0 })));
+    await world.advance(22);
+    if (isContended) await other.cancel(3);
 
-  expect(await world.run(changing)).toEqual(upTo(20).map((id) => !isContended || id !== 3));
-  expect(writesOf(world, client) - before).toBe(isContended ? 21 : 1);
-  expect(await drain(world, queue)).toEqual(upTo(20).filter((id) => !isContended || id !== 3));
-});
+    expect(await world.run(changing)).toEqual(upTo(20).map((id) => !isContended || id !== 3));
+    expect(writesOf(world, client) - before).toBe(isContended ? 21 : 1);
+    expect(await drain(world, queue)).toEqual(upTo(20).filter((id) => !isContended || id !== 3));
+  },
+);
 
 it('a large change does not fail the others of its list', async () => {
   await using world = await World.open();
@@ -154,7 +157,8 @@ it('a large change does not fail the others of its list', async () => {
   const ids = await enqueue(queue, 3);
   const execute = world.engine.execute.bind(world.engine);
   world.engine.execute = (method, request) => {
-    if (textOf(request).length > 100_000) throw new TransportError('invalid-argument', 'etcdserver: request is too large');
+    if (textOf(request).length > 100_000)
+      throw new TransportError('invalid-argument', 'etcdserver: request is too large');
     return execute(method, request);
   };
   const values = ['a', 'x'.repeat(200_000), 'c'];
@@ -225,4 +229,99 @@ it('a replacement lists a job whose list another application has deleted', async
   await queue.enqueue('new', { id: 'a', replace: true });
 
   expect(await drain(world, queue)).toEqual(['new']);
+});
+
+it('concurrent changes of a stretch adapt to a low --max-txn-ops', async () => {
+  await using world = await World.open({ trace: false });
+  const [[, producer], [, queue]] = [await open(world), await open(world)];
+  const ids = await enqueue(producer, 60);
+  world.engine.maxTxnOps = 32;
+
+  const changed = await world.run(Promise.all(ids.map((id) => queue.change(id, { priority: 1 }))));
+
+  expect(changed).toEqual(ids.map(() => true));
+});
+
+describe('a retry that blocks its group', () => {
+  async function block(world: World): Promise<Queue> {
+    const queue = (await world.client()).queue('q', { strictGroupOrder: true });
+    await queue.enqueueAll(['a', 'b'].map((id) => ({ id, value: id, group: 'g', priority: 5 })));
+    await (await world.run(queue.receive())).retry({ delayMs: hourMs });
+    return queue;
+  }
+
+  it('still blocks it with a lower priority', async () => {
+    await using world = await World.open();
+    const queue = await block(world);
+
+    await queue.enqueue('new', { id: 'a', group: 'g', replace: true });
+
+    expect(await drain(world, queue)).toEqual(['new', 'b']);
+  });
+
+  it('keeps a new due time that a distant change of its value has not seen', async () => {
+    await using world = await World.open();
+    const queue = await block(world);
+    const [distant, far] = await open(world);
+    world.latency(distant, { replyMs: 100 });
+    const changing = far.change('a', { value: 'a longer value' });
+    await world.advance(150);
+
+    await queue.change('a', { delayMs: 2 * hourMs });
+    const { runAt } = (await queue.get('a')) as JobInfo;
+
+    expect(await world.run(changing)).toBe(true);
+    expect(await queue.get('a')).toMatchObject({ value: 'a longer value', runAt });
+  });
+});
+
+it('replacements of varying size do not starve the release of a held job by a distant process', async () => {
+  await using world = await World.open({ trace: false });
+  const [[maintainer, far], [, queue]] = [await open(world), await open(world)];
+  await far.enqueueFlow([
+    { id: 'parent', value: 0 },
+    { id: 'child', value: 0, after: ['parent'] },
+  ]);
+  await world.advance(100);
+  world.latency(maintainer, { replyMs: 100 });
+  await (await world.run(queue.receive())).ack();
+
+  for (let i = 0; i < 100; i++) {
+    await queue.enqueue('x'.repeat(10 - (i % 10)), { id: 'child', replace: true });
+    await world.advance(20);
+  }
+
+  expect(await queue.get('child')).toMatchObject({ state: 'ready' });
+});
+
+it('a second cancel of a running job drops its next run, and leaves its run alone', async () => {
+  await using world = await World.open();
+  const [, queue] = await open(world);
+  await queue.enqueue('old', { id: 'a' });
+  const { key } = await world.run(queue.receive());
+  await queue.cancel('a');
+  await queue.enqueue('new', { id: 'a', replace: true });
+  const before = (await world.store.get(key)).kvs;
+
+  expect(await queue.cancel('a')).toBe('running');
+
+  expect([(await world.store.get(key)).kvs, await queue.get('a')]).toEqual([
+    before,
+    expect.not.objectContaining({ nextRun: expect.anything() as unknown }),
+  ]);
+});
+
+it('clear removes the next run of a generated id that replaces its job during the call', async () => {
+  await using world = await World.open();
+  const [[, queue], [operator, far]] = [await open(world), await open(world)];
+  const [id = ''] = await enqueue(queue, 1);
+  const job = await world.run(queue.receive());
+  await queue.enqueue('next', { id, replace: true });
+  world.latency(operator, { replyMs: 100 });
+  const clearing = far.clear();
+  await world.advance(50);
+
+  await job.retry({ delayMs: hourMs });
+
+  expect([await world.run(clearing), await queue.get(id)]).toEqual([1, undefined]);
 });
