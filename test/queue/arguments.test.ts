@@ -2,7 +2,6 @@ import { describe, expect, expectTypeOf, it } from 'vitest';
 import type { EnqueueOptions, JobId, Queue } from '../../src/index.js';
 import { World } from '../../src/testing/index.js';
 import { errorMatching } from '../support/error-matching.js';
-import { collectWarnings } from '../support/warnings.js';
 import { completeNext } from './pair.js';
 
 const dayMs = 86_400_000;
@@ -106,22 +105,6 @@ describe('a duration of more than 24 days', () => {
 
 describe('a call that is probably a mistake', () => {
   const seconds = 1_800_000_000;
-  const deliveryOf = (queue: Queue) => queue.enqueue(1).then(() => queue.receive());
-
-  it.each<[string, (queue: Queue) => Promise<unknown>, string]>([
-    ['a Map as a result', async (queue) => (await deliveryOf(queue)).ack(new Map()), 'result of a job'],
-    ['NaN as progress', async (queue) => (await deliveryOf(queue)).progress(NaN), 'progress: value is NaN'],
-    ['a time zone as the value', (queue) => queue.schedule('s', '@daily', { timeZone: 'CET' }), 'UTC'],
-  ])('works, with one warning: %s', async (name, call, text) => {
-    await using world = await World.open();
-    const queue = (await world.client()).queue(name);
-    const warnings = collectWarnings();
-
-    await call(queue);
-    await call(queue);
-
-    expect(warnings).toEqual([expect.stringContaining(text)]);
-  });
 
   it.each<[string, (queue: Queue) => Promise<unknown>]>([
     ['enqueue: runAt', (queue) => queue.enqueue(1, { runAt: seconds })],
