@@ -3,7 +3,7 @@ import type { Mutant } from './mutant.js';
 export const queueMutants: readonly Mutant[] = [
   {
     name: 'queue: the record of a dead job counts its last attempt twice',
-    file: 'src/queue/model/transition.ts',
+    file: 'src/queue/model/target.ts',
     find: "to.kind === 'dead' || from.state !== 'running'",
     replace: "from.state !== 'running'",
     simulation: { workload: 'mixed-queue', size: 'full', rule: 'record' },
@@ -240,7 +240,7 @@ export const queueMutants: readonly Mutant[] = [
   {
     name: 'queue: the id of a finished job is not deduplicated',
     file: 'src/queue/model/transition.ts',
-    find: '...(isNamed && !reusesId(rule) ? outcomeKeys(layout, id) : [])',
+    find: '...(reusesId(rule) ? [] : outcomeKeys(layout, id))',
     replace: '',
     simulation: { workload: 'queue', size: 'micro', rule: 'I5' },
   },
@@ -407,7 +407,7 @@ export const queueMutants: readonly Mutant[] = [
   },
   {
     name: 'simulated options: clear of a group leaves its ready job',
-    file: 'src/queue/manage/clear.ts',
+    file: 'src/queue/manage/clear-keys.ts',
     find: '(await scan.read((at) => reader.slotHolders(at))).ready',
     replace: '[]',
     simulation: { workload: 'bounded-queue', size: 'micro', rule: 'bulk' },
