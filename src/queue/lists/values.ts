@@ -35,6 +35,8 @@ export interface WorkerEntry {
   readonly groupConcurrency: number;
   /** Requests an offer even if that has no jobs. Each new request has a higher number. */
   readonly poll?: number | undefined;
+  /** What it reports to the dashboard. See `profileOf`. */
+  readonly profile?: unknown;
 }
 
 /** The latest decision of a dispatcher. */

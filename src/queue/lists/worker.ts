@@ -43,8 +43,10 @@ import { PeriodicResync, type ResyncRead } from '../../store/watch/resync.js';
 import type { Watch } from '../../store/watch/watch.js';
 import { readsIn } from '../model/batch.js';
 import type { QueueContext } from '../model/context.js';
+import { isSimilar, type WorkerProfile } from '../model/worker-profile.js';
 import { markIfInterrupted } from '../worker/interruption-marker.js';
 import { inUploadWindow } from '../worker/upload-window.js';
+import { WorkerStats } from '../worker/worker-stats.js';
 import { type Assignee, Assignments } from './assignments.js';
 import type { Calls } from './calls.js';
 import { ListChange, maxCompares } from './change.js';
@@ -106,6 +108,7 @@ export class Worker implements Assignee {
   #enqueuedAt = 0n;
   /** The stored value of the worker's key. */
   #entry: string | undefined;
+  #profile: WorkerProfile | undefined;
   #watch: Watch | undefined;
   #isWatching = false;
   /** What the watch and the reads have reported while a transaction is in flight. */
@@ -306,6 +309,7 @@ export class Worker implements Assignee {
       patienceMs,
       groupConcurrency,
       poll,
+      profile: this.#updateProfile(change),
     };
     const entry = encodeValue(content);
     if (entry === this.#entry && !hasNewCall) return entry;
@@ -314,6 +318,18 @@ export class Worker implements Assignee {
     // that is loaded without this key would have to be loaded again.
     if (poll !== undefined || hasNewCall || this.#registeredAt === 0n) change.isArrival = true;
     return entry;
+  }
+
+  /** Statistics change with every job, so they join only a transaction that is due anyway, and only if they differ much. */
+  #updateProfile(change: ListChange): WorkerProfile {
+    const { groupConcurrency, strictGroupOrder = false } = this.#settings;
+    const limits = { maxRunning: Infinity, groupRate: undefined, groupConcurrency, strictGroupOrder };
+    const current = WorkerStats.of(this.context).profile(limits);
+    const old = this.#profile;
+    const isCurrent =
+      old && old.concurrency === current.concurrency && (change.isEmpty || isSimilar(old, current));
+    this.#profile = isCurrent ? old : current;
+    return this.#profile;
   }
 
   #addRun(request: Request, stretches: readonly Stretch[]): void {

@@ -239,6 +239,8 @@ describe('a concurrency of a million', () => {
         .flatMap(({ method, request }) => (method === 'txn' ? [Footprint.of(request).bytes] : []));
     }
 
-    expect(await requestsWith(1_000_000)).toEqual(await requestsWith(1_000));
+    // The worker's key has the digits of the concurrency.
+    const sizes = (await requestsWith(1_000)).map((bytes) => expect.closeTo(bytes, -1) as number);
+    expect(await requestsWith(1_000_000)).toEqual(sizes);
   });
 });
