@@ -3,6 +3,7 @@ import { once } from 'node:events';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { killWindowsTree } from '../../src/base/kill-windows-tree.js';
+import { formatSwitch, selectedFormat } from '../../src/queue/format.js';
 import { hasGroups, killGroup } from '../../src/queue/worker/processes/kill-group.js';
 import { root } from '../project/program.js';
 
@@ -31,7 +32,7 @@ export class ConclaveProgram implements AsyncDisposable {
     env: Readonly<Record<string, string | undefined>> = {},
     script = 'dist/cli/main.js',
   ) {
-    this.child = spawn(process.execPath, [join(root, script), ...args], {
+    this.child = spawn(process.execPath, [...formatArgs(), join(root, script), ...args], {
       env: { ...process.env, CONCLAVE_ENDPOINTS: undefined, ...env },
       detached: hasGroups,
     });
@@ -63,6 +64,12 @@ export class ConclaveProgram implements AsyncDisposable {
     else await killWindowsTree(this.child, () => {});
     await this.ended;
   }
+}
+
+/** Returns the options of Node that pass on the test's format of job queues. */
+function formatArgs(): readonly string[] {
+  const program = `globalThis[Symbol.for('${formatSwitch.description}')] = 2`;
+  return selectedFormat() === 2 ? [`--import=data:text/javascript;base64,${btoa(program)}`] : [];
 }
 
 /** Runs the CLI to completion with an empty stdin. */

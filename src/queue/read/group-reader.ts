@@ -8,8 +8,9 @@ import type { Store } from '../../store/store.js';
 import { jobsPerTransaction } from '../model/batch.js';
 import { ifReadable } from '../model/if-readable.js';
 import type { QueueLayout } from '../model/keys.js';
-import { nextRunIn, outcomeAt, waitingAt } from '../model/location.js';
-import { bodyIn, deadIn } from '../model/records.js';
+import { waitingAt } from '../model/location.js';
+import { bodyIn } from '../model/records.js';
+import { groupIn } from './listing.js';
 
 /** The ready and running jobs of a group. */
 export interface SlotHolders {
@@ -79,14 +80,10 @@ export class GroupReader {
 
   /** @returns null if only the body has the group, because the record of the delayed job lacks it */
   #groupIn(kv: KeyValue): string | undefined | null {
-    const key = toText(kv.key);
-    if (key.startsWith(this.#layout.dead)) return deadIn(kv)?.body.group;
-    const waiting = waitingAt(this.#layout, key, kv);
-    if (!waiting) return outcomeAt(kv).group;
-    if (waiting.state === 'held') return (nextRunIn(kv)?.body ?? waiting.routing).group;
-    return waiting.state === 'delayed' && waiting.record.delay?.priority === undefined
+    const waiting = waitingAt(this.#layout, toText(kv.key), kv);
+    return waiting?.state === 'delayed' && waiting.record.delay?.priority === undefined
       ? null
-      : waiting.routing.group;
+      : groupIn(this.#layout, kv);
   }
 }
 

@@ -13,7 +13,7 @@ export { aheadAdvice } from '../schedule/schedule.js';
 export { type Claim, maxRetries, maxTickets, type Retry, type Worker } from './sample/activity.js';
 export { groupByPattern, shortError } from './sample/error-groups.js';
 export { type JobGroup, readJobGroup, type WaitingGroup } from './sample/job-groups.js';
-export { limitingFactor, limitsOfGroup, limitsOfQueue, runnersOf } from './sample/limits.js';
+export { limitingFactor, limitsOfGroup, limitsOfQueue, runnersOf, startableOf } from './sample/limits.js';
 export { NamespaceQueues } from './sample/namespace-queues.js';
 export { backlogOf, type Interval, maxIntervalMs, type QueueSample } from './sample/queue-sample.js';
 

@@ -11,10 +11,11 @@ import type { QueueLayout } from '../model/keys.js';
 import { idIn } from '../model/lane.js';
 import { runningAt } from '../model/location.js';
 import type { QueueState, RunningJob } from '../model/queue-state.js';
+import { readQueues } from './count-slicer.js';
 import { countReads, countsIn } from './counts.js';
 import { GroupReader } from './group-reader.js';
 import { runningJobOf } from './job-info.js';
-import { readQueues, Slicer } from './slicer.js';
+import { Slicer } from './slicer.js';
 
 /**
  * Only a job that was canceled while running leaves a deleted marker. More slices would cost a queue with two

@@ -1,22 +1,22 @@
 import { isConclaveError } from '../../base/errors.js';
 import { contentOf } from '../../core/wait-queue/ticket-value.js';
-import { get, prefix } from '../../store/model/operations.js';
-import { readTogether } from '../../store/read/read-together.js';
+import { kvsOf } from '../../store/model/results.js';
+import { readInBatches, readTogether } from '../../store/read/read-together.js';
 import { versionId } from '../../store/read/version-cache.js';
 import type { Store } from '../../store/store.js';
 import { maxAttemptsOf } from '../model/job-settings.js';
 import type { QueueLayout } from '../model/keys.js';
-import { locate } from '../model/locate.js';
 import { isUnfinished, type JobLocation } from '../model/location.js';
 import type { JobBody, Step } from '../model/records.js';
-import { jobVersion, nextRunVersion } from '../model/version.js';
+import { jobVersion } from '../model/version.js';
 import { letterAt } from './dead-letter.js';
 import { HeldJobs } from './held-jobs.js';
-import { infoOf, type JobInfo, nextRunInfo } from './job-info.js';
-import { type JobLink, readJobLinks } from './job-links.js';
+import type { JobInfo } from './job-info.js';
+import { bodyKeyIn, type JobLink, linkReads, readJobLinks } from './job-links.js';
+import { openReader } from './open-reader.js';
 import { layoutOf, type QueueId } from './queue-id.js';
 import { RecordLookup, type RecordSearch } from './record-lookup.js';
-import { outcomeOf, type StoredJob } from './stored-job.js';
+import { nextRunOf, outcomeOf, type StoredJob, unfinishedJobOf } from './stored-job.js';
 
 /** The number of dependencies whose state is read. */
 const maxDependencies = 100;
@@ -83,28 +83,21 @@ export class JobDetailsReader {
     layout: QueueLayout,
     id: string,
   ): Promise<{ readonly stored: Stored | 'unreadable' | undefined; readonly progress: unknown }> {
-    const keys = [
-      layout.job(id),
-      layout.placeOf(id),
-      layout.activeOf(id),
-      layout.cancelOf(id),
-      layout.heldOf(id),
-      layout.deadOf(id),
-      layout.result(id),
-      layout.cancelledOf(id),
-      layout.keptOf(id),
-    ];
-    // The claim is read in full, so that a progress report does not transfer the job's value again.
-    const reads = [get(prefix(layout.claimsOf(id))), ...keys.map((key) => get(key, { keysOnly: true }))];
+    const reader = openReader(this.#store, layout);
+    const reads = [...linkReads(layout, id), ...reader.keysOf(id)];
     this.#records ??= new RecordLookup(this.#store, layout, id);
     const poll = this.#records.poll();
     const { results } = await readTogether(this.#store, [...reads, ...poll.reads]);
-    const [claims, ...others] = results.slice(0, reads.length);
-    const claim = claims?.kvs[0];
-    const version = [claim?.createRevision, ...others.flatMap(({ kvs }) => kvs.map(versionId))].join();
+    const own = results.slice(0, reads.length);
+    const body = bodyKeyIn(layout, own);
+    const [assignment] = await reader.assignmentsOf(body ? [body] : []);
+    // A progress report is read apart, so that it does not transfer the job's value again.
+    const [report] = kvsOf(
+      await readInBatches(this.#store, assignment?.progress ? [assignment.progress] : []),
+    );
+    const version = [assignment?.version, ...kvsOf(own).map(versionId)].join();
     if (version !== this.#known?.version) {
-      const context = { layout, client: { store: this.#store, closing: this.#closing } };
-      const located = await locate(context, id).catch((error: unknown) => {
+      const located = await reader.locate(id, this.#closing).catch((error: unknown) => {
         if (!isConclaveError(error, 'CONFLICT')) throw error;
       });
       this.#known = { version, stored: located ? storedOf(located.location) : 'unreadable' };
@@ -112,18 +105,17 @@ export class JobDetailsReader {
     const { stored } = this.#known;
     if (stored === 'unreadable' || (stored && 'failures' in stored.job)) this.#records.reset();
     else poll.apply(results.slice(reads.length));
-    return { stored, progress: claim && contentOf(claim)?.progress };
+    return { stored, progress: report && contentOf(report)?.progress };
   }
 }
 
 function storedOf(location: JobLocation): Stored | undefined {
   const { id, nextRun } = location;
-  const version = jobVersion(location);
-  if (isUnfinished(location)) return { job: { ...infoOf(location), version }, steps: stepsOf(location.body) };
-  if (nextRun) return { job: { ...nextRunInfo(id, nextRun), version: nextRunVersion(nextRun) }, steps: [] };
+  if (isUnfinished(location)) return { job: unfinishedJobOf(location), steps: stepsOf(location.body) };
+  if (nextRun) return { job: nextRunOf(id, nextRun), steps: [] };
   if (location.state === 'absent') return undefined;
   if (location.state !== 'dead') return { job: outcomeOf(location), steps: [] };
-  const job = { state: 'dead', ...letterAt(location), version } as const;
+  const job = { state: 'dead', ...letterAt(location), version: jobVersion(location) } as const;
   if (!location.letter) return { job, steps: [] };
   const { body, record } = location.letter;
   const beforeDeath = {

@@ -2,9 +2,9 @@ import { ConflictError } from '../../base/errors.js';
 import { namedCall } from '../../base/name-call.js';
 import { readInBatches } from '../../store/read/read-together.js';
 import type { Store } from '../../store/store.js';
-import { locate } from '../model/locate.js';
 import { type FinishedJob, type FinishedJobDetails, jobAt, type JobInfo } from './job-info.js';
-import { type JobLink, linkReads, linkStateIn } from './job-links.js';
+import { type JobLink, linkReads, linkStatesIn } from './job-links.js';
+import { openReader } from './open-reader.js';
 import { layoutOf, type QueueId } from './queue-id.js';
 import type { RecentJob } from './recent.js';
 import { currentRecord, RecordLookup, type RecordSearch } from './record-lookup.js';
@@ -35,13 +35,15 @@ export class JobFinder<Queue extends QueueId> {
     this.#lookups = new Map(parts.map(({ layout, search }) => [layout.prefix, search]));
     const reads = parts.flatMap(({ own, poll }) => [...own, ...poll.reads]);
     const results = await readInBatches(this.#store, reads);
-    return parts.map(({ queue, search, own, poll }) => {
-      const state = linkStateIn(results.splice(0, own.length));
+    const found: JobInQueue<Queue>[] = [];
+    for (const { queue, layout, search, own, poll } of parts) {
+      const [state = 'unknown'] = await linkStatesIn(this.#store, layout, [results.splice(0, own.length)]);
       const polled = results.splice(0, poll.reads.length);
       if (state === 'unknown') poll.apply(polled);
       else search.reset();
-      return { queue, id, state, search };
-    });
+      found.push({ queue, id, state, search });
+    }
+    return found;
   }
 }
 
@@ -64,11 +66,7 @@ export async function findJob(
 ): Promise<JobInfo | RecordedFinish | RecordedJob | undefined> {
   const layout = layoutOf(queue);
   const what = `${layout.title}: get`;
-  const { location } = await namedCall(
-    what,
-    locate({ layout, client: { store, closing: signal } }, id),
-    signal,
-  );
+  const { location } = await namedCall(what, openReader(store, layout).locate(id, signal), signal);
   const job = jobAt(location, { details: true });
   if (job && 'failures' in job) return job;
   const lookup = new RecordLookup(store, layout, id);

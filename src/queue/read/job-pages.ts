@@ -6,18 +6,16 @@ import { versionId } from '../../store/read/version-cache.js';
 import type { Store } from '../../store/store.js';
 import type { QueueLayout } from '../model/keys.js';
 import { slicesById } from '../model/id-slices.js';
-import { idIn } from '../model/lane.js';
-import { outcomeAt } from '../model/location.js';
 import type { JobState } from '../model/state.js';
-import { letterIn } from './dead-letter.js';
 import { type DatedKey, maxScannedKeys, newestFirst, newestKeys } from './job-keys.js';
-import { checkJob, type FoundJob, type JobFilter, readsOfMatch } from './job-search.js';
-import { type JobValues, listJobs, rangesOf, readValues, versionIn } from './jobs.js';
-import { rangesBefore } from './list-keys.js';
+import { checkJob, type FoundJob, type JobFilter, recordAt } from './job-search.js';
+import { listStoredJobs, readValues } from './jobs.js';
+import { itemAt, type JobValues } from './listing.js';
+import { openReader } from './open-reader.js';
 import { layoutOf } from './queue-id.js';
 import type { QueueSample } from './sample/queue-sample.js';
 import { stored } from './sample/stored.js';
-import { outcomeOf, type StoredJob } from './stored-job.js';
+import type { StoredJob } from './stored-job.js';
 
 export const jobsPerPage = 20;
 /** A page ends once its values have this many bytes. */
@@ -69,46 +67,32 @@ export class JobPageReader {
     if (found) return this.#matches(layout, request, found);
     if (state === 'all' || state === 'recent') return { rows: [] }; // only a search has these states
     if (state === 'completed' && group === undefined)
-      return this.#page(await this.#newestOutcomes(layout, queue), after, (kv) => outcomeOf(outcomeAt(kv)));
+      return this.#page(layout, await this.#newestOutcomes(layout, queue), after);
     if (listsDeadLettersByTime(request)) {
       const { [stored]: keys, summaries } = queue.deadLetters;
       const listed =
         errorGroup === undefined
           ? keys
           : summaries.filter(({ pattern }) => pattern === errorGroup).map((each) => each[stored]);
-      return this.#page(listed, after, (kv) => ({
-        state: 'dead',
-        ...letterIn(kv),
-        version: versionIn(layout, [kv]),
-      }));
+      return this.#page(layout, listed, after);
     }
     const options = { state, group, after, limit: jobsPerPage };
-    let values: readonly JobValues[] = [];
-    const { jobs, next } = await listJobs(this.#store, layout, options, async (_, reads) => {
-      values = await this.#readValues(reads);
-      return values;
-    });
-    const byId = new Map(values.map((each) => [each[0] && idIn(toText(each[0].key)), each]));
-    // A listed outcome lacks the times that are stored with it.
-    const rows =
-      state === 'completed'
-        ? values.flatMap(([kv]) => (kv ? outcomeOf(outcomeAt(kv)) : []))
-        : jobs
-            .filter((job) => 'value' in job)
-            .map((job) => ({ ...job, version: versionIn(layout, byId.get(job.id) ?? []) }));
+    const { jobs: rows, next } = await listStoredJobs(this.#store, layout, options, (_, reads) =>
+      this.#readValues(reads),
+    );
     return { rows, ...(next !== undefined && { next }) };
   }
 
   /** Omits the jobs that have moved, or no longer match, since the search found them. */
   async #matches(layout: QueueLayout, request: JobPageRequest, found: Found): Promise<JobRows> {
-    const reads = found.keys.map((key) => readsOfMatch(layout, key));
-    const values = await this.#readValues(reads);
-    const rows = values.flatMap((each) => {
-      const { job } = checkJob(layout, each, request);
-      if (!job) return [];
-      return 'isRecent' in job ? job : { ...job, version: versionIn(layout, each) };
-    });
-    const next = values.length < reads.length ? found.keys[values.length - 1] : found.next;
+    const isRecord = (key: string): boolean => key.startsWith(layout.recent);
+    const jobs = await openReader(this.#store, layout).relist(found.keys.filter((key) => !isRecord(key)));
+    const items = [...jobs.filter((job) => job !== undefined), ...found.keys.filter(isRecord).map(recordAt)];
+    const values = await this.#readValues(items.map(({ reads }) => reads));
+    const rows = items
+      .slice(0, values.length)
+      .flatMap((item, i) => checkJob(item, values[i] ?? [], request).job ?? []);
+    const next = values.length < items.length ? items[values.length - 1]?.key : found.next;
     return { rows, ...(next !== undefined && { next }) };
   }
 
@@ -116,9 +100,7 @@ export class JobPageReader {
   async #newestOutcomes(layout: QueueLayout, queue: QueueSample): Promise<readonly DatedKey[]> {
     const store = this.#store;
     const scanned = await newestKeys(store, layout.results);
-    const unscanned = new Set(
-      queue[stored].finished.map((body) => layout.results + toText(body).slice(layout.jobs.length)),
-    );
+    const unscanned = new Set(queue[stored].finished.map((id) => layout.results + id));
     for (const { key } of scanned) unscanned.delete(key);
     const found = await readInBatches(
       store,
@@ -131,18 +113,14 @@ export class JobPageReader {
   }
 
   /** @param keys newest first. Keys that have been deleted since are skipped */
-  async #page(
-    keys: readonly DatedKey[],
-    after: string | undefined,
-    rowOf: (kv: KeyValue) => StoredJob,
-  ): Promise<JobRows> {
+  async #page(layout: QueueLayout, keys: readonly DatedKey[], after: string | undefined): Promise<JobRows> {
     const cursor = after === undefined ? undefined : parseCursor(after);
     const rest = cursor ? keys.filter((key) => newestFirst(key, cursor) > 0) : keys;
-    const reads = rest.slice(0, jobsPerPage).map(({ key }) => [get(key)]);
-    const values = await this.#readValues(reads);
+    const items = rest.slice(0, jobsPerPage).map(({ key }) => itemAt(layout, key, 0n));
+    const values = await this.#readValues(items.map(({ reads }) => reads));
     const last = values.length < rest.length ? rest[values.length - 1] : undefined;
     return {
-      rows: values.flatMap(([kv]) => (kv ? rowOf(kv) : [])),
+      rows: values.flatMap((each, i) => items[i]?.decode(each) ?? []),
       ...(cursor && { offset: keys.length - rest.length }),
       ...(last && { next: `${last.modRevision} ${last.key}` }),
     };
@@ -202,8 +180,8 @@ function parseCursor(after: string): DatedKey {
 }
 
 /**
- * Counts the retained outcomes of a queue and, in the same request, the jobs before a later page of a list that is
- * ordered by key. Of a group's jobs, only the `grouped` ones have keys that etcd can count.
+ * Counts the retained outcomes of a queue, and the jobs before a later page of a list that is not ordered by time.
+ * Of a group's jobs, only the `grouped` ones can be counted without a scan of all groups.
  *
  * @throws the same errors as `JobPageReader.read`
  */
@@ -219,21 +197,17 @@ export async function countListed(
     state !== 'completed' &&
     !found &&
     !listsDeadLettersByTime(request);
-  const before =
-    after !== undefined && isByKey && (group === undefined || state === 'grouped')
-      ? rangesBefore(after, rangesOf(layout, state, group), `${layout.title}: jobs`)
-      : [];
-  // The claims are stored among the running jobs, and only their keys identify them.
-  const options = state === 'running' ? { keysOnly: true } : { countOnly: true };
-  const isClaim = ({ key }: KeyValue): boolean => layout.parse(toText(key))?.role === 'claim';
-  const results = await readInBatches(store, [
-    ...before.map((range) => get(range, options)),
-    ...slicesById(layout.results).map((slice) => get(slice, { countOnly: true })),
+  const hasOffset = after !== undefined && isByKey && (group === undefined || state === 'grouped');
+  const scope = hasOffset && { states: [state], group, after, what: `${layout.title}: jobs` };
+  const [offset, results] = await Promise.all([
+    scope ? openReader(store, layout).countBefore(scope) : undefined,
+    readInBatches(
+      store,
+      slicesById(layout.results).map((slice) => get(slice, { countOnly: true })),
+    ),
   ]);
-  const jobsIn = (parts: typeof results): number =>
-    parts.reduce((sum, { count, kvs }) => sum + count - kvs.filter(isClaim).length, 0);
   return {
-    completedCount: jobsIn(results.slice(before.length)),
-    ...(before.length > 0 && { offset: jobsIn(results.slice(0, before.length)) }),
+    completedCount: results.reduce((sum, { count }) => sum + count, 0),
+    ...(offset !== undefined && { offset }),
   };
 }

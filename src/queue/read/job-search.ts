@@ -1,29 +1,22 @@
-import { toText } from '../../base/bytes.js';
-import { chunks } from '../../base/collections.js';
+import { chunks, without } from '../../base/collections.js';
 import { isConclaveError } from '../../base/errors.js';
 import { stringifyDeep } from '../../base/json.js';
 import { sleep } from '../../base/runtime.js';
 import { raceSignal } from '../../base/wait.js';
-import { get, type GetOp, type KeyRange } from '../../store/model/operations.js';
+import { get } from '../../store/model/operations.js';
 import { ReadPacer } from '../../store/read/read-pacer.js';
 import type { Store } from '../../store/store.js';
 import { ifReadable } from '../model/if-readable.js';
 import type { QueueLayout } from '../model/keys.js';
 import { type FinishedState, finishedStates } from '../model/state.js';
 import { type Excerpt, findText } from './find-text.js';
-import {
-  jobIn,
-  jobsPerRead,
-  type JobValues,
-  type ListableState,
-  type ListedJob,
-  rangesOf,
-  readsOf,
-} from './jobs.js';
-import { listKeys, parseCursor } from './list-keys.js';
+import { jobsPerRead, type ListableState, type ListedJob } from './jobs.js';
+import type { JobValues, Listing, ListItem } from './listing.js';
+import { openReader } from './open-reader.js';
 import { type RecentKey, recentKeyOf, RecentScan } from './recent-scan.js';
 import { type RecentJob, recentJobIn } from './recent.js';
 import { layoutOf, type QueueId } from './queue-id.js';
+import type { StoredJob } from './stored-job.js';
 
 /** An unfinished job or a dead letter. */
 export type SearchedJob = Extract<ListedJob, { readonly value: unknown }>;
@@ -36,6 +29,8 @@ export interface TextMatch extends Excerpt {
 /** A job or the record of a recent job. It has a `match` if the filter has a text. */
 export type FoundJob = (SearchedJob | (RecentJob & { readonly isRecent: true })) & {
   readonly match?: TextMatch;
+  /** See `Versioned`. A search omits it. */
+  readonly version?: string;
 };
 
 export interface JobFilter {
@@ -67,12 +62,11 @@ export const allJobs: Pick<JobSearchOptions, 'states' | 'recent'> = {
 /** A job is `omitted` if its record lacks a part that may match, and `undecided` if that part was not searched. */
 type Verdict = 'match' | 'mismatch' | 'omitted' | 'undecided' | 'other-group';
 
-/** The keys at which a search continues. There is one more than the page has, unless they are the last. */
-interface Listing {
-  readonly keys: readonly string[];
-  readonly cursorAfter: (key: string) => string;
-  readonly readsOf: (key: string) => readonly GetOp[];
-  readonly jobsPerRead: number;
+export type SearchItem = ListItem<FoundJob | StoredJob>;
+
+/** The jobs or records at which a search continues. There is one more than the page has, unless they are the last. */
+interface Page extends Pick<Listing, 'rest'> {
+  readonly items: readonly SearchItem[];
 }
 
 /** A page is sized to have this many bytes, and ends with the response that reaches them. */
@@ -103,7 +97,6 @@ export class JobSearch {
   readonly #store: Store;
   readonly #layout: QueueLayout;
   readonly #options: JobSearchOptions;
-  readonly #ranges: readonly KeyRange[];
   readonly #pacer: ReadPacer;
   readonly #records: RecentScan;
   /** The records that were listed, but not checked yet. */
@@ -116,13 +109,12 @@ export class JobSearch {
     this.#store = store;
     this.#layout = layout;
     this.#options = options;
-    this.#ranges = options.states.flatMap((state) => rangesOf(layout, state, options.group));
     this.#pacer = new ReadPacer(store);
     const { after, recent = [] } = options;
     const isRecord = recent.some((state) => after?.startsWith(layout.recentOf(state)));
     const name = isRecord && after ? recentKeyOf(layout, after).name : undefined;
     this.#records = new RecentScan(store, layout, { states: recent, after: name });
-    this.#isAtRecords = isRecord || (this.#ranges.length === 0 && after === undefined);
+    this.#isAtRecords = isRecord || (options.states.length === 0 && after === undefined);
     this.cursor = after;
   }
 
@@ -140,33 +132,35 @@ export class JobSearch {
     signal.throwIfAborted();
     const { runtime } = this.#store;
     const startedAt = runtime.now();
-    const { keys, cursorAfter, values } = await raceSignal(this.#read(signal), signal);
+    const { items, rest, values } = await raceSignal(this.#read(signal), signal);
     await sleep(runtime, Math.min(runtime.now() - startedAt, maxRestMs), { signal });
     const matches = new Map<string, FoundJob>();
-    for (const [index, key] of keys.entries()) {
+    for (const [index, item] of items.entries()) {
       const stored = values[index];
       if (!stored || this.isDone) return matches;
-      const job = this.#isAtRecords ? this.#checkRecord(stored) : this.#checkJob(stored);
-      if (job) matches.set(key, job);
-      this.cursor = cursorAfter(key);
+      const job = this.#isAtRecords ? this.#checkRecord(item, stored) : this.#checkJob(item, stored);
+      if (job) matches.set(item.key, without(job, 'version') as FoundJob);
+      this.cursor = item.cursor();
     }
+    this.cursor = rest ?? this.cursor;
+    if (rest !== undefined) return matches;
     this.isAtEnd = this.#isAtRecords || !this.#options.recent?.length;
     this.#isAtRecords = true;
     return matches;
   }
 
-  #checkJob(stored: JobValues): FoundJob | undefined {
-    const { job, verdict } = checkJob(this.#layout, stored, this.#options);
+  #checkJob(item: SearchItem, stored: JobValues): FoundJob | undefined {
+    const { job, verdict } = checkJob(item, stored, this.#options);
     if (verdict !== 'other-group') this.searched++;
     this.#count(verdict);
     return job;
   }
 
-  #checkRecord([record, letter]: JobValues): FoundJob | undefined {
+  #checkRecord(item: SearchItem, [record, letter]: JobValues): FoundJob | undefined {
     this.#unchecked.shift();
     if (!record) return undefined; // it was trimmed or cleared after it was listed
     this.recordBytes += record.key.length + record.value.length;
-    const { job, verdict } = checkJob(this.#layout, [record], this.#options);
+    const { job, verdict } = checkJob(item, [record], this.#options);
     if (verdict !== 'other-group') this.searchedRecent++;
     // One transaction writes a dead letter and its record. The search has checked the letter, which has more.
     if (letter?.createRevision === record.createRevision) return undefined;
@@ -181,15 +175,16 @@ export class JobSearch {
   }
 
   /** Reads more keys than values, unless it reaches the last job or the last record. */
-  async #read(signal: AbortSignal): Promise<Listing & { readonly values: readonly JobValues[] }> {
+  async #read(signal: AbortSignal): Promise<Page & { readonly values: readonly JobValues[] }> {
     const size = this.#pageSize;
     try {
       const listing = await (this.#isAtRecords
         ? this.#listRecords(size + 1, signal)
         : this.#listJobs(size + 1));
+      const reads = listing.items.slice(0, size).map((item) => item.reads);
       const values: JobValues[] = [];
       let bytes = 1;
-      for (const some of chunks(listing.keys.slice(0, size).map(listing.readsOf), listing.jobsPerRead)) {
+      for (const some of chunks(reads, this.#isAtRecords ? recordsPerRead : jobsPerRead)) {
         const read = (await this.#pacer.readAll(some, { signal })).map(({ kvs }) => kvs);
         values.push(...read);
         for (const kv of read.flat()) bytes += kv?.value.length ?? 0;
@@ -204,46 +199,46 @@ export class JobSearch {
     }
   }
 
-  async #listJobs(limit: number): Promise<Listing> {
-    const layout = this.#layout;
-    const start = parseCursor(this.cursor, this.#ranges, `${layout.title}: search`);
-    const { keys, cursorAfter, revision } = await listKeys(this.#store, layout, start, limit);
-    return { keys, cursorAfter, readsOf: (key) => readsOf(layout, key, revision), jobsPerRead };
+  #listJobs(limit: number): Promise<Page> {
+    const { states, group } = this.#options;
+    const scope = { states, group, after: this.cursor, what: `${this.#layout.title}: search` };
+    return openReader(this.#store, this.#layout).list(scope, limit);
   }
 
-  async #listRecords(limit: number, signal: AbortSignal): Promise<Listing> {
+  async #listRecords(limit: number, signal: AbortSignal): Promise<Page> {
     const layout = this.#layout;
     while (this.#unchecked.length < limit) {
       const keys = await this.#records.nextPage(signal);
       if (keys.length === 0) break;
       this.#unchecked.push(...keys);
     }
-    const letterOf = (key: string): readonly GetOp[] =>
-      this.#options.states.includes('dead') && key.startsWith(layout.recentOf('dead'))
-        ? [get(layout.dead + key.slice(key.lastIndexOf('/') + 1), { keysOnly: true })]
-        : [];
-    return {
-      keys: this.#unchecked.slice(0, limit).map(({ key }) => key),
-      cursorAfter: (key) => key,
-      readsOf: (key) => [get(key), ...letterOf(key)],
-      jobsPerRead: recordsPerRead,
+    const withLetter = ({ key }: RecentKey): ListItem<FoundJob> => {
+      const item = recordAt(key);
+      if (!this.#options.states.includes('dead') || !key.startsWith(layout.recentOf('dead'))) return item;
+      const letter = get(layout.dead + key.slice(key.lastIndexOf('/') + 1), { keysOnly: true });
+      return { ...item, reads: [...item.reads, letter] };
     };
+    return { items: this.#unchecked.slice(0, limit).map(withLetter) };
   }
 }
 
-/** Returns the reads with which `checkJob` shows whether the job at the key of a match still matches. */
-export function readsOfMatch(layout: QueueLayout, key: string): readonly GetOp[] {
-  return key.startsWith(layout.recent) ? [get(key)] : readsOf(layout, key, 0n);
+/** Returns the record of a recent job as an item of a listing. */
+export function recordAt(key: string): ListItem<FoundJob> {
+  const decode = ([kv]: JobValues): FoundJob | undefined => {
+    const record = kv && recentJobIn(kv);
+    return record && { ...record, isRecent: true };
+  };
+  return { key, cursor: () => key, reads: [get(key)], decode };
 }
 
-/** Applies a filter to a record, or to the responses to `readsOf`. Only a match has a `job`. */
+/** Applies a filter to the responses to the reads of a job or a record. Only a match has a `job`. */
 export function checkJob(
-  layout: QueueLayout,
+  item: SearchItem,
   stored: JobValues,
   { group, type, search, maxLength }: JobFilter,
 ): { readonly verdict: Verdict; readonly job?: FoundJob } {
-  const job = ifReadable(() => searchedIn(layout, stored));
-  if (!job) return { verdict: 'undecided' };
+  const job = ifReadable(() => item.decode(stored));
+  if (!job || !isSearchable(job)) return { verdict: 'undecided' };
   if (group !== undefined && job.group !== group) return { verdict: 'other-group' };
   const record = 'isRecent' in job ? job : undefined;
   if (type !== undefined && typeIn(job.value) !== type)
@@ -266,14 +261,8 @@ export function checkJob(
   return { verdict: value.length < json.length ? 'undecided' : 'mismatch' };
 }
 
-function searchedIn(layout: QueueLayout, stored: JobValues): FoundJob | undefined {
-  const [kv] = stored;
-  if (kv && toText(kv.key).startsWith(layout.recent)) {
-    const record = recentJobIn(kv);
-    return record && { ...record, isRecent: true };
-  }
-  const job = jobIn(layout, stored);
-  return job && 'value' in job ? job : undefined;
+function isSearchable(job: FoundJob | StoredJob): job is FoundJob {
+  return 'value' in job || 'isRecent' in job;
 }
 
 function jsonOf(value: unknown): string {

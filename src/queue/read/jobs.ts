@@ -1,23 +1,19 @@
-import { toText } from '../../base/bytes.js';
-import { chunks } from '../../base/collections.js';
+import { chunks, without } from '../../base/collections.js';
 import { isConclaveError } from '../../base/errors.js';
 import { checkName } from '../../base/keys.js';
 import { checkIntegerRange } from '../../base/numbers.js';
 import { checkChoice, checkOptions } from '../../base/wait.js';
-import { get, type GetOp, type KeyRange, prefix } from '../../store/model/operations.js';
-import type { KeyValue } from '../../store/model/results.js';
+import type { GetOp } from '../../store/model/operations.js';
 import { ReadPacer } from '../../store/read/read-pacer.js';
 import type { Store } from '../../store/store.js';
-import { ifReadable } from '../model/if-readable.js';
 import type { QueueLayout } from '../model/keys.js';
-import { idIn } from '../model/lane.js';
-import { nextRunIn, outcomeAt, runningAt, waitingAt, withBody } from '../model/location.js';
 import { resultIn } from '../model/records.js';
 import type { JobState } from '../model/state.js';
-import { jobVersion, nextRunVersion } from '../model/version.js';
-import { type DeadLetterOf, letterIn } from './dead-letter.js';
-import { infoOf, type JobInfo, nextRunInfo } from './job-info.js';
-import { listGroupKeys, listKeys, parseCursor } from './list-keys.js';
+import type { DeadLetterOf } from './dead-letter.js';
+import type { JobInfo } from './job-info.js';
+import type { JobValues } from './listing.js';
+import { openReader } from './open-reader.js';
+import type { StoredJob } from './stored-job.js';
 
 /** What `Queue.jobs` lists for each state. `waiting` stands for `ready`, `grouped`, `delayed` and `held`. */
 export interface JobsByState<Value = unknown, Result = unknown> extends Readonly<
@@ -66,9 +62,6 @@ const listedStates: readonly ListableState[] = [
   ...(['waiting', 'completed', 'cancelled', 'dead'] as const),
 ];
 
-/** The first key that each read of one job found. */
-export type JobValues = readonly (KeyValue | undefined)[];
-
 /** Runs the reads of each job. It may stop after any job, which ends the page there. */
 export type ValueReader = (
   store: Store,
@@ -78,37 +71,51 @@ export type ValueReader = (
 /** A job takes up to five of the 128 operations that etcd allows in a transaction. */
 export const jobsPerRead = 25;
 
-/** See `Queue.jobs`. The keys and the values of a page are read at one revision. */
+/** See `Queue.jobs`. */
 export async function listJobs(
   store: Store,
   layout: QueueLayout,
   options: JobsOptions<ListableState>,
-  read: ValueReader = readValues,
 ): Promise<JobPage<ListedJob>> {
+  const { jobs, next } = await listStoredJobs(store, layout, options);
+  // `results` has both outcomes.
+  const isWanted = ({ state }: StoredJob): boolean =>
+    (state !== 'completed' && state !== 'cancelled') || state === options.state;
+  return { jobs: jobs.filter(isWanted).map(listedJobOf), next };
+}
+
+/** Reads the keys and the values of a page at one revision. */
+export async function listStoredJobs(
+  store: Store,
+  layout: QueueLayout,
+  options: JobsOptions<ListableState>,
+  read: ValueReader = readValues,
+): Promise<JobPage<StoredJob>> {
   const what = `${layout.title}: jobs`;
   checkOptions(options, ['state', 'group', 'after', 'limit'], what);
   const { state = 'ready', group, after, limit = 20 } = options;
   checkChoice(state, listedStates, `${what}: state`);
   if (group !== undefined) checkName(group, `${what}: group`);
   checkIntegerRange(limit, `${what}: limit`, { max: 100 });
-  const start = parseCursor(after, rangesOf(layout, state, group), what);
   try {
-    // One more key than the page holds shows whether another page follows.
-    const { revision, keys, cursorAfter, rest } = await (group === undefined
-      ? listKeys(store, layout, start, limit + 1)
-      : listGroupKeys(store, layout, { group, cursor: start, limit: limit + 1 }));
-    const reads = keys.slice(0, limit).map((key) => readsOf(layout, key, revision));
-    const values = await read(store, reads);
-    const last = keys[values.length - 1];
+    // One more job than the page holds shows whether another page follows.
+    const { items, rest } = await openReader(store, layout).list(
+      { states: [state], group, after, what },
+      limit + 1,
+    );
+    const values = await read(
+      store,
+      items.slice(0, limit).map(({ reads }) => reads),
+    );
     return {
       jobs: values
-        .flatMap((each) => jobIn(layout, each, state) ?? [])
+        .flatMap((each, i) => items[i]?.decode(each) ?? [])
         .filter((job) => group === undefined || job.group === group),
-      next: last !== undefined && values.length < keys.length ? cursorAfter(last) : rest,
+      next: values.length < items.length ? items[values.length - 1]?.cursor() : rest,
     };
   } catch (error) {
     if (!isConclaveError(error, 'COMPACTED')) throw error;
-    return listJobs(store, layout, options, read);
+    return listStoredJobs(store, layout, options, read);
   }
 }
 
@@ -124,65 +131,9 @@ export async function readValues(
   return found;
 }
 
-export function rangesOf(
-  layout: QueueLayout,
-  state: ListableState,
-  group: string | undefined,
-): readonly KeyRange[] {
-  const states = state === 'waiting' ? (['ready', 'grouped', 'delayed', 'held'] as const) : [state];
-  return states.flatMap((each) => layout.prefixesOf(each, group)).map((start) => prefix(start));
-}
-
-/** Returns the reads that describe the job at a key, in the order that `jobIn` expects. */
-export function readsOf(layout: QueueLayout, key: string, revision: bigint): readonly GetOp[] {
-  const { body, held, claims } = layout.relatedTo(key);
-  const role = layout.parse(key)?.role;
-  const isFinished = role === 'dead' || role === 'result' || role === 'cancelled';
-  const marker = role === 'running' && ifReadable(() => layout.cancelOf(idIn(key)));
-  return [
-    key,
-    ...(isFinished ? [] : [body]),
-    ...(isFinished || role === 'held' ? [] : [held]),
-    ...(role === 'running' ? [prefix(claims)] : []),
-    ...(marker ? [marker] : []),
-  ].map((target) => get(target, { revision }));
-}
-
-/** Decodes a job. An outcome needs `state`, and is undefined if it is in the other state. */
-export function jobIn(
-  layout: QueueLayout,
-  [kv, body, held, claim, marker]: JobValues,
-  state?: ListableState,
-): ListedJob | undefined {
-  if (!kv) return undefined;
-  const key = toText(kv.key);
-  const id = idIn(key);
-  const role = layout.parse(key)?.role;
-  if (key.startsWith(layout.dead)) return { state: 'dead', ...letterIn(kv) };
-  if (state === 'completed' || state === 'cancelled') {
-    const outcome = outcomeAt(kv);
-    const { state: stored, group } = outcome;
-    if (role === 'result' && stored !== state) return undefined;
-    const job = state === 'completed' ? { id, state, ...resultIn(outcome) } : { id, state };
-    return group === undefined ? job : { ...job, group };
-  }
-  const pending = role === 'held' && nextRunIn(kv);
-  const location = waitingAt(layout, key, kv) ?? { ...runningAt(kv, claim), isCancelled: !!marker };
-  return pending
-    ? nextRunInfo(id, pending)
-    : infoOf({ ...withBody(location, body), nextRun: nextRunIn(held) });
-}
-
-/** Returns the version of the unfinished job or dead letter that `jobIn` decodes, without decoding its value. */
-export function versionIn(layout: QueueLayout, [kv, body, held]: JobValues): string {
-  if (!kv) return '';
-  const key = toText(kv.key);
-  const role = layout.parse(key)?.role;
-  const { modRevision } = kv;
-  if (key.startsWith(layout.dead))
-    return jobVersion({ id: idIn(key), state: 'dead', modRevision, letter: undefined });
-  const pending = role === 'held' && nextRunIn(kv);
-  if (pending) return nextRunVersion(pending);
-  const location = waitingAt(layout, key, kv) ?? runningAt(kv, undefined);
-  return jobVersion({ ...location, bodyRevision: body?.modRevision ?? 0n, nextRun: nextRunIn(held) });
+function listedJobOf(job: StoredJob): ListedJob {
+  if ('value' in job) return without(job, 'version') as ListedJob;
+  const { id, state, group } = job;
+  const outcome = state === 'completed' ? { id, state, ...resultIn(job) } : { id, state };
+  return group === undefined ? outcome : { ...outcome, group };
 }

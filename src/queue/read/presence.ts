@@ -1,7 +1,9 @@
 import { decodeName } from '../../base/keys.js';
 import { type KeyRange, prefix, range } from '../../store/model/operations.js';
+import { readInBatches } from '../../store/read/read-together.js';
 import { scanNames } from '../../store/read/skip-scan.js';
 import type { Store } from '../../store/store.js';
+import { openReader } from './open-reader.js';
 import { layoutOf, type QueueId } from './queue-id.js';
 
 /**
@@ -13,7 +15,7 @@ export function isQueueInUse(store: Store, queue: QueueId): Promise<boolean> {
   const { groupLimits, controls } = layout;
   const endOf = ({ key, end = key }: KeyRange): Uint8Array => end;
   return hasKeyIn(store, [
-    prefix(layout.ready.floors),
+    prefix(openReader(store, layout).usedMark),
     range(layout.prefix, groupLimits),
     range(endOf(prefix(groupLimits)), controls.key),
     range(endOf(controls), endOf(prefix(layout.prefix))),
@@ -21,28 +23,29 @@ export function isQueueInUse(store: Store, queue: QueueId): Promise<boolean> {
 }
 
 /**
- * Checks whether a group has limits, or ready or running jobs. Delayed, held and dead jobs do not count, because
+ * Checks whether a group has limits, or ready, grouped or running jobs. Delayed, held and dead jobs do not count, because
  * finding them takes a scan of all groups.
  */
-export function isGroupInUse(store: Store, queue: QueueId, group: string): Promise<boolean> {
+export async function isGroupInUse(store: Store, queue: QueueId, group: string): Promise<boolean> {
   const layout = layoutOf(queue);
-  const lanes = layout.group(group);
-  const starts = [layout.slotsOf(group), lanes.floors, lanes.prefix, layout.limitsOf(group)];
-  return hasKeyIn(
-    store,
-    starts.map((start) => prefix(start)),
+  const starts = [openReader(store, layout).floorsOf?.(group) ?? [], layout.limitsOf(group)].flat();
+  return (
+    (await hasKeyIn(
+      store,
+      starts.map((start) => prefix(start)),
+    )) || hasActiveJobs(store, queue, group)
   );
 }
 
 /** Checks whether a group has ready, grouped or running jobs. */
-export function hasActiveJobs(store: Store, queue: QueueId, group: string): Promise<boolean> {
-  const layout = layoutOf(queue);
-  return hasKeyIn(store, [prefix(layout.slotsOf(group)), prefix(layout.group(group).prefix)]);
+export async function hasActiveJobs(store: Store, queue: QueueId, group: string): Promise<boolean> {
+  const { reads, finish } = openReader(store, layoutOf(queue)).countGroups([group]);
+  return finish(await readInBatches(store, reads)).some(({ grouped, slots }) => grouped + slots > 0);
 }
 
 /** Lists the groups that have waiting jobs, until it has read `maxKeys` keys. */
 export async function groupNames(store: Store, queue: QueueId, maxKeys: number): Promise<readonly string[]> {
-  const names = await scanNames(store, layoutOf(queue).groups, { maxKeys });
+  const names = await scanNames(store, openReader(store, layoutOf(queue)).groups, { maxKeys });
   return names.map((name) => decodeName(name.replace(/\/$/, '')));
 }
 

@@ -1,8 +1,8 @@
-import type { OutcomeLocation } from '../model/location.js';
+import type { NextRun, OutcomeLocation, RunningLocation, WaitingLocation } from '../model/location.js';
 import { type JobSummary, resultIn, type StoredResult } from '../model/records.js';
-import type { Versioned } from '../model/version.js';
+import { jobVersion, nextRunVersion, type Versioned } from '../model/version.js';
 import type { DeadLetter } from './dead-letter.js';
-import type { JobInfo } from './job-info.js';
+import { infoOf, type JobInfo, nextRunInfo } from './job-info.js';
 
 /** A job in any state, with everything that is retained about it. An outcome has no version. */
 export type StoredJob = (JobInfo | (DeadLetter & { readonly state: 'dead' }) | Outcome) & Partial<Versioned>;
@@ -12,6 +12,14 @@ export interface Outcome extends JobSummary, StoredResult {
   readonly id: string;
   readonly state: 'completed' | 'cancelled';
   readonly finishedAt?: number | undefined;
+}
+
+export function unfinishedJobOf(location: WaitingLocation | RunningLocation): StoredJob {
+  return { ...infoOf(location), version: jobVersion(location) };
+}
+
+export function nextRunOf(id: string, nextRun: NextRun): StoredJob {
+  return { ...nextRunInfo(id, nextRun), version: nextRunVersion(nextRun) };
 }
 
 export function outcomeOf(location: OutcomeLocation): Outcome {

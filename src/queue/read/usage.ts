@@ -1,8 +1,10 @@
 import { stringifyDeep } from '../../base/json.js';
 import { get, type KeyRange, prefix, range } from '../../store/model/operations.js';
+import type { KeyValue } from '../../store/model/results.js';
 import { readSliced } from '../../store/read/read-sliced.js';
 import { scan } from '../../store/read/scan.js';
 import type { Store } from '../../store/store.js';
+import { openReader } from './open-reader.js';
 import { layoutOf, type QueueId } from './queue-id.js';
 import { listRecent } from './recent.js';
 
@@ -10,8 +12,6 @@ import { listRecent } from './recent.js';
 const sampleBytes = 64 * 2 ** 20;
 /** What etcd stores with each key, besides its name and value. */
 const overheadBytes = 80;
-/** The key that gives an unfinished job its state, which the sample of bodies lacks. */
-const stateKeyBytes = 190;
 /** Each level visits the keys again, so a long common prefix of ids is not followed to its end. */
 const maxDepth = 12;
 /** What can follow a prefix of a key: nothing, or printable ASCII. Eight digits divide generated ids equally. */
@@ -55,13 +55,17 @@ export async function estimateQueues(
     }
   }
 
-  async function meanBytes(keys: KeyRange, wanted: number): Promise<number> {
+  async function meanBytes(
+    keys: KeyRange,
+    wanted: number,
+    extraBytes: (kv: KeyValue) => number,
+  ): Promise<number> {
     // Every slice costs at least one value, which adds up over many queues with huge values.
     if (sampled.bytes > 4 * sampleBytes) return sampled.bytes / sampled.count;
     const { count, bytes } = sampled;
     for await (const kvs of scan(store, keys, { pageSize: Math.min(wanted, 100) })) {
       sampled.count += kvs.length;
-      for (const { key, value } of kvs) sampled.bytes += key.length + value.length + overheadBytes;
+      for (const kv of kvs) sampled.bytes += kv.key.length + kv.value.length + overheadBytes + extraBytes(kv);
       if (sampled.count - count >= wanted || sampled.bytes > 4 * sampleBytes) break;
     }
     return (sampled.bytes - bytes) / (sampled.count - count) || 0;
@@ -70,12 +74,13 @@ export async function estimateQueues(
   const usages: QueueUsage[] = [];
   for (const layout of queues.map(layoutOf)) {
     const queue = layout.name;
+    const reader = openReader(store, layout);
     for (const kind of ['results', 'kept', 'cancelled', 'dead', 'jobs'] as const) {
       const usage = { queue, kind, count: 0, bytes: 0 };
+      const extraBytes = (kv: KeyValue): number => (kind === 'jobs' ? reader.stateBytes(kv) : 0);
       for await (const [keys, count] of slicesOf(layout[kind])) {
         usage.count += count;
-        if (kind === 'jobs') usage.bytes += count * stateKeyBytes;
-        usage.bytes += count * (await meanBytes(keys, Math.ceil(count * share)));
+        usage.bytes += count * (await meanBytes(keys, Math.ceil(count * share), extraBytes));
       }
       usages.push(usage);
     }

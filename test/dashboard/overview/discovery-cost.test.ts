@@ -6,6 +6,7 @@ import { Namespaces } from '../../../src/dashboard/overview/cache/namespaces.js'
 import { prefix } from '../../../src/index.js';
 import { visitsDuring } from '../../support/visits.js';
 import { fixtureForEach, times } from './fixture.js';
+import { byFormat } from '../../support/queue-format.js';
 
 const fixture = fixtureForEach();
 const queues = ['conclave/queue/audit/', 'conclave/queue/mails/', 'conclave/queue/reports/'];
@@ -25,7 +26,7 @@ async function passesOver(starts: readonly string[], work: () => Promise<unknown
 describe.each(['waiting', 'finished'])('with queues of %s jobs in several namespaces', (state) => {
   async function fill(): Promise<void> {
     for (const start of [...queues, ...elsewhere]) {
-      await fixture.putKeys([`${start}floor/ready/0`], '0000000000000001');
+      await fixture.putKeys([start + byFormat('floor/ready/0', 'live/arrivals')], '0000000000000001');
       await fixture.putKeys(times(300, (i) => `${start}job/${i}`));
       if (state === 'finished') await fixture.world.store.remove(prefix(`${start}job/`));
     }

@@ -6,6 +6,7 @@ import { prefix } from '../../../src/store/model/operations.js';
 import type { GetResult } from '../../../src/store/model/results.js';
 import { mentioning } from '../../support/mentioning.js';
 import { mails, problem, fixtureForEach, times } from './fixture.js';
+import { byFormat, isFormat2 } from '../../support/queue-format.js';
 
 const fixture = fixtureForEach();
 
@@ -141,6 +142,10 @@ describe('lists', () => {
         'permits/t/1',
         'rate/1',
         'result/j',
+        ...byFormat(
+          [],
+          ['ready/9/j', 'delayed/x/j', 'group/g/9/j', 'assigned/w/run/0', 'worker/w', 'turn', 'moves'],
+        ).map((key) => `live/${key}`),
       ];
       const keys = [
         'lock/%/1',
@@ -172,14 +177,17 @@ describe('lists', () => {
       expect(await readAll()).toHaveLength(9);
       for (const state of ['ready', 'delayed', 'held', 'running', 'dead', 'completed'] as const)
         for (const order of [{}, { order: 'newest' } as const])
-          expect((await fixture.read({ view: 'queue', thing: mails, state, ...order })).jobs.count).toBe(1);
+          expect((await fixture.read({ view: 'queue', thing: mails, state, ...order })).jobs.count).toBe(
+            // A list is not a job.
+            state === 'ready' || state === 'running' ? byFormat(1, 0) : 1,
+          );
       const { queue } = await fixture.read({ view: 'job', thing: mails, id: 'j' });
       expect(queue.problem?.cause === 'unreadable').toBe(value.includes('"v":99'));
     },
   );
 
   it('count the other queues if the first ready key of a queue has no valid id', async () => {
-    await fixture.putKeys(['conclave/queue/mails/ready/0/']);
+    await fixture.putKeys([`conclave/queue/mails/${byFormat('ready/0/', 'job/')}`]);
     await fixture.api.queue('other').enqueue('x');
 
     expect((await fixture.queues()).map(({ jobs }) => jobs.ready)).toEqual([1, 1]);
@@ -411,7 +419,8 @@ describe('the cost', () => {
 
   it('is paginated reads for locks, and a bounded number of keys for a queue of any length', async () => {
     await fixture.putKeys(times(2_100, (i) => `conclave/lock/${i}/1`));
-    await fixture.putKeys(times(2_000, (i) => `conclave/queue/mails/ready/0/${i}-0/${i}`));
+    if (isFormat2()) await fixture.enqueue('mails', 2_000);
+    else await fixture.putKeys(times(2_000, (i) => `conclave/queue/mails/ready/0/${i}-0/${i}`));
     const [gets, txns] = [vi.spyOn(fixture.viewer.store, 'get'), vi.spyOn(fixture.viewer.store, 'txn')];
 
     const { summary } = await fixture.read({ view: 'queue', thing: mails });

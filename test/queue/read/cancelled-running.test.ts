@@ -3,6 +3,7 @@ import type { JobInfo, Queue, RunningJob } from '../../../src/index.js';
 import { JobSearch } from '../../../src/queue/read/job-search.js';
 import { World } from '../../../src/testing/index.js';
 import { visitsDuring } from '../../support/visits.js';
+import { byFormat } from '../../support/queue-format.js';
 
 /** The ids fall into different slices, and one of them is encoded in its keys. */
 const ids = ['0/first', 'kept', 'last'];
@@ -70,7 +71,8 @@ it.each([128, 32])('a full page flags its jobs with a limit of %i operations', a
 
   expect(jobs.map(({ running }) => running?.isCancelled)).toEqual(Array(100).fill(true));
   // The floors, three reads for the keys of the jobs and their claims, and four for the values.
-  if (maxTxnOps === 128) expect(world.calls(admin)).toHaveLength(8);
+  // Format 2 reads the runs instead of the floors and the keys.
+  if (maxTxnOps === 128) expect(world.calls(admin)).toHaveLength(byFormat(8, 5));
 });
 
 it('inspect reads the markers in slices, and needs two requests for a queue with two priorities', async () => {
@@ -87,6 +89,6 @@ it('inspect reads the markers in slices, and needs two requests for a queue with
   const requests = await visitsDuring(world, () => queue.inspect());
 
   const ofMarkers = requests.flatMap(({ visits }) => visits).filter(({ from }) => from.includes('/cancel/'));
-  expect(ofMarkers.map(({ keys }) => keys)).toEqual([2, 2]);
+  expect(ofMarkers.map(({ keys }) => keys)).toEqual(byFormat([2, 2], [])); // a run has the marks of its jobs
   expect(requests).toHaveLength(2);
 });

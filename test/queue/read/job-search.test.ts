@@ -4,6 +4,7 @@ import { QueueLayout } from '../../../src/queue/model/keys.js';
 import { type FoundJob, JobSearch, type JobSearchOptions } from '../../../src/queue/read/job-search.js';
 import type { GetResult } from '../../../src/store/model/results.js';
 import { World } from '../../../src/testing/index.js';
+import { byFormat } from '../../support/queue-format.js';
 
 const layout = new QueueLayout('conclave', 'q');
 const { signal } = new AbortController();
@@ -119,15 +120,16 @@ it('searches groups, flows, pending next runs and dead letters, and continues at
     { id: 'f', value: 'x', after: ['e'] },
   ]);
 
+  const first = byFormat('c ready', 'c grouped');
   let search: JobSearch | undefined;
-  for (const match of ['c ready', 'd grouped', 'e delayed', 'b held', 'f held', 'b running', 'a dead']) {
+  for (const match of [first, 'd grouped', 'e delayed', 'b held', 'f held', 'b running', 'a dead']) {
     search = searchFor({ search: 'x', limit: 1, after: search?.cursor });
     expect(await matchesOf(search)).toEqual([match]);
     expect(search).toMatchObject({ searched: 1, isAtEnd: match === 'a dead' });
   }
   expect(await matchesOf(searchFor({ search: 'new' }))).toEqual(['b held']);
   search = searchFor({ search: 'x', group: 'g' });
-  expect(await matchesOf(search)).toEqual(['c ready', 'd grouped', 'a dead']);
+  expect(await matchesOf(search)).toEqual([first, 'd grouped', 'a dead']);
   expect(search.searched).toBe(3);
   await running.ack();
 });
@@ -148,11 +150,15 @@ it('skips no job after an interruption or a compaction', async () => {
   controller.abort(new Error('interrupted'));
   await expect(page).rejects.toThrow('interrupted');
   await world.settle();
-  const get = reader.store.get.bind(reader.store);
-  vi.spyOn(reader.store, 'get').mockImplementationOnce(async (...args) => {
-    await queue.pause();
-    await world.store.compact((await queue.inspect()).revision);
-    return get(...args);
+  const txn = reader.store.txn.bind(reader.store);
+  let hasCompacted = false;
+  vi.spyOn(reader.store, 'txn').mockImplementation(async (...args) => {
+    const result = await txn(...args);
+    if (hasCompacted) return result;
+    hasCompacted = true;
+    await queue.cancel((await queue.enqueue(0)).id);
+    world.compact();
+    return result;
   });
   expect(await matchesOf(search)).toHaveLength(30);
 });
@@ -225,7 +231,7 @@ describe('recent jobs', () => {
   it('are all searched, even if every fifth request is interrupted', async () => {
     await queue.enqueueAll(Array.from({ length: 600 }, (_, i) => ({ value: { order: `n${i}.` } })));
     await complete();
-    const search = searchFor({ search: 'n0.', recent });
+    const search = searchFor({ search: 'n0.', states: [], recent });
     const found: FoundJob[] = [];
     let stop = new AbortController();
     let requests = 0;
@@ -311,10 +317,10 @@ describe('the cost', () => {
 
   it('leaves etcd idle for half of the time', async () => {
     await fill(200);
-    const get = reader.store.get.bind(reader.store);
-    const slow = vi.spyOn(reader.store, 'get').mockImplementation(async (...args) => {
+    const txn = reader.store.txn.bind(reader.store);
+    const slow = vi.spyOn(reader.store, 'txn').mockImplementation(async (...args) => {
       await world.sleep(reader, 10);
-      return get(...args);
+      return txn(...args);
     });
     const startedAt = world.now();
     await matchesOf(searchFor({ search: 'absent' }));

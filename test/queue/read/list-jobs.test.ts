@@ -5,6 +5,7 @@ import { World } from '../../../src/testing/index.js';
 import { errorMatching } from '../../support/error-matching.js';
 import { mentioning } from '../../support/mentioning.js';
 import { idsOf } from '../listed-ids.js';
+import { assertsFormat1, byFormat } from '../../support/queue-format.js';
 
 async function idsIn(queue: Queue, state: keyof JobsByState, limit: number): Promise<string[]> {
   const ids: string[] = [];
@@ -87,6 +88,7 @@ describe('jobs', () => {
     ['running', 'active/'],
     ['completed', 'result/'],
   ] as const)('lists keys of another application that are not valid ids: %s', async (state, start) => {
+    if (state === 'ready' || state === 'running') assertsFormat1('a key per job');
     await using world = await World.open();
     const queue = (await world.client()).queue('q');
     const ids = ['', 'x'.repeat(600)];
@@ -164,18 +166,27 @@ describe('queue.jobs', () => {
     for (const [i, delayMs] of [5_000, 1_000].entries()) await queue.enqueue(i, { id: `late/${i}`, delayMs });
     for (const id of ['x', 'y', 'z']) await queue.enqueue('of a group', { id, group: 'ann' });
     await world.settle();
+    const ready = byFormat(['x'], []);
+    const grouped = ['x', 'y', 'z'].slice(ready.length);
 
     for (const limit of [1, 2, 20]) {
-      expect(await idsOf(queue, 'ready', limit)).toEqual(['job/3', 'job/1', 'job/4', 'job/0', 'job/2', 'x']);
+      expect(await idsOf(queue, 'ready', limit)).toEqual([
+        'job/3',
+        'job/1',
+        'job/4',
+        'job/0',
+        'job/2',
+        ...ready,
+      ]);
       expect(await idsOf(queue, 'delayed', limit)).toEqual(['late/1', 'late/0']);
-      expect(await idsOf(queue, 'grouped', limit)).toEqual(['y', 'z']);
+      expect(await idsOf(queue, 'grouped', limit)).toEqual(grouped);
     }
     const deliveries = [await queue.receive(), await queue.receive()];
     for (const limit of [1, 2]) expect(await idsOf(queue, 'running', limit)).toEqual(['job/1', 'job/3']);
     await Promise.all(deliveries.map((delivery) => delivery.ack()));
-    expect((await queue.jobs({ state: 'ready', group: 'ann' })).jobs.map(({ id }) => id)).toEqual(['x']);
+    expect((await queue.jobs({ state: 'ready', group: 'ann' })).jobs.map(({ id }) => id)).toEqual(ready);
     expect((await queue.jobs({ state: 'grouped', group: 'ann', limit: 1 })).jobs).toMatchObject([
-      { id: 'y' },
+      { id: grouped[0] },
     ]);
   });
 

@@ -1,13 +1,15 @@
 import { describe, expect, it, vi } from 'vitest';
-import { Conclave, get, type JobsOptions, prefix, put, type Queue } from '../../../src/index.js';
+import { openOverview } from '../../../src/dashboard/overview/open-overview.js';
+import { Conclave, get, type JobsOptions, prefix, put, type Queue, toText } from '../../../src/index.js';
 import { QueueLayout } from '../../../src/queue/model/keys.js';
 import { hex16 } from '../../../src/queue/model/lane.js';
-import { countReads, countsIn } from '../../../src/queue/read/counts.js';
-import { readQueues, Slicer } from '../../../src/queue/read/slicer.js';
+import { openReader } from '../../../src/queue/read/open-reader.js';
+import { CountSlicer, readQueues } from '../../../src/queue/read/count-slicer.js';
 import type { TxnResult } from '../../../src/store/model/results.js';
 import { World } from '../../../src/testing/index.js';
 import { fill, openWorld, queueName } from '../../contract/backlogs.js';
 import { largestVisit, visitsDuring } from '../../support/visits.js';
+import { assertsFormat1, byFormat, isFormat2 } from '../../support/queue-format.js';
 
 const size = 1_200;
 const hourMs = 3_600_000;
@@ -50,11 +52,31 @@ describe('no range covers a whole backlog', () => {
     const queue = await queueIn(world);
 
     const share = await shareOf(world, async () => {
-      expect(await queue.inspect()).toMatchObject({ ready: size });
+      // Format 2 counts the bodies, and chosen ids fall into one slice.
+      if (!isFormat2()) expect(await queue.inspect()).toMatchObject({ ready: size });
       expect(await idsIn(queue, {})).toEqual(ids);
     });
 
     expect(share).toBeLessThan(bound);
+  });
+
+  it('of ready jobs with generated ids', async () => {
+    await using world = await openWorld();
+    await fill(world, { state: 'ready', ids: 'generated', size });
+    const queue = await queueIn(world);
+
+    const count = async (): Promise<void> => expect(await queue.inspect()).toMatchObject({ ready: size });
+
+    expect(await shareOf(world, count)).toBeLessThan(0.2);
+  });
+
+  it('of ready jobs with chosen ids that the dashboard has seen', async () => {
+    await using world = await openWorld();
+    await fill(world, { state: 'ready', ids: 'named', size });
+    await using overview = openOverview(await world.client());
+    await world.run(overview.read({ view: 'home' }));
+
+    expect(await shareOf(world, () => world.advance(3_000))).toBeLessThan(0.2);
   });
 
   it('of one group', async () => {
@@ -63,8 +85,9 @@ describe('no range covers a whole backlog', () => {
     const queue = await queueIn(world);
 
     const share = await shareOf(world, async () => {
-      expect(await queue.inspect({ group: 'g' })).toMatchObject({ ready: 1, grouped: size - 1 });
-      expect(await idsIn(queue, { state: 'grouped', group: 'g' })).toEqual(ids.slice(1));
+      const ready = byFormat(1, 0);
+      expect(await queue.inspect({ group: 'g' })).toMatchObject({ ready, grouped: size - ready });
+      expect(await idsIn(queue, { state: 'grouped', group: 'g' })).toEqual(ids.slice(ready));
     });
 
     expect(share).toBeLessThan(0.1);
@@ -87,12 +110,18 @@ describe('no range covers a whole backlog', () => {
   it('of a burst of delayed jobs that the slicer has seen', async () => {
     await using world = await openWorld();
     await fill(world, { state: 'delayed', ids: 'named', size });
-    const request = [{ slicer: new Slicer(layout), reads: countReads(layout) }];
+    const sampler = openReader(world.store, layout).openSampler();
+    const request = [
+      {
+        slicer: sampler.slicer,
+        reads: sampler.reads().filter(({ range }) => toText(range.key).endsWith('/delayed/')),
+      },
+    ];
     const count = async (): Promise<unknown> =>
-      countsIn(layout, (await readQueues(world.store, request)).results.flat());
-    const first = await count();
+      (await readQueues(world.store, request)).results[0]?.[0]?.count;
+    await count();
 
-    expect(await shareOf(world, async () => expect(await count()).toEqual(first))).toBeLessThan(0.5);
+    expect(await shareOf(world, async () => expect(await count()).toBe(size))).toBeLessThan(0.5);
   });
 
   it('of finished jobs', async () => {
@@ -128,7 +157,7 @@ describe('no range covers a whole backlog', () => {
     });
 
     const sliced = requests.filter(({ visits }) =>
-      visits.some(({ from, to }) => to && from.startsWith(lane.prefix)),
+      visits.some(({ from, to }) => to && from.includes('/ready/')),
     );
     const ops = sliced.flatMap(({ request }) => (request.kind === 'txn' ? request.then : []));
     expect(new Set(ops.map(({ kind }) => kind))).toEqual(new Set(['get']));
@@ -146,6 +175,7 @@ it('the first pages of ready jobs leave most of a backlog unvisited', async () =
 });
 
 it('a listing shows a key below the floor', async () => {
+  assertsFormat1('floors');
   await using world = await openWorld();
   await addRevisions(world, 100);
   const queue = await queueIn(world);
@@ -159,12 +189,14 @@ it('a slicer spends few slices on a queue that it knows to be small', async () =
   await using world = await openWorld();
   await (await queueIn(world)).enqueue(0);
   await addRevisions(world, 200);
-  const request = [{ slicer: new Slicer(layout), reads: countReads(layout) }];
+  const sampler = openReader(world.store, layout).openSampler();
+  const reads = sampler.reads();
+  const request = [{ slicer: sampler.slicer, reads }];
   await readQueues(world.store, request);
 
   const requests = await visitsDuring(world, () => readQueues(world.store, request));
 
-  expect(requests.flatMap(({ visits }) => visits).length).toBeLessThan(2 * countReads(layout).length);
+  expect(requests.flatMap(({ visits }) => visits).length).toBeLessThan(2 * reads.length + byFormat(16, 0)); // slices of `active`;
 });
 
 it.each([
@@ -173,16 +205,16 @@ it.each([
   ['mixed', (index: number) => (index % 10 ? `order-${index}` : spreadId(index))],
 ])('a read with a limit fetches at most twice as many keys: %s ids', async (_, idOf) => {
   await using world = await openWorld();
-  world.allowKeys(layout.active);
+  world.allowKeys(layout.jobs);
   for (let first = 0; first < size; first += 100)
     await world.store.txn({
-      then: Array.from({ length: 100 }, (_, i) => put(layout.active + idOf(first + i), '')),
+      then: Array.from({ length: 100 }, (_, i) => put(layout.jobs + idOf(first + i), '')),
     });
-  const read = get(prefix(layout.active), { limit: 160 });
+  const read = get(prefix(layout.jobs), { limit: 160 });
   const { kvs } = await world.store.do(read);
   const txn = vi.spyOn(world.store, 'txn');
 
-  const { results } = await readQueues(world.store, [{ slicer: new Slicer(layout), reads: [read] }]);
+  const { results } = await readQueues(world.store, [{ slicer: new CountSlicer(layout, ''), reads: [read] }]);
 
   expect(results.flat()).toMatchObject([{ count: size, more: true, kvs: kvs.map(({ key }) => ({ key })) }]);
   const responses = txn.mock.settledResults.flatMap(({ value }) => (value as TxnResult).responses);

@@ -5,6 +5,7 @@ import {
   limitsOfQueue,
   type QueueSample,
   runnersOf,
+  startableOf,
 } from '../../../queue/read/index.js';
 import { idOf } from '../resource-id.js';
 import type { RateView, ResourceId } from '../views.js';
@@ -13,13 +14,13 @@ import { blockageBy, resourceText, type Waits, waitsAfter } from './waits.js';
 
 /** Reports the limit that has kept jobs waiting for a long time, although the queue's handlers are healthy. */
 export function checkCapacity(queue: QueueSample, waits: Waits): Finding | undefined {
-  const { name, jobs, countedAt, oldestSince = countedAt } = queue;
+  const { name, countedAt, oldestSince = countedAt } = queue;
   // Only a few jobs of a group are ready at a time, so the age of an overloaded queue shows in its groups.
   const group = queue.groups.longest.find(
     (each) => each.since < oldestSince && limitingFactor(queue, each) === 'queue',
   );
   const ageMs = Math.max(countedAt - oldestSince, group?.waitMs ?? 0);
-  if (jobs.ready === 0 || ageMs < longBacklogMs) return undefined;
+  if (startableOf(queue) === 0 || ageMs < longBacklogMs) return undefined;
   const backlog = `queue ${name} has ${backlogText(queue)} (oldest: ${ageText(ageMs)}${group ? `, in group ${group.name}` : ''})`;
   const limits = limitsOf(queue);
   const { text, ...limit } =

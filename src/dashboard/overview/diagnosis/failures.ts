@@ -5,6 +5,7 @@ import {
   type QueueSample,
   type Retry,
   shortError,
+  startableOf,
   type WorkerProfile,
 } from '../../../queue/read/index.js';
 import { idOf } from '../resource-id.js';
@@ -49,7 +50,8 @@ function checkFailureStreaks(queue: QueueSample): Finding | undefined {
   const runners = profiles.reduce((sum, profile) => sum + (profile?.concurrency ?? 1), 0);
   if (streak < Math.max(minFailureStreak, 2 * runners)) return undefined;
   const hasJustDied = jobs.dead > 0 && countedAt - (deadLetters.summaries[0]?.diedAt ?? 0) < longBacklogMs;
-  if (!hasJustDied && jobs.ready + jobs.running + activity.retries.jobs.length === 0) return undefined;
+  if (!hasJustDied && startableOf(queue) + jobs.running + activity.retries.jobs.length === 0)
+    return undefined;
   const newestFirst = activity.workers.toSorted((a, b) => Number(b.revision - a.revision));
   const error = newestFirst.find(({ profile }) => profile?.lastError)?.profile?.lastError;
   return {

@@ -15,7 +15,7 @@ export function checkMissingWorkers(queue: QueueSample, now: number): Finding | 
   // A live worker has no ticket for a moment between two jobs, but it remains a candidate for maintenance.
   const hasNoWorker =
     activity.workers.length === 0 && !paused && (maintainers === 0 || queue.unattendedMs >= handoverMs);
-  // A group that is at its rate has no ready job, and only a worker can give it one.
+  // Only a worker can make a grouped job ready.
   const groupWaitMs = queue.groups.longest.find(({ paused, slots }) => !paused && slots === 0)?.waitMs ?? 0;
   if (hasNoWorker && Math.max(now - oldestEnqueuedAt, groupWaitMs) >= handoverMs) {
     const ageMs = Math.max(now - oldestSince, groupWaitMs);

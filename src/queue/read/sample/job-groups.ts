@@ -1,16 +1,14 @@
-import { toText } from '../../../base/bytes.js';
-import { get, type GetOp, prefix } from '../../../store/model/operations.js';
-import type { GetResult, KeyValue } from '../../../store/model/results.js';
+import { get, prefix } from '../../../store/model/operations.js';
+import { kvsOf } from '../../../store/model/results.js';
 import { readInBatches, readTogether } from '../../../store/read/read-together.js';
 import type { Store } from '../../../store/store.js';
 import { type GroupLimitState, groupLimitStateIn } from '../../limits/group-state.js';
 import { type VersionedPause, versionedPauseIn } from '../../limits/pause.js';
 import type { QueueLayout } from '../../model/keys.js';
-import { bodyIn, recordIn } from '../../model/records.js';
+import { openReader } from '../open-reader.js';
 import { layoutOf, type QueueId } from '../queue-id.js';
-import { tryDecode } from '../try-decode.js';
+import type { GroupCount, GroupSweep, Pending } from '../reader.js';
 import { BacklogAges } from './backlog-ages.js';
-import { LaneSweep } from './lane-sweep.js';
 import { stored } from './stored.js';
 
 /** A group has one limit key per slot, and three more. */
@@ -19,12 +17,8 @@ const maxLimitKeys = 200;
 const bodyBytesPerMs = 200;
 
 /** A job group at one revision. */
-export interface JobGroup {
+export interface JobGroup extends GroupCount {
   readonly name: string;
-  /** The number of its `grouped` jobs. */
-  readonly grouped: number;
-  /** The number of its occupied slots. */
-  readonly slots: number;
   readonly paused: VersionedPause | undefined;
   readonly [stored]: GroupLimitState;
 }
@@ -43,31 +37,22 @@ export interface JobGroups {
 
 /** Reads one group. @throws the same errors as `Store.txn` */
 export async function readJobGroup(store: Store, queue: QueueId, name: string): Promise<JobGroup> {
-  const layout = layoutOf(queue);
-  return groupIn(layout, name, (await readTogether(store, groupReads(layout, name))).results);
+  const { reads, finish } = prepareGroups(store, layoutOf(queue), [name]);
+  return finish((await readTogether(store, reads)).results)[0] as JobGroup;
 }
 
-/** @param revision 0 for the latest */
-function groupReads(layout: QueueLayout, name: string, revision: bigint = 0n): readonly GetOp[] {
-  return [
-    get(prefix(layout.group(name).prefix), { countOnly: true, revision }),
-    get(prefix(layout.slotsOf(name)), { countOnly: true, revision }),
-    get(prefix(layout.limitsOf(name)), { limit: maxLimitKeys, revision }),
-  ];
-}
-
-/** Decodes the responses to `groupReads`. */
-function groupIn(layout: QueueLayout, name: string, [jobs, slots, limits]: readonly GetResult[]): JobGroup {
-  const state = groupLimitStateIn(layout, limits?.kvs ?? []);
-  const paused = state.pause && versionedPauseIn(state.pause);
-  return { name, grouped: jobs?.count ?? 0, slots: slots?.count ?? 0, paused, [stored]: state };
-}
-
-/** The oldest job of a group. */
-interface Oldest {
-  readonly key: string;
-  readonly since: number;
-  readonly ages: BacklogAges;
+function prepareGroups(store: Store, layout: QueueLayout, names: readonly string[]): Pending<JobGroup[]> {
+  const counting = openReader(store, layout).countGroups(names);
+  const limits = names.map((name) => get(prefix(layout.limitsOf(name)), { limit: maxLimitKeys }));
+  return {
+    reads: [...limits, ...counting.reads],
+    finish: (results) =>
+      counting.finish(results.slice(names.length)).map((count, i) => {
+        const state = groupLimitStateIn(layout, results[i]?.kvs ?? []);
+        const paused = state.pause && versionedPauseIn(state.pause);
+        return { name: names[i] ?? '', ...count, paused, [stored]: state };
+      }),
+  };
 }
 
 /** Tracks the groups of a queue that have waited longest. A queue without groups costs no reads. */
@@ -75,68 +60,40 @@ export class JobGroupIndex {
   current: JobGroups = { longest: [] };
   readonly #store: Store;
   readonly #layout: QueueLayout;
-  readonly #sweep: LaneSweep;
-  #oldest = new Map<string, Oldest>();
+  readonly #sweep: GroupSweep;
+  #ages = new Map<string, BacklogAges>();
   #dueAt = -Infinity;
 
   constructor(store: Store, layout: QueueLayout) {
     this.#store = store;
     this.#layout = layout;
-    this.#sweep = new LaneSweep(store, layout);
+    this.#sweep = openReader(store, layout).openGroupSweep();
   }
 
   /** @throws the same errors as `Store.txn` */
   async refresh(grouped: number, signal: AbortSignal): Promise<void> {
-    if (grouped === 0) this.#oldest.clear();
+    if (grouped === 0) this.#ages.clear();
     else if (this.#store.runtime.now() < this.#dueAt) return;
     this.current = { longest: grouped > 0 ? await this.#readLongest(signal) : [] };
   }
 
   async #readLongest(signal: AbortSignal): Promise<readonly WaitingGroup[]> {
-    const layout = this.#layout;
-    const previous = this.#oldest;
     const { runtime } = this.#store;
     const { fronts, revision } = await this.#sweep.advance(signal);
     const now = runtime.wallNow();
-    const reads = fronts.map(({ group, key }) => [
-      ...[layout.relatedTo(key).body, key].map((each) =>
-        get(each, { revision, countOnly: previous.get(group)?.key === key }),
-      ),
-      ...groupReads(layout, group, revision),
-    ]);
-    const responses = await readInBatches(this.#store, reads.flat(), signal);
-    this.#oldest = new Map();
-    this.#dueAt = runtime.now();
-    const groups = fronts.map(({ group, key, position }, i) => {
-      const [body, record, ...results] = responses.splice(0, reads[i]?.length ?? 0);
-      const known = previous.get(group);
-      const ages = known?.ages ?? new BacklogAges();
-      const seenAt = ages.observe(position, revision, now);
-      const since =
-        known?.key === key
-          ? known.since
-          : (tryDecode(() => waitingSince(layout, body?.kvs[0], record?.kvs[0])) ?? seenAt);
-      this.#oldest.set(group, { key, since, ages });
-      this.#dueAt += (body?.kvs[0]?.value.length ?? 0) / bodyBytesPerMs;
-      return { ...groupIn(layout, group, results), since: Math.min(since, now), waitMs: now - since };
-    });
-    return groups.sort((a, b) => a.since - b.since);
+    this.#ages = new Map(fronts.map(({ group }) => [group, this.#ages.get(group) ?? new BacklogAges()]));
+    const ages = fronts.map((front) => this.#ages.get(front.group)?.prepare(front, revision, now));
+    const { reads, finish } = prepareGroups(this.#store, this.#layout, [...this.#ages.keys()]);
+    const all = [...reads.map((read) => ({ ...read, revision })), ...ages.flatMap((age) => age?.reads ?? [])];
+    const responses = await readInBatches(this.#store, all, signal);
+    const groups = finish(responses.splice(0, reads.length));
+    const bytes = kvsOf(responses).reduce((sum, { value }) => sum + value.length, 0);
+    this.#dueAt = runtime.now() + bytes / bodyBytesPerMs;
+    return groups
+      .map((group, i) => {
+        const since = ages[i]?.finish(responses.splice(0, ages[i].reads.length))?.since ?? now;
+        return { ...group, since, waitMs: now - since };
+      })
+      .sort((a, b) => a.since - b.since);
   }
-}
-
-/** Returns when a job was enqueued, unless it may have been delayed, held or running since. */
-function waitingSince(
-  layout: QueueLayout,
-  body: KeyValue | undefined,
-  record: KeyValue | undefined,
-): number | undefined {
-  const { place = '', enqueuedAt = NaN } = bodyIn(body) ?? {};
-  if (!record || !(enqueuedAt > 0)) return undefined;
-  const key = toText(record.key);
-  // A job that yields its slot is inserted at the front of its lane. See `Lane.keyAtFrontOf`.
-  const hasYielded = /-0000-[^/]+\/[^/]+$/.test(key) && recordIn(record).because === undefined;
-  const wasDue = place.startsWith(layout.ready.prefix) || place.startsWith(layout.grouped);
-  // `place` can name the ready lane although the enqueue found no free slot.
-  const isAtFirstPosition = place.endsWith(key.split('/').slice(-2).join('/'));
-  return wasDue && (isAtFirstPosition || hasYielded) ? enqueuedAt : undefined;
 }

@@ -43,7 +43,7 @@ export function limitingFactor(
   if (queue.paused) return 'queue';
   const { concurrency, rate } = limitsOfGroup(queue, group);
   if (rate && group.slots < (concurrency?.value ?? 1)) return 'rate';
-  if (isSaturated(queue)) return 'queue';
+  if (isSaturated(queue) || (startableIn(queue, group) > 0 && startsNothing(queue))) return 'queue';
   return rate && isExhausted(group[stored], rate.value) ? 'rate' : 'concurrency';
 }
 
@@ -52,13 +52,30 @@ export function runnersOf({ activity }: QueueSample): number {
   return activity.workers.reduce((sum, { profile }) => sum + (profile?.concurrency ?? NaN), 0) || NaN;
 }
 
-/** Checks whether more jobs are ready than can start, so that a further slot would not help a group. */
+/** Returns a lower bound on the jobs that only need a worker. A job with a group is `grouped` until it is offered. */
+export function startableOf(queue: QueueSample): number {
+  return queue.groups.longest.reduce((sum, group) => sum + startableIn(queue, group), queue.jobs.ready);
+}
+
+function startableIn(queue: QueueSample, group: JobGroup): number {
+  const { concurrency, rate } = limitsOfGroup(queue, group);
+  if (group.paused ?? rate) return 0;
+  return Math.max(0, Math.min(group.grouped, (concurrency?.value ?? 1) - group.slots));
+}
+
+/** Checks whether more jobs could start than the workers can run, so that a further slot would not help a group. */
 function isSaturated(queue: QueueSample): boolean {
-  const { jobs, activity, idleWorkers } = queue;
-  if (jobs.ready === 0) return false;
+  const { activity, idleWorkers } = queue;
+  const startable = startableOf(queue);
+  if (startable === 0) return false;
   const capacity = Math.min(runnersOf(queue), limitsOfQueue(queue).concurrency?.value ?? Infinity);
-  const isFull = Number.isNaN(capacity) ? idleWorkers === 0 : jobs.ready + activity.claimCount > capacity;
+  const isFull = Number.isNaN(capacity) ? idleWorkers === 0 : startable + activity.claimCount > capacity;
   return isFull || activity.isWaitingForTokens;
+}
+
+/** A slot is also free for a moment between two jobs, and while a retry blocks its group. */
+function startsNothing({ activity, perMinute, defaults }: QueueSample): boolean {
+  return activity.claimCount === 0 && !perMinute?.processed && !defaults.strictGroupOrder;
 }
 
 function limitOf<Value>(

@@ -7,13 +7,13 @@ import { scanNames } from '../../../store/read/skip-scan.js';
 import { isDenied } from '../../../store/request/rejections.js';
 import type { Store } from '../../../store/store.js';
 import type { Watch } from '../../../store/watch/watch.js';
-import type { QueueLayout } from '../../model/keys.js';
-import { readQueues } from '../slicer.js';
+import { readQueues } from '../count-slicer.js';
+import type { Pending } from '../reader.js';
 import { type FinishCounter, finishRange } from './finishes.js';
 import { ObservedQueue } from './observed-queue.js';
 import type { QueueSample } from './queue-sample.js';
 
-/** The number of queues that share a read of their floors, which fits the lowest supported `--max-txn-ops`. */
+/** The number of queues that share a read of their landmarks, which fits the lowest supported `--max-txn-ops`. */
 const queuesPerRead = 32;
 /** The maximum number of queues whose finishing jobs are watched. Further queues have no rates. */
 const maxWatched = 200;
@@ -75,9 +75,9 @@ export class NamespaceQueues {
       this.#hasSearched = true;
       this.add(names);
       const idle = [...this.#queues.values()].filter(({ state }) => state && isEmpty(state));
-      // A queue that has had jobs keeps its floors, so the keys of its finished jobs are not visited.
-      const unused = await this.#withoutKeys(idle, (layout) => layout.ready.floors);
-      this.#forget(await this.#withoutKeys(unused, (layout) => layout.prefix));
+      // A queue that has had jobs keeps a mark, so the keys of its finished jobs are not visited.
+      const unused = await this.#withoutKeys(idle, ({ reader }) => reader.usedMark);
+      this.#forget(await this.#withoutKeys(unused, ({ layout }) => layout.prefix));
     });
   }
 
@@ -110,9 +110,11 @@ export class NamespaceQueues {
   async #count(queues: readonly ObservedQueue[]): Promise<void> {
     const reads = queues.map((queue) => ({ slicer: queue.slicer, reads: queue.reads() }));
     const { revision, results } = await readQueues(this.#store, reads, this.#signal);
-    const pending = queues.map((queue, i) => queue.prepare(results[i] ?? [], revision));
-    const moreReads = pending.flatMap((count) => count.reads);
     try {
+      const pending: Pending<void>[] = [];
+      for (const [i, queue] of queues.entries())
+        pending.push(await queue.prepare(results[i] ?? [], revision, this.#signal));
+      const moreReads = pending.flatMap((count) => count.reads);
       const second = await readInBatches(this.#store, moreReads, this.#signal);
       for (const count of pending) count.finish(second.splice(0, count.reads.length));
     } catch (error) {
@@ -125,9 +127,9 @@ export class NamespaceQueues {
 
   async #withoutKeys(
     queues: readonly ObservedQueue[],
-    prefixOf: (layout: QueueLayout) => string,
+    prefixOf: (queue: ObservedQueue) => string,
   ): Promise<readonly ObservedQueue[]> {
-    const reads = queues.map(({ layout }) => get(prefix(prefixOf(layout)), { countOnly: true }));
+    const reads = queues.map((queue) => get(prefix(prefixOf(queue)), { countOnly: true }));
     const results = await readInBatches(this.#store, reads, this.#signal);
     return queues.filter((_, i) => results[i]?.count === 0);
   }

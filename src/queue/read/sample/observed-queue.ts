@@ -1,14 +1,13 @@
 import { toText } from '../../../base/bytes.js';
 import { get, type GetOp, prefix } from '../../../store/model/operations.js';
-import type { GetResult, KeyValue } from '../../../store/model/results.js';
+import type { GetResult } from '../../../store/model/results.js';
 import type { Store } from '../../../store/store.js';
 import { overridesIn } from '../../limits/limits.js';
 import { versionedPauseIn } from '../../limits/pause.js';
 import { QueueLayout } from '../../model/keys.js';
-import { bodyIn } from '../../model/records.js';
-import { countReads, countsIn } from '../counts.js';
-import { Slicer } from '../slicer.js';
-import { ActivityReader } from './activity.js';
+import type { CountSlicer } from '../count-slicer.js';
+import { openReader } from '../open-reader.js';
+import type { JobSampler, Pending, QueueReader } from '../reader.js';
 import { AheadSchedules } from './ahead-schedules.js';
 import { BacklogAges } from './backlog-ages.js';
 import { BlockedSchedules } from './blocked-schedules.js';
@@ -26,30 +25,18 @@ import { WorkerStatistics } from './worker-statistics.js';
 /** The period that `Completions.recent` covers. */
 const recentMs = 300_000;
 
-/** The ready job that has waited longest. */
-interface Oldest {
-  readonly key: string;
-  readonly since: number;
-  readonly enqueuedAt: number;
-}
-
-/** The second phase of a count: more reads, and the function that takes their responses. */
-export interface PendingCount {
-  readonly reads: readonly GetOp[];
-  readonly finish: (responses: readonly GetResult[]) => void;
-}
-
 /** Observes one queue. etcd counts its jobs, and sends the value of only the oldest one, once. */
 export class ObservedQueue {
   readonly layout: QueueLayout;
-  readonly slicer: Slicer;
+  readonly reader: QueueReader;
+  readonly slicer: CountSlicer;
   /** Undefined before the first count. */
   state: QueueSample | undefined;
   readonly #store: Store;
   readonly #namespace: string;
   readonly #ages = new BacklogAges();
   readonly #statistics = new WorkerStatistics();
-  readonly #activity: ActivityReader;
+  readonly #sampler: JobSampler;
   readonly #deadLetters: DeadLetterIndex;
   readonly #groups: JobGroupIndex;
   readonly #pausedGroups: PausedGroups;
@@ -57,7 +44,6 @@ export class ObservedQueue {
   readonly #schedules: BlockedSchedules;
   readonly #ahead: AheadSchedules;
   #deadlocks: QueueSample['groupDeadlocks'] = [];
-  #oldest: Oldest | undefined;
   #unattendedSince: number | undefined;
   /** Undefined while the queue's finishing jobs are not watched. */
   #watched: { readonly counter: FinishCounter; readonly rates: Rates } | undefined;
@@ -66,10 +52,11 @@ export class ObservedQueue {
   /** @throws RangeError for an invalid name */
   constructor(store: Store, namespace: string, name: string) {
     this.layout = new QueueLayout(namespace, name);
-    this.slicer = new Slicer(this.layout);
+    this.reader = openReader(store, this.layout);
+    this.#sampler = this.reader.openSampler();
+    this.slicer = this.#sampler.slicer;
     this.#store = store;
     this.#namespace = namespace;
-    this.#activity = new ActivityReader(this.layout);
     this.#deadLetters = new DeadLetterIndex(store, this.layout);
     this.#groups = new JobGroupIndex(store, this.layout);
     this.#pausedGroups = new PausedGroups(store, this.layout);
@@ -80,7 +67,7 @@ export class ObservedQueue {
 
   /** Starts the measurement of rates over. @returns the counter to which a watch must pass the deletions */
   startRates(): FinishCounter {
-    this.#watched = { counter: new FinishCounter(this.layout), rates: new Rates() };
+    this.#watched = { counter: new FinishCounter(this.#store, this.layout), rates: new Rates() };
     return this.#watched.counter;
   }
 
@@ -99,42 +86,38 @@ export class ObservedQueue {
     return [
       ...counted.map((start) => get(prefix(start), { countOnly: true })),
       get(layout.controls),
-      ...countReads(layout),
-      ...this.#activity.reads(),
+      ...this.#sampler.reads(),
     ];
   }
 
-  /** @param results the responses to `reads`, at `revision` */
-  prepare(results: readonly GetResult[], revision: bigint): PendingCount {
+  /** Returns the second phase of a count. @param results the responses to `reads`, at `revision` */
+  async prepare(
+    results: readonly GetResult[],
+    revision: bigint,
+    signal: AbortSignal,
+  ): Promise<Pending<void>> {
     const { layout } = this;
     const now = this.#store.runtime.wallNow();
     const [maintainers, schedules, controls, ...rest] = results;
-    const counts = countsIn(layout, rest.splice(0, countReads(layout).length));
-    const activity = this.#activity.prepare(rest, revision, now);
-    const [oldest] = counts.firstReady.toSorted((a, b) =>
-      layout.arrivalIn(a) < layout.arrivalIn(b) ? -1 : 1,
-    );
-    // In a busy queue the job may have finished since, so its body is read at the same revision.
-    const isNew = oldest !== undefined && oldest !== this.#oldest?.key;
-    const bodyReads = isNew ? [get(layout.relatedTo(oldest).body, { revision })] : [];
+    const { activity, ...counts } = await this.#sampler.prepare(rest, { revision, now, signal });
+    const age = this.#ages.prepare(counts.oldest, revision, now);
     const { counter, rates } = this.#watched ?? {};
-    const pending = counter?.prepare(
-      this.slicer.slicesOf(prefix(layout.dead), { floors: [], revision, now }),
+    const pending = await counter?.prepare(
+      this.slicer.slicesOf(prefix(layout.dead), { kvs: [], revision, now }),
+      signal,
     );
-    const ownReads = [...bodyReads, ...activity.reads];
+    const ownReads = [...age.reads, ...activity.reads];
     const finish = (responses: readonly GetResult[]): void => {
       const finishes = pending?.finish(responses.slice(ownReads.length));
       this.#deadChanges += finishes?.deadChanges ?? 0;
-      const seenAt = this.#ages.observe(oldest && layout.arrivalIn(oldest), revision, now);
-      if (isNew) this.#oldest = oldestOf(oldest, responses[0]?.kvs[0], seenAt);
-      else if (oldest === undefined) this.#oldest = undefined;
-      const current = activity.finish(responses.slice(bodyReads.length, ownReads.length));
+      const oldest = age.finish(responses.slice(0, age.reads.length));
+      const current = activity.finish(responses.slice(age.reads.length, ownReads.length));
       const { ready, grouped, delayed, held, dead } = counts.jobs;
       const unfinished = ready + grouped + delayed + held + current.runningCount;
       const [paused, limits] = [layout.paused, layout.limits].map((key) =>
         controls?.kvs.find((kv) => toText(kv.key) === key),
       );
-      const isUnattended = ready > 0 && current.workers.length === 0 && !paused;
+      const isUnattended = ready + grouped > 0 && current.workers.length === 0 && !paused;
       this.#unattendedSince = isUnattended ? (this.#unattendedSince ?? now) : undefined;
       const reported = this.#statistics.observe(current.workers, now);
       const interval = intervalAfter(this.state, { now, dead, reported, finishes });
@@ -149,8 +132,8 @@ export class ObservedQueue {
         idleWorkers: counts.workers,
         maintainers: maintainers?.count ?? 0,
         schedules: schedules?.count ?? 0,
-        oldestSince: this.#oldest?.since,
-        oldestEnqueuedAt: this.#oldest?.enqueuedAt,
+        oldestSince: oldest?.since,
+        oldestEnqueuedAt: oldest?.enqueuedAt,
         due: counts.due,
         perMinute: finishes && rates?.sample(this.#store.runtime.now(), unfinished, finishes),
         unattendedMs: now - (this.#unattendedSince ?? now),
@@ -235,16 +218,4 @@ function completionsAfter(previous: QueueSample | undefined, interval: Interval 
   const noneForMs = interval.completed > 0 ? 0 : before.noneForMs + ms;
   const recent = before.recent * Math.exp(-ms / recentMs) + interval.completed;
   return { recent: noneForMs < recentMs ? recent : 0, noneForMs };
-}
-
-/** A job that was not enqueued directly at its key has been ready since `seenAt`. */
-function oldestOf(key: string, kv: KeyValue | undefined, seenAt: number): Oldest {
-  try {
-    const { place, enqueuedAt = NaN } = bodyIn(kv) ?? {};
-    if (enqueuedAt > 0 && enqueuedAt < seenAt)
-      return { key, enqueuedAt, since: place === key ? enqueuedAt : seenAt };
-  } catch {
-    // A newer version wrote it.
-  }
-  return { key, enqueuedAt: seenAt, since: seenAt };
 }

@@ -1,3 +1,6 @@
+import { get } from '../../../store/model/operations.js';
+import { kvsOf } from '../../../store/model/results.js';
+import { readInBatches } from '../../../store/read/read-together.js';
 import type { QueueLayout } from '../../model/keys.js';
 import { bodyIn } from '../../model/records.js';
 import type { Store } from '../../../store/store.js';
@@ -36,12 +39,11 @@ export class PostponedJobs {
 
   async #firstDueAt(id: string, signal: AbortSignal): Promise<number> {
     const layout = this.#layout;
-    const body = tryDecode(() => layout.job(id));
-    if (body === undefined) return NaN;
-    const { kvs } = await this.#store.get(body, { signal });
-    const { place, enqueuedAt = NaN } = tryDecode(() => bodyIn(kvs[0])) ?? {};
-    const wasDelayed = typeof place === 'string' && place.startsWith(layout.delayed);
-    return Math.max(enqueuedAt, wasDelayed ? layout.dueIn(place) : 0);
+    const reads = (tryDecode(() => layout.bodiesOf(id)) ?? []).map((key) => get(key));
+    const [body] = kvsOf(await readInBatches(this.#store, reads, signal));
+    const { place, enqueuedAt = NaN } = tryDecode(() => bodyIn(body)) ?? {};
+    const [, due = '0'] = /\/delayed\/([0-9a-f]{16})\/[^/]+$/.exec(String(place)) ?? [];
+    return Math.max(enqueuedAt, Number.parseInt(due, 16));
   }
 }
 

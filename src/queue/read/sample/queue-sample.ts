@@ -46,15 +46,15 @@ export interface QueueSample extends QueueId {
   /** When the first delayed job is due. */
   readonly due: number | undefined;
   readonly perMinute: PerMinute | undefined;
-  /** For how long every count has found ready jobs and no worker. */
+  /** For how long every count has found ready or grouped jobs, and no worker. */
   readonly unattendedMs: number;
   readonly activity: WorkerActivity;
   readonly durations: Durations | undefined;
   /** Whether a job was seen completing after the last failure, which the workers may not have reported yet. */
   readonly hasRecovered: boolean;
   readonly deadLetters: IndexedDeadLetters;
-  /** `finished` has the body keys of the jobs that finished last. */
-  readonly [stored]: { readonly finished: readonly Uint8Array[] };
+  /** `finished` has the encoded ids of the jobs that finished last. */
+  readonly [stored]: { readonly finished: readonly string[] };
   /** What happened since the previous count. Undefined for the first count. */
   readonly interval: Interval | undefined;
 }

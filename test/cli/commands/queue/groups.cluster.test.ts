@@ -1,5 +1,6 @@
 import { expect, it } from 'vitest';
 import { commandLine, jsonLines } from '../../fixture.js';
+import { byFormat, notInFormat2Yet } from '../../../support/queue-format.js';
 
 const cli = commandLine();
 
@@ -29,10 +30,11 @@ it('shows, retries, drops and clears the jobs of one group, whose name is not tr
   expect(await json('clear', '--group', 'a ')).toMatchObject([{ removed: 1 }]);
 
   expect(await json('show', 'a', '--details')).toMatchObject([{ state: 'dead', group: 'a', value: 'value' }]);
-  expect(await queue.get('other')).toMatchObject({ state: 'ready' });
+  expect(await queue.get('other')).toMatchObject({ state: byFormat('ready', 'grouped') });
 });
 
 it('sets, lists and removes limits and pauses', async () => {
+  notInFormat2Yet('pauses and stored limits');
   const { name } = cli;
   const until = new Date(Date.now() + 3_600_000).toISOString();
   await run('set-limits', '--rate', '10/s');
@@ -61,6 +63,7 @@ it('sets, lists and removes limits and pauses', async () => {
 });
 
 it('works with the defaults for groups, and passes the group to the command', async () => {
+  notInFormat2Yet('rates');
   const queue = cli.other.queue(cli.name);
   await queue.enqueueAll(['first', 'second'].map((id) => ({ id, value: 0, group: 'a' })));
   const worker = cli

@@ -44,7 +44,7 @@ it('queue push reports the jobs that it stored before a failure', async () => {
   const { engine } = server;
   const execute = engine.execute.bind(engine);
   engine.execute = (method, request) => {
-    engine.noSpace = execute('get', get(prefix('conclave/queue/q/ready/'))).count > 0;
+    engine.noSpace = execute('get', get(prefix('conclave/queue/q/job/'))).count > 0;
     return execute(method, request);
   };
   onTestFinished(() => void vi.restoreAllMocks());

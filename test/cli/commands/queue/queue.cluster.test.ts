@@ -7,6 +7,7 @@ import { pollOptions } from '../../../support/rig/timeouts.js';
 import { mentioning } from '../../../support/mentioning.js';
 import { type ConclaveProgram, type ExitResult, until } from '../../conclave-program.js';
 import { commandLine } from '../../fixture.js';
+import { byFormat, notInFormat2Yet } from '../../../support/queue-format.js';
 
 const cli = commandLine();
 let queue: Queue;
@@ -251,7 +252,9 @@ describe('conclave queue work', () => {
     // The worker reads its claim once per TTL, but at most every 10 s.
     await using worker = work('--ttl', '10s', '--', 'sh', '-c', script);
     await worker.printed('began');
-    const [claim = ''] = await cli.keys(`conclave/queue/${cli.name}/active/one/`);
+    const [claim = ''] = await cli.keys(
+      `conclave/queue/${cli.name}/${byFormat('active/one/', 'live/worker/')}`,
+    );
     await cli.cluster.etcdctl('del', claim);
     expect(await queue.waitFor('one')).toEqual({ state: 'completed', result: undefined });
     await vi.waitFor(() => expect(worker.stderr).toMatch(mentioning('SIGKILL', 'sh')), pollOptions);
@@ -438,12 +441,17 @@ describe('the queue management commands', () => {
     const delivery = await queue.receive();
     const all = await cli.run('queue', 'list');
     expect(all.stdout).toMatch(
-      new RegExp(`^NAME +READY .* IDLE WORKERS.*\n(.*\n)*${cli.name} +1 +1 +0 +0 +1 +0 +0`),
+      new RegExp(
+        `^NAME +READY .* IDLE WORKERS.*\n(.*\n)*${cli.name} +${byFormat('1 +1 +0', '0 +1 +1')} +0 +1 +0 +0`,
+      ),
     );
-    expect((await run('jobs')).stdout).toMatch(/^ID .* VALUE\nb +g +0 .* \{"to":"ada"\}\n$/);
+    const state = byFormat('ready', 'grouped');
+    expect((await run('jobs', ...byFormat([], ['--state', state]))).stdout).toMatch(
+      /^ID .* VALUE\nb +g +0 .* \{"to":"ada"\}\n$/,
+    );
     expect((await run('jobs', '--state', 'running')).stdout).toMatch(/\na +0 .* other \(.*\) +first line\n$/);
     expect((await run('jobs', '--state', 'delayed', '--json')).stdout).toContain('"id":"later"');
-    expect((await run('show', 'b')).stdout).toMatch(/^id: b\nstate: ready\nvalue: \{"to":"ada"\}\n/);
+    expect((await run('show', 'b')).stdout).toContain(`id: b\nstate: ${state}\nvalue: {"to":"ada"}\n`);
     await delivery.ack();
     expect((await run('show', 'a')).stdout).toBe('state: completed\n');
     expect(await run('show', 'no-such-job')).toMatchObject({ status: 66, stdout: '' });
@@ -467,6 +475,7 @@ describe('the queue management commands', () => {
   });
 
   it('pause, drain and resume a queue', async () => {
+    notInFormat2Yet('pauses');
     await queue.enqueueAll([{ value: 1 }, { value: 2 }]);
     expect(await run('pause')).toEqual({ status: 0, stdout: 'paused\n', stderr: '' });
     expect(await queue.inspect()).toMatchObject({ isPaused: true });

@@ -2,6 +2,9 @@ import { describe, expect, it } from 'vitest';
 import { openOverview } from '../../../../src/dashboard/overview/open-overview.js';
 import type { QueueRequest } from '../../../../src/dashboard/overview/views.js';
 import { prefix, toText } from '../../../../src/index.js';
+import { listKeysOf } from '../../../../src/queue/lists/keys.js';
+import { snapshotReads } from '../../../../src/queue/lists/read/snapshot.js';
+import { QueueLayout } from '../../../../src/queue/model/keys.js';
 import { toRange } from '../../../../src/store/model/operations.js';
 import { fixtureForEach, mails, times } from '../fixture.js';
 
@@ -65,8 +68,9 @@ it('finds dead letters, and delayed jobs whose record lacks their group', async 
   await (await fixture.world.run(queue.receive())).fail('no');
   await queue.enqueue(value, { id: 'delayed', group: 'g', delayMs: 3_600_000 });
   const { store } = fixture.world;
-  const [delayed] = (await store.get(prefix('conclave/queue/mails/delayed/'))).kvs;
-  await store.put(delayed!.key, JSON.stringify({ v: 1, failures: 0, crashes: 0 }));
+  // Only format 1 has such records.
+  for (const { key } of (await store.get(prefix('conclave/queue/mails/delayed/'))).kvs)
+    await store.put(key, JSON.stringify({ v: 1, failures: 0, crashes: 0 }));
   for (const state of ['dead', 'delayed'] as const)
     expect((await find({ state, type: 'welcome', search: 'ada', group: 'g' })).ids).toEqual([state]);
 });
@@ -112,21 +116,31 @@ describe('a search reveals nothing about', () => {
 describe('a long search', () => {
   const listingsPerSearch = 9;
 
-  /** Makes each page take about a second, and counts the pages, each of which starts by reading the floors. */
+  /** Makes each page take about a second, and counts the pages, each of which starts by reading the floors or the runs. */
   async function slowQueue(): Promise<{ started: number; mostInFlight: number }> {
     await fixture.enqueue('mails', 600);
     const { world, viewer } = fixture;
-    const get = viewer.store.get.bind(viewer.store);
+    const [get, txn] = [viewer.store.get.bind(viewer.store), viewer.store.txn.bind(viewer.store)];
     const listings = { started: 0, mostInFlight: 0 };
     let inFlight = 0;
+    const startListing = async (): Promise<void> => {
+      listings.started++;
+      listings.mostInFlight = Math.max(listings.mostInFlight, ++inFlight);
+      await world.sleep(viewer, 450); // the search then rests for as long
+      inFlight--;
+    };
     viewer.store.get = async (range, options) => {
-      if (toText(toRange(range).key).endsWith('/mails/floor/ready/')) {
-        listings.started++;
-        listings.mostInFlight = Math.max(listings.mostInFlight, ++inFlight);
-        await world.sleep(viewer, 450); // the search then rests for as long
-        inFlight--;
-      }
+      if (toText(toRange(range).key).endsWith('/mails/floor/ready/')) await startListing();
       return get(range, options);
+    };
+    viewer.store.txn = async (parts, options) => {
+      const reads = parts.then ?? [];
+      const [first] = reads;
+      // A page of matches reads their lists in the same request.
+      const isAlone = reads.length === snapshotReads(listKeysOf(new QueueLayout('conclave', 'mails'))).length;
+      if (isAlone && first?.kind === 'get' && toText(first.range.key).endsWith('/assigned/'))
+        await startListing();
+      return txn(parts, options);
     };
     return listings;
   }

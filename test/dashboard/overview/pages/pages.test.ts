@@ -5,6 +5,7 @@ import type { ViewRequest } from '../../../../src/dashboard/overview/views.js';
 import type { Op, TxnOp } from '../../../../src/store/model/operations.js';
 import type { GetResult } from '../../../../src/store/model/results.js';
 import { hang, mails, fixtureForEach, times } from '../fixture.js';
+import { isFormat2 } from '../../../support/queue-format.js';
 
 const fixture = fixtureForEach();
 const queuePage = { view: 'queue', thing: mails } as const;
@@ -245,9 +246,10 @@ describe('the page of a queue', () => {
   it('lists busy and idle workers with their limits', async () => {
     await fixture.enqueue('mails', 2);
     await fixture.work(fixture.worker.queue('mails'), hang, { concurrency: 2 });
-    await fixture.work(fixture.api.queue('mails'), hang, { concurrency: 5, rate: { max: 9, perMs: 1_000 } });
+    const limits = isFormat2() ? {} : { rate: { max: 9, perMs: 1_000 } }; // notInFormat2Yet: rates
+    await fixture.work(fixture.api.queue('mails'), hang, { concurrency: 5, ...limits });
     expect((await fixture.read(queuePage)).workers).toMatchObject([
-      { holder: { name: 'api' }, running: 0, concurrency: 5, rate: { max: 9, perMs: 1_000 } },
+      { holder: { name: 'api' }, running: 0, concurrency: 5, ...limits },
       { holder: { name: 'worker' }, running: 2, concurrency: 2, runningSince: expect.any(String) as string },
     ]);
   });

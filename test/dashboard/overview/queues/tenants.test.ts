@@ -3,6 +3,7 @@ import { toText } from '../../../../src/base/bytes.js';
 import { Metrics } from '../../../../src/dashboard/ui/metrics.js';
 import { QueueLayout } from '../../../../src/queue/model/keys.js';
 import { fixtureForEach, mails, problem, times } from '../fixture.js';
+import { assertsFormat1, byFormat, notInFormat2Yet } from '../../../support/queue-format.js';
 
 const fixture = fixtureForEach();
 const hourly = { max: 2, perMs: 3_600_000 };
@@ -27,17 +28,21 @@ describe('a grouped job that has waited five minutes', () => {
     await fixture.work(fixture.worker.queue('mails'), slow, { concurrency: 2 });
     expect(await causesAfter(285)).toEqual([]);
     expect(await causesAfter(20)).toEqual(['workers-busy mails']);
-    expect(await fixture.problems()).toEqual([problem('warning', '2 ready and 36 grouped', 'group tenant')]);
+    expect(await fixture.problems()).toEqual([
+      problem('warning', byFormat('2 ready and 36 grouped', '38 grouped'), 'group tenant'),
+    ]);
   });
 
   it.each([
     ['group-concurrency', '2 (default)', { groupConcurrency: 2 }, undefined],
     ['group-concurrency', '3 (override)', { groupConcurrency: 2 }, { concurrency: 3 }],
+    ['group-concurrency', '1 (strictGroupOrder)', { strictGroupOrder: true }, undefined],
     ['group-concurrency', '1 (strictGroupOrder)', { strictGroupOrder: true }, { concurrency: 3 }],
     ['group-concurrency', '1 (default)', { groupRate: { max: 100, perMs: 1_000 } }, undefined],
     ['group-rate', '2 per hour (default)', { groupRate: hourly }, undefined],
     ['group-rate', '1 per minute (override)', { groupRate: hourly }, { rate: { max: 1, perMs: 60_000 } }],
   ])('is attributed to %s of %s', async (cause, limit, defaults, overrides) => {
+    if (overrides ?? 'groupRate' in defaults) notInFormat2Yet('stored limits and rates');
     if (overrides) await queue().setLimits({ ...acme, ...overrides });
     await fixture.enqueue('mails', 60, acme);
     await fixture.work(fixture.worker.queue('mails', defaults), slow, { concurrency: 5 });
@@ -50,6 +55,7 @@ describe('a grouped job that has waited five minutes', () => {
   it.each(['before', 'after'])(
     'is attributed to a pause from %s its enqueue, and has no age metric',
     async (when) => {
+      notInFormat2Yet('pauses');
       if (when === 'before') await queue().pause(acme);
       await fixture.enqueue('mails', 3, acme);
       await queue().pause(acme);
@@ -63,6 +69,7 @@ describe('a grouped job that has waited five minutes', () => {
   );
 
   it('has an age metric without a group label, and reports the loss of its workers', async () => {
+    notInFormat2Yet('rates');
     await fixture.enqueue('mails', 5, acme);
     await fixture.work(fixture.worker.queue('mails', { groupRate: hourly }), () => {});
     await fixture.world.advance(400_000);
@@ -84,6 +91,7 @@ it.each([
   ['rate-limited', { rate: hourly }, '2 per hour'],
   ['max-running', { concurrency: 2 }, '2 running jobs'],
 ])('%s names the override of the queue instead of the default', async (cause, overrides, limit) => {
+  notInFormat2Yet('stored limits');
   await queue().setLimits(overrides);
   await fixture.enqueue('mails', 60);
   const options = { concurrency: 5, rate: { max: 100, perMs: 1_000 } };
@@ -98,6 +106,7 @@ it.each([
 ] as const)(
   'a pause of the %s for Retry-After is a warning only if it keeps recurring',
   async (pause, cause) => {
+    notInFormat2Yet('pauses');
     await fixture.enqueue('mails', 9, acme);
     await fixture.work(fixture.worker.queue('mails'), (job) => job.postpone({ delayMs: 100_000, pause }));
     expect(await causesAfter(250)).toEqual([]);
@@ -151,6 +160,7 @@ it.each([
 });
 
 it('the keys of limits count as no worker, pause, namespace or rate limiter', async () => {
+  notInFormat2Yet('stored limits');
   await queue().setLimits({ concurrency: 3 });
   await queue().pause({ group: 'rate', forMs: 60_000 });
   await fixture.work(fixture.worker.queue('mails'), () => {});
@@ -171,10 +181,11 @@ describe('the requests for groups', () => {
       .calls(fixture.viewer)
       .slice(length)
       .map((call) => JSON.stringify(call, asText));
-    return calls.filter((call) => /mails\/(floor\/group|limits|group\/tenant)/.test(call)).length;
+    return calls.filter((call) => /mails\/(floor\/group|limits|(live\/)?group\/tenant)/.test(call)).length;
   }
 
   it('are none without groups, and four per round with many groups, whose longest wait is found', async () => {
+    assertsFormat1('the floors of groups');
     await fixture.enqueue('mails', 1);
     await queue().setLimits({ concurrency: 3 });
     expect(await requestsInTenSeconds()).toBe(0);
@@ -188,6 +199,24 @@ describe('the requests for groups', () => {
     await fixture.world.advance(4_000);
     const { jobGroups = [] } = await fixture.read({ view: 'queue', thing: mails });
     expect(jobGroups.map(({ name }) => name)).toEqual(times(20, (i) => `tenant-${4_399 - i}`));
+  });
+
+  it('do not grow with the number of groups, whose longest wait is found', async () => {
+    await fixture.enqueue('mails', 1);
+    expect(await requestsInTenSeconds()).toBe(0);
+
+    for (let i = 0; i < 20; i++) await queue().enqueue(0, { group: `tenant-${4_399 - i}` });
+    await queue().enqueueAll(times(3_380, (value) => ({ value, group: `tenant-${1_000 + value}` })));
+    expect(await requestsInTenSeconds()).toBeLessThanOrEqual(5 * 4);
+    await fixture.world.advance(4_000);
+    const { jobGroups = [] } = await fixture.read({ view: 'queue', thing: mails });
+    // In format 1, the only job of a group is ready.
+    expect(jobGroups.map(({ name }) => name)).toEqual(
+      byFormat(
+        [],
+        times(20, (i) => `tenant-${4_399 - i}`),
+      ),
+    );
   });
 });
 
@@ -215,6 +244,7 @@ it('the group filter restricts the counts and lists, and a finished job keeps it
 });
 
 it('notes a pause immediately, without reporting a problem', async () => {
+  notInFormat2Yet('pauses');
   const note = async (): Promise<string | undefined> => {
     expect(await causesAfter(4)).toEqual([]);
     return (await fixture.queues())[0]?.note;

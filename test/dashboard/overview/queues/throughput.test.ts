@@ -87,6 +87,19 @@ it('does not subtract the dependents that are dead-lettered without running', as
   await expectOnlyThreeMore();
 });
 
+it('does not subtract a job that is dead-lettered after a crash', async () => {
+  const { world, worker } = fixture;
+  await queue.enqueue(0);
+  const job = await worker.queue('mails', { maxCrashes: 1 }).receive();
+  await queue.enqueue(1, { id: 'next' });
+  const next = await world.run(queue.receive());
+  world.crash(worker);
+  for (let i = 0; i < 300 && (await queue.inspect()).dead === 0; i++) await world.advance(50);
+  expect(await queue.get(job.id)).toMatchObject({ state: 'dead' });
+  await next.ack();
+  expect((await throughput())[0]).toBe(1);
+});
+
 it('reports no problem when etcd compacts the revisions at which jobs finished', async () => {
   await fixture.enqueue('mails', 1);
   await fail(1);

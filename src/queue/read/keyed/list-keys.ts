@@ -1,21 +1,13 @@
-import { toBytes, toText } from '../../base/bytes.js';
-import { contains, keyText, spanOf } from '../../store/model/key-text.js';
-import type { KeyRange } from '../../store/model/operations.js';
-import { scanSlices } from '../../store/read/read-sliced.js';
-import type { ScanPosition } from '../../store/read/scan.js';
-import type { Store } from '../../store/store.js';
-import type { QueueLayout } from '../model/keys.js';
-import { GroupReader } from './group-reader.js';
-import { Slicer } from './slicer.js';
-
-/** The number of other groups' jobs after which a page ends, even if it is empty. */
-const maxSkipped = 1_000;
-
-/** The ranges that a listing has yet to read, and its position in the first one. */
-export interface Cursor {
-  readonly ranges: readonly KeyRange[];
-  readonly position?: ScanPosition;
-}
+import { toBytes, toText } from '../../../base/bytes.js';
+import { contains, keyText, spanOf } from '../../../store/model/key-text.js';
+import { type KeyRange, prefix } from '../../../store/model/operations.js';
+import { scanSlices } from '../../../store/read/read-sliced.js';
+import type { Store } from '../../../store/store.js';
+import type { QueueLayout } from '../../model/keys.js';
+import { type Cursor, formatCursor } from '../cursor.js';
+import { GroupReader } from '../group-reader.js';
+import { maxSkipped } from '../listing.js';
+import { Slicer } from '../slicer.js';
 
 export interface ListedKeys {
   readonly revision: bigint;
@@ -25,42 +17,17 @@ export interface ListedKeys {
   readonly rest?: string;
 }
 
-/**
- * Parses a cursor: the last key of a page, followed in a long listing by a space and the depth of the scan.
- *
- * @throws TypeError or RangeError if the cursor does not belong to these ranges
- */
-export function parseCursor(after: string | undefined, ranges: readonly KeyRange[], what: string): Cursor {
-  if (after === undefined) return { ranges };
-  const [, key = after, depth] = /^(.*) (\d{1,4})$/s.exec(toText(toBytes(after, `${what}: after`))) ?? [];
-  const from = toBytes(`${key}\0`);
-  const index = ranges.findIndex((range) => contains(spanOf(range), keyText(from)));
-  if (index < 0)
-    throw new RangeError(`${what}: after must be a cursor from a listing of the same queue, state and group`);
-  return {
-    ranges: ranges.slice(index),
-    position: { from, depth: depth === undefined ? depth : Number(depth) },
-  };
-}
-
-/** Returns the parts of these ranges that precede a cursor. @throws the same errors as `parseCursor` */
-export function rangesBefore(after: string, ranges: readonly KeyRange[], what: string): readonly KeyRange[] {
-  const { ranges: rest, position } = parseCursor(after, ranges, what);
-  const current = rest.slice(0, 1).map(({ key }) => ({ key, end: position?.from ?? key }));
-  return [...ranges.slice(0, -rest.length), ...current];
-}
-
 /** Reads the keys of up to `limit` jobs at one revision. @throws CompactedError if that is compacted */
 export async function listKeys(
   store: Store,
   layout: QueueLayout,
-  { ranges, position }: Cursor,
+  { starts, position }: Cursor,
   limit: number,
 ): Promise<ListedKeys> {
   const slicer = new Slicer(layout);
   const landmarks = await slicer.readLandmarks(store);
   const { revision } = landmarks;
-  const slices = ranges.flatMap((range) => slicer.listingOf(range, landmarks));
+  const slices = starts.flatMap((start) => slicer.listingOf(prefix(start), landmarks));
   const keys: string[] = [];
   let depth: number | undefined;
   const options = { start: position, pageSize: limit, keysOnly: true, revision };
@@ -82,7 +49,8 @@ export async function listGroupKeys(
   const slicer = new Slicer(layout, layout.group(group));
   const landmarks = await slicer.readLandmarks(store);
   const { revision } = landmarks;
-  const { ranges, position } = cursor;
+  const { position } = cursor;
+  const ranges = cursor.starts.map((start) => prefix(start));
   const within = (...starts: string[]): readonly KeyRange[] =>
     ranges.filter(({ key }) => starts.some((start) => toText(key).startsWith(start)));
   const withSlot = within(layout.ready.prefix, layout.active);
@@ -119,8 +87,4 @@ export async function listGroupKeys(
     }
   }
   return { revision, keys: keys.slice(0, limit), cursorAfter };
-}
-
-function formatCursor(key: string, depth: number | undefined): string {
-  return depth === undefined ? key : `${key} ${depth}`;
 }

@@ -5,13 +5,9 @@ import { readInBatches } from '../../../store/read/read-together.js';
 import type { Store } from '../../../store/store.js';
 import { priorities, type QueueLayout } from '../../model/keys.js';
 import type { Lane } from '../../model/lane.js';
+import { recordIn } from '../../model/records.js';
+import { type Front, type GroupSweep, lanesInFirstStep, lanesPerStep, maxGroups } from '../reader.js';
 import { tryDecode } from '../try-decode.js';
-
-/** The number of groups that are kept. */
-const maxGroups = 20;
-const lanesPerStep = 200;
-/** The first step is longer, because `conclave status` makes no second one. */
-const lanesInFirstStep = 2_000;
 
 interface GroupLane {
   readonly group: string;
@@ -19,7 +15,7 @@ interface GroupLane {
 }
 
 /** The first job in a lane of a group. */
-export interface LaneFront extends GroupLane {
+interface LaneFront extends GroupLane {
   readonly key: string;
   /** The part of the key that sorts by arrival. */
   readonly position: string;
@@ -29,7 +25,7 @@ export interface LaneFront extends GroupLane {
  * Finds the groups whose jobs arrived first. etcd orders groups only by name, so each step visits the next few
  * lanes, and compares them with the oldest ones so far. The number of reads does not depend on the number of groups.
  */
-export class LaneSweep {
+export class LaneSweep implements GroupSweep {
   readonly #store: Store;
   readonly #layout: QueueLayout;
   #from: Uint8Array | undefined;
@@ -40,10 +36,7 @@ export class LaneSweep {
     this.#layout = layout;
   }
 
-  /** @returns the oldest job of each kept group, at one revision @throws the same errors as `Store.txn` */
-  async advance(
-    signal: AbortSignal,
-  ): Promise<{ readonly fronts: readonly LaneFront[]; readonly revision: bigint }> {
+  async advance(signal: AbortSignal): ReturnType<GroupSweep['advance']> {
     const floors = prefix(this.#layout.groups);
     const { kvs, more, header } = await this.#store.get(
       { ...floors, key: this.#from ?? floors.key },
@@ -64,7 +57,21 @@ export class LaneSweep {
       if (oldest.size < maxGroups && !oldest.has(front.group)) oldest.set(front.group, front);
     this.#oldest = [...oldest.values()];
     this.#from = more ? new Uint8Array([...(kvs.at(-1)?.key ?? []), 0]) : undefined;
-    return { fronts: this.#oldest, revision };
+    return { fronts: this.#oldest.map((each) => this.#frontOf(each)), revision };
+  }
+
+  #frontOf({ group, key, position }: LaneFront): Front & { readonly group: string } {
+    const layout = this.#layout;
+    const isUnmoved: Front['isUnmoved'] = ({ place }, record) => {
+      if (!record) return false;
+      // A job that yields its slot is inserted at the front of its lane. See `Lane.keyAtFrontOf`.
+      const hasYielded = /-0000-[^/]+\/[^/]+$/.test(key) && recordIn(record).because === undefined;
+      const wasDue = place.startsWith(layout.ready.prefix) || place.startsWith(layout.grouped);
+      // `place` can name the ready lane although the enqueue found no free slot.
+      const isAtFirstPosition = place.endsWith(key.split('/').slice(-2).join('/'));
+      return wasDue && (isAtFirstPosition || hasYielded);
+    };
+    return { group, keys: [layout.relatedTo(key).body, key], position, isUnmoved };
   }
 
   /** Returns undefined for a key that another application wrote. */

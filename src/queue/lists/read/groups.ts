@@ -1,0 +1,105 @@
+import { toText } from '../../../base/bytes.js';
+import { get, prefix } from '../../../store/model/operations.js';
+import { kvsOf } from '../../../store/model/results.js';
+import { readInBatches } from '../../../store/read/read-together.js';
+import { type PageHandler, SkipScan } from '../../../store/read/skip-scan.js';
+import type { Store } from '../../../store/store.js';
+import { hex16 } from '../../model/lane.js';
+import {
+  type Front,
+  type GroupCount,
+  type GroupSweep,
+  lanesInFirstStep,
+  lanesPerStep,
+  maxGroups,
+  type Pending,
+} from '../../read/reader.js';
+import { tryDecode } from '../../read/try-decode.js';
+import type { ListKeys } from '../keys.js';
+import { namesOf, slice, type Stretch } from '../stretch.js';
+import { listIn } from '../values.js';
+import { waitingIn } from '../view.js';
+import { laneOf } from './in-order.js';
+
+/** The first key of a lane is not its oldest job if its producer was idle, or if it blocks the group. */
+const listsPerLane = 3;
+/** A step sends at most one request for every this many lanes that it may find. */
+const lanesPerRequest = 100;
+
+/** See `QueueReader.countGroups`. */
+export function countGroups(keys: ListKeys, groups: readonly string[]): Pending<readonly GroupCount[]> {
+  const counts = groups.map((group) => get(prefix(keys.listsOf(group)), { countOnly: true }));
+  return {
+    reads: [get(prefix(keys.assigned)), ...counts],
+    finish([assigned, ...results]) {
+      const stretches = (assigned?.kvs ?? []).flatMap((kv) => tryDecode(() => listIn(kv))?.stretches ?? []);
+      const byGroup = Map.groupBy(stretches, ({ group }) => group);
+      return groups.map((group, i) => ({
+        grouped: results[i]?.count ?? 0,
+        slots: byGroup.get(group)?.length ?? 0,
+      }));
+    },
+  };
+}
+
+/** etcd orders groups only by name, so each step visits the next few lanes, and compares them with the oldest so far. */
+export class ListSweep implements GroupSweep {
+  readonly #store: Store;
+  readonly #keys: ListKeys;
+  #scan: SkipScan | undefined;
+  /** The prefixes of the lanes that the scan has found, and no step has visited yet. */
+  readonly #found: string[] = [];
+  #kept: readonly string[] | undefined;
+
+  constructor(store: Store, keys: ListKeys) {
+    this.#store = store;
+    this.#keys = keys;
+  }
+
+  async advance(signal: AbortSignal): ReturnType<GroupSweep['advance']> {
+    const store = this.#store;
+    const keys = this.#keys;
+    const next = await this.#nextLanes(this.#kept ? lanesPerStep : lanesInFirstStep, signal);
+    const { revision } = (await store.get(keys.moves, { countOnly: true, signal })).header;
+    const lanes = [...new Set([...(this.#kept ?? []), ...next])];
+    const reads = lanes.map((lane) => get(prefix(lane), { limit: listsPerLane, revision }));
+    const lists = kvsOf(await readInBatches(store, reads, signal))
+      .flatMap((kv) => tryDecode(() => waitingIn(keys, toText(kv.key), kv)) ?? [])
+      .filter(({ content }) => content.dueAt === undefined)
+      .sort((a, b) => a.content.order - b.content.order);
+    const oldest = [...Map.groupBy(lists, ({ content }) => content.group ?? '')]
+      .slice(0, maxGroups)
+      .flatMap(([group, [first]]) => (first ? { group, ...first } : []));
+    this.#kept = oldest.map(({ key }) => laneOf(key));
+    return {
+      revision,
+      fronts: oldest.map(({ group, content }) => ({ group, ...frontOf(keys, content, content.order) })),
+    };
+  }
+
+  async #nextLanes(count: number, signal: AbortSignal): Promise<readonly string[]> {
+    const { grouped } = this.#keys;
+    const found = this.#found;
+    if (!this.#scan || (this.#scan.isDone && found.length === 0))
+      this.#scan = new SkipScan(this.#store, grouped, { pageSize: 50, isRepeated: true });
+    const onPage: PageHandler = (keys) => {
+      // Skipping the prefix of another application's key could skip groups.
+      const lanes = keys.map(laneOf).filter((lane) => /^[^/]+\/\d\/$/.test(lane.slice(grouped.length)));
+      found.push(...new Set(lanes));
+      return lanes.slice(-1).map((lane) => prefix(lane));
+    };
+    for (let left = count; left > 0 && found.length < count && !this.#scan.isDone; left -= lanesPerRequest)
+      await this.#scan.step(onPage, signal);
+    return found.splice(0, count);
+  }
+}
+
+/** Describes the first job of a stretch. @param arrival the revision at which it entered its state */
+export function frontOf(keys: ListKeys, stretch: Stretch, arrival: number): Front {
+  const [name = ''] = namesOf(slice(stretch, 0, 1));
+  return {
+    keys: [keys.body(name)],
+    position: hex16(BigInt(Math.trunc(arrival - 1) || 0)),
+    isUnmoved: ({ isRetried }) => !isRetried && !stretch.isMoved && arrival === stretch.born,
+  };
+}
