@@ -9,15 +9,13 @@ import type { BulkScope } from '../../src/dashboard/ui/action.js';
 import { Routes } from '../../src/dashboard/ui/ui.js';
 import type { Conclave } from '../../src/index.js';
 import { QueueLayout } from '../../src/queue/model/keys.js';
-import { locate } from '../../src/queue/model/locate.js';
 import { positionOf, putRecord } from '../../src/queue/model/recent-list.js';
 import { jobVersion } from '../../src/queue/model/version.js';
+import { openReader } from '../../src/queue/read/open-reader.js';
 import type { World } from '../../src/testing/index.js';
-import { notInFormat2Yet } from '../support/queue-format.js';
+import { isFormat2 } from '../support/queue-format.js';
 import { type Visit, type VisitingRequest, visitsDuring } from '../support/visits.js';
 import { type Backlog, backlogStates, fill, maxKeysAtHead, openWorld, queueName, sizes } from './backlogs.js';
-
-notInFormat2Yet('the dashboard and the CLI');
 
 const queuePrefix = `conclave/queue/${queueName}/`;
 const thing = { namespace: 'conclave', kind: 'queue', name: queueName } as const;
@@ -40,7 +38,8 @@ interface Stall extends Omit<Backlog, 'size'> {
   readonly keys: number;
 }
 
-const keyedById = ['active', 'held', 'dead', 'result', 'cancelled'];
+/** Format 2 counts ready jobs by their bodies. */
+const keyedById = [isFormat2() ? 'job' : 'active', 'held', 'dead', 'result', 'cancelled'];
 
 /** The stalls that may grow with the queue, by reason. */
 const exemptions: Readonly<Record<string, (stall: Stall) => boolean>> = {
@@ -93,6 +92,10 @@ const bulkCommands = [
   'clear --group g',
   'clear',
 ].map(onQueue);
+
+function isSupported(operation: string): boolean {
+  return !isFormat2() || !/pause|resume|limits/.test(operation); // notInFormat2Yet
+}
 
 function onQueue(line: string): string {
   const [verb, ...rest] = line.split(' ');
@@ -166,7 +169,7 @@ async function measure(backlog: Backlog): Promise<ReadonlyMap<string, readonly V
   const recordCommands = async (lines: readonly string[]): Promise<void> => {
     using _out = vi.spyOn(process.stdout, 'write').mockReturnValue(true);
     using _error = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
-    for (const line of lines) await record(line, () => runCommand(world, client, line.replace('ID', id)));
+    for (const line of lines.filter(isSupported)) await record(line, () => runCommand(world, client, line.replace('ID', id)));
   };
 
   await recordCommands(readingCommands);
@@ -198,16 +201,10 @@ async function measure(backlog: Backlog): Promise<ReadonlyMap<string, readonly V
     }
     const layout = new QueueLayout(thing.namespace, queueName);
     const jobVersionOf = async (jobId: string): Promise<string> =>
-      jobVersion(
-        (
-          await world.run(
-            locate({ client: { store: client.store, closing: client.stopping }, layout }, jobId),
-          )
-        ).location,
-      );
+      jobVersion((await world.run(openReader(client.store, layout).locate(jobId, client.stopping))).location);
     const pauseVersion = async (): Promise<string> =>
       String((await world.run(client.store.get(layout.pauseOf(undefined)))).kvs[0]?.modRevision ?? 0);
-    for (const action of actionsOf(otherId)) {
+    for (const action of actionsOf(otherId).filter((each) => isSupported(JSON.stringify(each)))) {
       const post = (route: string, shown = {}): Promise<Response> =>
         send(route, {
           method: 'POST',
@@ -229,8 +226,8 @@ async function measure(backlog: Backlog): Promise<ReadonlyMap<string, readonly V
 
 /** Returns the folder of the queue that a range is in, or `queue` if it spans several. */
 function areaOf({ from, to = from }: Visit): string {
-  const [area = ''] = from.slice(queuePrefix.length).split('/');
-  return from.startsWith(queuePrefix) && to.startsWith(queuePrefix + area) ? area : 'queue';
+  const [path = '', area = ''] = /^(?:live\/(?=.))?([^/]*)/.exec(from.slice(queuePrefix.length)) ?? [];
+  return from.startsWith(queuePrefix) && to.startsWith(queuePrefix + path) ? area : 'queue';
 }
 
 /** Returns the most keys that a write visits, and that a single range visits in each area. */

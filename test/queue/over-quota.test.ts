@@ -65,7 +65,7 @@ it('a cancel that takes etcd over quota still reports success', async () => {
 it.each<[string, (queue: Queue) => Promise<unknown>]>([
   ['delayed job', (queue) => queue.enqueue('x', { delayMs: 1_000 })],
   ['schedule', (queue) => queue.schedule('s', { everyMs: 60_000 }, 'x')],
-])('a %s starts within a second after there is space again', async (what, add) => {
+])('a %s starts within a second after there is space again', async (_, add) => {
   await using world = await World.open();
   const queue = (await world.client()).queue('q');
   await add(queue);

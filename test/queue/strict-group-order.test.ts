@@ -46,7 +46,7 @@ it.each([
   ],
   ['replaced', (queue: Queue) => queue.enqueue(1, { id: 'a', replace: true, group: 'g' }), 'a'],
   ['given another due time', (queue: Queue) => queue.change('a', { delayMs: 500 }), 'a'],
-])('the group continues when the job that blocks it is %s', async (way, act, next) => {
+])('the group continues when the job that blocks it is %s', async (_, act, next) => {
   await using world = await World.open();
   const queue = await failFirst(world);
 

@@ -83,7 +83,7 @@ describe('work that other processes depend on, in a process with a burst of call
         await world.store.lease.revoke(await leaseOfClaim(world, job));
       },
     ],
-  ])('maintenance %s', async (task, prepare) => {
+  ])('maintenance %s', async (_, prepare) => {
     await maintain();
 
     await expectDuringBurst(() => prepare().then(nextJob));

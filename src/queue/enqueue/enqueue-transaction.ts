@@ -7,7 +7,8 @@ import { readTogether } from '../../store/read/read-together.js';
 import { type Move, noMove } from '../model/batch.js';
 import type { QueueContext } from '../model/context.js';
 import type { KnownJobState } from '../model/locate.js';
-import { type JobBatch, jobsOf, type PreparedJob, withoutDuplicates } from '../model/prepare-job.js';
+import { type JobBatch, jobsOf, withoutDuplicates } from '../model/prepare-job.js';
+import type { PreparedJob } from '../model/prepared-job.js';
 import type { EnqueueStrategy } from './strategy.js';
 
 /** What happened to one job. */

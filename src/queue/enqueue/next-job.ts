@@ -7,7 +7,8 @@ import { Footprint } from '../../store/request/footprint.js';
 import { jobsPerTransaction, maxRequestBytes, type Move, noMove } from '../model/batch.js';
 import type { QueueContext } from '../model/context.js';
 import { type Intake, type IntakePlan, openIntake } from '../model/intake.js';
-import { maxTraceBytes, overheadBytes, type PreparedJob } from '../model/prepare-job.js';
+import { maxTraceBytes, overheadBytes } from '../model/prepare-job.js';
+import type { PreparedJob } from '../model/prepared-job.js';
 import { beginSending, withTrace } from './tracing.js';
 
 /**

@@ -5,7 +5,8 @@ import type { GetResult } from '../../store/model/results.js';
 import { jobsPerTransaction, type Move } from '../model/batch.js';
 import { slicesById } from '../model/id-slices.js';
 import type { QueueLayout } from '../model/keys.js';
-import { type JobBatch, jobsOf, type PreparedJob, withoutDuplicates } from '../model/prepare-job.js';
+import { type JobBatch, jobsOf, withoutDuplicates } from '../model/prepare-job.js';
+import type { PreparedJob } from '../model/prepared-job.js';
 
 const countSlices = 8;
 

@@ -1,6 +1,6 @@
 import { jobsPerTransaction } from '../model/batch.js';
 import type { QueueContext } from '../model/context.js';
-import type { PreparedJob } from '../model/prepare-job.js';
+import type { PreparedJob } from '../model/prepared-job.js';
 import { SizeLimit } from './size-limit.js';
 
 /**

@@ -1,6 +1,7 @@
 import { type Activities, TracedActivity } from '../../base/activity.js';
 import type { QueueContext } from '../model/context.js';
-import { maxTraceBytes, type PreparedJob } from '../model/prepare-job.js';
+import { maxTraceBytes } from '../model/prepare-job.js';
+import type { PreparedJob } from '../model/prepared-job.js';
 
 export type Sending = TracedActivity<Activities['enqueue']>;
 

@@ -21,7 +21,8 @@ import {
 } from '../model/floors.js';
 import type { Lane } from '../model/lane.js';
 import { type KnownJobState, knownStateIn, knownStateReads } from '../model/locate.js';
-import { type JobBatch, jobsOf, type PreparedJob, withArrival } from '../model/prepare-job.js';
+import { type JobBatch, jobsOf, withArrival } from '../model/prepare-job.js';
+import type { PreparedJob } from '../model/prepared-job.js';
 import { type JobTarget, whenDue } from '../model/target.js';
 import { transition } from '../model/transition.js';
 import { type EnqueueFormat, EnqueueTransaction, type ExistingJobs } from './enqueue-transaction.js';

@@ -7,7 +7,7 @@ import type { KeyValue } from '../../store/model/results.js';
 import type { QueueContext } from '../model/context.js';
 import { ifReadable } from '../model/if-readable.js';
 import type { JobRun } from '../model/records.js';
-import { ListChange } from './change.js';
+import type { ListChange } from './change.js';
 import { type ClaimedRun, RunClaim } from './claim.js';
 import { firstUnused, type ListKeys } from './keys.js';
 import { fittingIn, maxOffers } from './planner.js';

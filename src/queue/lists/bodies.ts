@@ -2,8 +2,9 @@ import { toText } from '../../base/bytes.js';
 import { get, type GetOp } from '../../store/model/operations.js';
 import { type GetResult, type KeyValue, kvsOf } from '../../store/model/results.js';
 import { readInBatches } from '../../store/read/read-together.js';
-import type { QueueContext } from '../model/context.js';
+import type { Store } from '../../store/store.js';
 import { ifReadable } from '../model/if-readable.js';
+import type { QueueLayout } from '../model/keys.js';
 import { freshRecord, type JobRecord, recordIn } from '../model/records.js';
 import type { ListedJob } from './change.js';
 import { type ListKeys, listKeysOf } from './keys.js';
@@ -54,7 +55,7 @@ export function validSince(marks: Record<'arrivals' | 'stale', KeyValue | undefi
 
 /** Splits stretches into their jobs, and omits those whose entry was not valid at a revision. It reads only keys. */
 export async function validJobs<Part extends { readonly stretch: Stretch }>(
-  { client, layout }: QueueContext,
+  { client, layout }: { readonly client: { readonly store: Store }; readonly layout: QueueLayout },
   parts: readonly Part[],
   { revision, signal }: { readonly revision: bigint; readonly signal: AbortSignal | undefined },
 ): Promise<readonly (Part & ListedJob)[]> {

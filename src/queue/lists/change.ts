@@ -62,7 +62,7 @@ export class ListChange {
   #count = 0;
   /** The size of the values that it writes. */
   bytes = 0;
-  /** It settles jobs, and so must delete no waiting job. See `settlementMark`. */
+  /** It settles or recovers jobs, and so must delete no waiting job. See `settlementMark`. */
   isSettlement = false;
   /** It also writes `arrivals`, so that a mirror that has missed an enqueue notices that, and a backup expects a turn. */
   isArrival = false;

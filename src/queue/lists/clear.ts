@@ -1,8 +1,19 @@
 import { toText } from '../../base/bytes.js';
 import { chunks } from '../../base/collections.js';
 import { isConclaveError } from '../../base/errors.js';
-import { compare, get, type Op, prefix, put, remove, txn } from '../../store/model/operations.js';
+import {
+  compare,
+  get,
+  type KeyRange,
+  type Op,
+  prefix,
+  put,
+  remove,
+  txn,
+} from '../../store/model/operations.js';
 import type { KeyValue } from '../../store/model/results.js';
+import { readSliced } from '../../store/read/read-sliced.js';
+import { readTogether } from '../../store/read/read-together.js';
 import { maxBatchOps } from '../../store/request/txn-limit.js';
 import { Clearing, maxUnreadBytes, type Removal } from '../manage/clear.js';
 import { bytesPerTransaction } from '../model/batch.js';
@@ -15,6 +26,7 @@ import { deleteOps } from './change.js';
 import { entryDeletion } from './edits.js';
 import { listKeysOf } from './keys.js';
 import type { Listed } from './locate.js';
+import { Snapshot, snapshotReads } from './read/snapshot.js';
 import { endsOf, namesOf, type Stretch } from './stretch.js';
 import { listIn } from './values.js';
 import { type Waiting, waitingIn } from './view.js';
@@ -37,13 +49,10 @@ export class ListClearing extends Clearing {
   protected async clearUnblocked(): Promise<void> {
     const keys = this.#keys;
     const { group } = this.options;
-    const starts = group === undefined ? [keys.grouped, keys.ready] : [keys.listsOf(group)];
-    for (const start of [keys.delayed, ...starts])
-      for await (const page of this.scan.records(prefix(start))) {
-        const lists = page.flatMap((kv) => ifReadable(() => waitingIn(keys, toText(kv.key), kv)) ?? []);
-        for (const some of this.#inBatches(lists.filter(({ content }) => this.#isInScope(content))))
-          await this.#clearLists(some);
-      }
+    await this.#clearRange(prefix(keys.delayed));
+    if (group === undefined) await this.#clearRange(prefix(keys.grouped));
+    for (const each of await this.#usedSlices(group === undefined ? keys.ready : keys.listsOf(group)))
+      await this.#clearRange(each);
     for await (const page of this.scan.records(prefix(keys.assigned))) {
       const offers = page.filter(({ key }) => !keys.isRun(toText(key)));
       const stretches = offers.flatMap((kv) => ifReadable(() => listIn(kv))?.stretches ?? []);
@@ -85,6 +94,30 @@ export class ListClearing extends Clearing {
     });
   }
 
+  async #clearRange(range: KeyRange): Promise<void> {
+    for await (const page of this.scan.records(range)) {
+      const lists = page.flatMap((kv) => ifReadable(() => waitingIn(this.#keys, toText(kv.key), kv)) ?? []);
+      for (const some of this.#inBatches(lists.filter(({ content }) => this.#isInScope(content))))
+        await this.#clearLists(some);
+    }
+  }
+
+  /** Returns the slices of some lanes that have lists, because etcd applies no write while it visits one range. */
+  async #usedSlices(start: string): Promise<readonly KeyRange[]> {
+    const { store } = this.context.client;
+    const { signal } = this.options;
+    const { used } = await this.scan.read(async (at) => {
+      const reads = snapshotReads(this.#keys).map((read) => ({ ...read, revision: at }));
+      const { revision: latest, results } = await readTogether(store, reads, { signal });
+      const revision = at || latest;
+      const slices = new Snapshot({ store, keys: this.#keys }, { revision, results }).laneSlices(start);
+      const counts = slices.map(({ keys }) => ({ read: get(keys, { countOnly: true }), slices: [keys] }));
+      const found = await readSliced(store, counts, { revision, signal });
+      return { revision, used: slices.filter((_, i) => found[i]?.count).map(({ keys }) => keys) };
+    });
+    return used;
+  }
+
   /** After a compaction, the scan also finds later jobs. */
   #isInScope({ group, born }: Stretch): boolean {
     return born <= this.scan.start && this.#isInGroup(group);
@@ -112,7 +145,9 @@ export class ListClearing extends Clearing {
         (batch.length === maxBatchOps || jobs > maxJobsPerCommit || bytes > bytesPerTransaction)
       ) {
         yield batch;
-        [batch, jobs, bytes] = [[], count, size];
+        batch = [];
+        jobs = count;
+        bytes = size;
       }
       batch.push(list);
     }

@@ -8,7 +8,8 @@ import { type EnqueueFormat, EnqueueTransaction, type ExistingJobs } from '../en
 import { packed } from '../model/batch.js';
 import { ifReadable } from '../model/if-readable.js';
 import type { KnownJobState } from '../model/locate.js';
-import { type JobBatch, type PreparedJob, withArrival } from '../model/prepare-job.js';
+import { type JobBatch, withArrival } from '../model/prepare-job.js';
+import type { PreparedJob } from '../model/prepared-job.js';
 import { onEnqueued } from './consumer.js';
 import { ListIntake } from './intake.js';
 import { listKeysOf } from './keys.js';

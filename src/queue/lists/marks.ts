@@ -10,7 +10,7 @@ import { conflict, editJob } from '../model/edit.js';
 import type { AtRevision, RunningLocation } from '../model/location.js';
 import { encode } from '../model/records.js';
 import { dropNextRun, nextRunMove, type Transition } from '../model/transition.js';
-import { ListChange } from './change.js';
+import type { ListChange } from './change.js';
 import { editEntry } from './entry-edits.js';
 import { type ListKeys, listKeysOf } from './keys.js';
 import type { Entry, Listed } from './locate.js';

@@ -4,7 +4,7 @@ import type { ClientContext } from '../../core/context/client-context.js';
 import type { Store } from '../../store/store.js';
 import type { QueueContext } from '../model/context.js';
 import { idOf } from '../model/names.js';
-import type { PreparedJob } from '../model/prepare-job.js';
+import type { PreparedJob } from '../model/prepared-job.js';
 import { blockOf, blockSize, hex, namesOf, positionIn } from './stretch.js';
 
 /** The block from which a client takes the positions of a queue, while its enqueues follow each other. */
@@ -26,7 +26,10 @@ export function positionsFor(client: ClientContext): () => string {
   let block = '';
   let next = blockSize;
   return () => {
-    if (next === blockSize) [block, next] = [newBlock(client), 0];
+    if (next === blockSize) {
+      block = newBlock(client);
+      next = 0;
+    }
     next++;
     return positionIn(block, next - 1);
   };

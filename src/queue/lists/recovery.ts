@@ -126,6 +126,7 @@ export class RunRecovery implements Recovery {
       records,
     );
     const change = new ListChange(keys);
+    change.isSettlement = true;
     const afterwards: (() => Promise<void> | void)[] = [];
     for (const job of jobs) {
       const loss = losses.get(job.job.name);

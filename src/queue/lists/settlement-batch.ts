@@ -1,7 +1,7 @@
 import type { ClientContext } from '../../core/context/client-context.js';
 import { remove } from '../../store/model/operations.js';
 import { type PreparedNextJob, requestBytes } from '../enqueue/next-job.js';
-import type { PreparedJob } from '../model/prepare-job.js';
+import type { PreparedJob } from '../model/prepared-job.js';
 import { forgetOps, ListChange } from './change.js';
 import type { RunClaim } from './claim.js';
 import { ListIntake } from './intake.js';

@@ -17,7 +17,7 @@ import type {
   RunningLocation,
   WaitingLocation,
 } from './location.js';
-import type { PreparedJob } from './prepare-job.js';
+import type { PreparedJob } from './prepared-job.js';
 import type { QueueState } from './queue-state.js';
 import type { RecentStamp } from './recent-list.js';
 import type { RecentWriter } from './recent-writer.js';

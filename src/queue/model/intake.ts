@@ -6,7 +6,7 @@ import type { Store } from '../../store/store.js';
 import type { Move } from './batch.js';
 import type { LanePosition } from './floors.js';
 import type { QueueLayout } from './keys.js';
-import type { PreparedJob } from './prepare-job.js';
+import type { PreparedJob } from './prepared-job.js';
 import type { Routing } from './records.js';
 import type { Transition } from './transition.js';
 

@@ -149,7 +149,7 @@ it.each<[string, (job: Delivery, queue: Queue, value: number) => Promise<unknown
   ['in its handler', (_, queue, value) => queue.enqueue(value)],
 ])(
   'if each job enqueues the next %s, a linked trace starts after every ten jobs',
-  async (way, enqueueNext) => {
+  async (_, enqueueNext) => {
     await using seen = await Observed.open();
     await seen.queue.enqueue(1);
     await seen.work((job) => job.value === 25 || enqueueNext(job, seen.queue, Number(job.value) + 1));

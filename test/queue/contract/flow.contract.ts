@@ -214,7 +214,7 @@ export function flowContract(harness: Harness): void {
     await completeNext(one);
     await untilState(one, { held: 1, delayed: 1, ready: 1 });
     expect(await other.change('b', { delayMs: 0 })).toBe(true);
-    await untilState(one, { ready: 2 });
+    await untilState(one, byFormat({ ready: 2, grouped: 0 }, { ready: 1, grouped: 1 }));
     expect((await completeNext(other)).value).toBe('B');
     expect(await other.cancel('d')).toBe('waiting');
     expect(await other.waitFor('d')).toEqual({ state: 'cancelled' });

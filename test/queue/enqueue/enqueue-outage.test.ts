@@ -34,7 +34,7 @@ describe('during an outage', () => {
           { id: `${n}b`, value: n, after: [n] },
         ]),
     ],
-  ])('each %s ends in its own time', async (way, call, maxSize) => {
+  ])('each %s ends in its own time', async (_, call, maxSize) => {
     await using world = await World.open({ trace: false });
     const { client, queue } = await producer(world, maxSize);
     world.partition(client);

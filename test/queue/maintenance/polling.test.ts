@@ -104,7 +104,7 @@ describe.each<[string, Omit<QueueOptions, 'schema'>, typeof slowKeeperIn?]>([
   ['while another process is starting the maintenance', {}, slowKeeperIn],
 ])('a script that polls %s', (_, options, startOther) => {
   if (options.maxRunning) notInFormat2Yet('maxRunning');
-  it.each(backlogs)('finds %s', async (backlog, fill, values) => {
+  it.each(backlogs)('finds %s', async (_, fill, values) => {
     await using world = await World.open({ trace: false });
     const producer = await scriptIn(world);
     await world.run(fill(strictQueueOf(producer)));

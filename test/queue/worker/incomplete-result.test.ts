@@ -63,7 +63,7 @@ it.each<[string, (job: Delivery, queue: Queue) => Promise<unknown>, string]>([
   ['passed a next job', (job, queue) => job.ack(7n, { next: queue.nextJob(2) }), 'dead'],
 ])(
   'a rejected ack completes the job only through its own error: the handler %s',
-  async (way, handler, state) => {
+  async (_, handler, state) => {
     await using world = await World.open({ trace: false });
     const queue = (await world.client()).queue('q', { attempts: 1 });
     await queue.enqueue(1, { id: 'a' });

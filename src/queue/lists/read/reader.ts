@@ -23,7 +23,7 @@ import { offsetOf } from '../stretch.js';
 import { countGroups, ListSweep } from './groups.js';
 import { countBefore, list, relist } from './listing.js';
 import { ListSampler } from './sampler.js';
-import { contextOf, Snapshot, snapshotReads } from './snapshot.js';
+import { Snapshot, snapshotReads } from './snapshot.js';
 
 /** The key and value of a list of one job, and what etcd stores with them. */
 const listBytes = 290;
@@ -54,7 +54,7 @@ export class ListReader implements QueueReader {
   }
 
   locate(id: string, closing: AbortSignal): Promise<Located> {
-    return locate(contextOf(this, closing), id);
+    return locate({ client: { store: this.store, closing }, layout: this.keys.layout }, id);
   }
 
   keysOf(id: string): readonly GetOp[] {

@@ -4,7 +4,6 @@ import type { GetResult, KeyValue } from '../../../store/model/results.js';
 import type { Slice } from '../../../store/read/read-sliced.js';
 import { readTogether } from '../../../store/read/read-together.js';
 import type { Store } from '../../../store/store.js';
-import type { QueueContext } from '../../model/context.js';
 import { cutAt, distances } from '../../model/due-slices.js';
 import { priorities } from '../../model/keys.js';
 import { revisions } from '../../read/count-slicer.js';
@@ -106,7 +105,10 @@ export class Snapshot {
   async withoutStale<Each extends Part>(parts: readonly Each[]): Promise<readonly Each[]> {
     const isDoubtful = ({ stretch }: Part): boolean => stretch.born < this.#validSince;
     const doubtful = parts.filter(isDoubtful).map((part) => ({ part, stretch: part.stretch }));
-    const valid = Map.groupBy(await validJobs(contextOf(this), doubtful, this.at), ({ part }) => part);
+    const valid = Map.groupBy(
+      await validJobs({ client: this, layout: this.keys.layout }, doubtful, this.at),
+      ({ part }) => part,
+    );
     return parts.flatMap((part) =>
       isDoubtful(part) ? (valid.get(part) ?? []).map(({ stretch }) => ({ ...part, stretch })) : part,
     );
@@ -146,9 +148,4 @@ export function entriesOf({ kv, content, stretch }: Part): readonly Entry[] {
 
 export function jobsIn(parts: readonly Part[]): number {
   return countOf(parts.map(({ stretch }) => stretch));
-}
-
-/** Returns what `locate` and `validJobs` use of a `QueueContext`. */
-export function contextOf({ store, keys }: Source, closing?: AbortSignal): QueueContext {
-  return { layout: keys.layout, client: { store, closing } } as QueueContext;
 }
