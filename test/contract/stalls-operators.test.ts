@@ -169,7 +169,8 @@ async function measure(backlog: Backlog): Promise<ReadonlyMap<string, readonly V
   const recordCommands = async (lines: readonly string[]): Promise<void> => {
     using _out = vi.spyOn(process.stdout, 'write').mockReturnValue(true);
     using _error = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
-    for (const line of lines.filter(isSupported)) await record(line, () => runCommand(world, client, line.replace('ID', id)));
+    for (const line of lines.filter(isSupported))
+      await record(line, () => runCommand(world, client, line.replace('ID', id)));
   };
 
   await recordCommands(readingCommands);

@@ -224,19 +224,23 @@ class Copy {
         unseen += Number(toText(kv.value));
       } else unseen--;
       this.#set(key, value);
-      view.skewed.delete(key);
-      if (value && !key.startsWith(keys.ready)) this.#checkDueTime(key, value);
+      if (!key.startsWith(keys.ready)) this.#checkDueTime(key, value);
     }
     if (unseen !== 0 && !events.every((each) => needsNoCounter(keys, each))) throw missedEvents;
     view.revision = revision;
   }
 
-  #checkDueTime(key: string, kv: KeyValue): void {
+  #checkDueTime(key: string, kv: KeyValue | undefined): void {
     const { keys, skewed } = this.view;
-    const list =
-      key.startsWith(keys.delayed) || key.startsWith(keys.grouped) ? waitingIn(keys, key, kv) : undefined;
-    const dueAt = list?.content.dueAt === undefined ? undefined : this.#listener.correct(list);
-    if (list && dueAt !== undefined) skewed.set(key, { list, dueAt });
+    const before = skewed.get(key);
+    skewed.delete(key);
+    const mayBeDelayed = key.startsWith(keys.delayed) || key.startsWith(keys.grouped);
+    const list = kv && mayBeDelayed ? waitingIn(keys, key, kv) : undefined;
+    if (list?.content.dueAt === undefined) return;
+    // An edit that keeps the due time omits the delay, which must not start again.
+    const kept = before?.list.content.dueAt === list.content.dueAt ? before.dueAt : undefined;
+    const dueAt = this.#listener.correct(list) ?? kept;
+    if (dueAt !== undefined) skewed.set(key, { list, dueAt });
   }
 
   #set(key: string, kv: KeyValue | undefined): void {

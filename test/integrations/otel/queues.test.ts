@@ -147,17 +147,14 @@ it("a receive span is a child of its caller, links to the job's producer, and fa
 it.each<[string, (job: Delivery, queue: Queue, value: number) => Promise<unknown>]>([
   ['with its acknowledgment', (job, queue, value) => job.ack(undefined, { next: queue.nextJob(value) })],
   ['in its handler', (_, queue, value) => queue.enqueue(value)],
-])(
-  'if each job enqueues the next %s, a linked trace starts after every ten jobs',
-  async (_, enqueueNext) => {
-    await using seen = await Observed.open();
-    await seen.queue.enqueue(1);
-    await seen.work((job) => job.value === 25 || enqueueNext(job, seen.queue, Number(job.value) + 1));
-    const jobsPerTrace = seen.traces().map((trace) => trace.split('process').length - 1);
-    expect(jobsPerTrace).toEqual([10, 10, 5]);
-    for (const { links } of seen.spans('process mails')) expect(links).toHaveLength(1);
-  },
-);
+])('if each job enqueues the next %s, a linked trace starts after every ten jobs', async (_, enqueueNext) => {
+  await using seen = await Observed.open();
+  await seen.queue.enqueue(1);
+  await seen.work((job) => job.value === 25 || enqueueNext(job, seen.queue, Number(job.value) + 1));
+  const jobsPerTrace = seen.traces().map((trace) => trace.split('process').length - 1);
+  expect(jobsPerTrace).toEqual([10, 10, 5]);
+  for (const { links } of seen.spans('process mails')) expect(links).toHaveLength(1);
+});
 
 it.each([
   ['https://etcd-0.etcd:2379', { 'server.address': 'etcd-0.etcd', 'server.port': 2379 }],

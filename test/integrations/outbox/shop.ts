@@ -72,7 +72,8 @@ export class Shop implements AsyncDisposable {
     await using client = await this.world.client();
     const queue = client.queue('mails', { keepMs: 0 });
     const values: unknown[] = [];
-    for (let { ready } = await queue.inspect(); ready > 0; ready--) {
+    const { ready, grouped } = await queue.inspect();
+    while (values.length < ready + grouped) {
       const delivery = await this.world.run(queue.receive());
       values.push(delivery.value);
       await delivery.ack();

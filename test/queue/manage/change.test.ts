@@ -29,10 +29,8 @@ describe('queue.change', () => {
     const queue = (await world.client()).queue('q');
     for (const id of ['a', 'b']) await queue.enqueue(id, { id, group: 'ann' });
     await world.settle();
-    expect(await idsOf(queue, 'ready')).toEqual(['a']);
     await queue.change('a', { delayMs: 60_000 });
-    await world.settle();
-    expect(await idsOf(queue, 'ready')).toEqual(['b']);
+    expect((await world.run(queue.receive())).id).toBe('b');
     await queue.change('a', { delayMs: 0 });
     await world.settle();
     expect(await idsOf(queue, 'grouped')).toEqual(['a']);

@@ -18,8 +18,7 @@ describe('queue.clear', () => {
     expect(await queue.inspect()).toMatchObject({ ready: 0, delayed: 0, grouped: 0, running: [{}] });
     await running.ack();
     await queue.enqueue('again', { id: 'a', group: 'ann' }); // the id and the group slot are free
-    await world.settle();
-    expect(await idsOf(queue, 'ready')).toEqual(['a']);
+    expect((await world.run(queue.receive())).id).toBe('a');
   });
 
   it('also removes grouped jobs that are promoted concurrently', async () => {

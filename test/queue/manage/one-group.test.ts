@@ -3,6 +3,7 @@ import { describe, expect, it, vi } from 'vitest';
 import type { JobsByState, Queue } from '../../../src/index.js';
 import { World } from '../../../src/testing/index.js';
 import { mentioning } from '../../support/mentioning.js';
+import { assertsFormat1, byFormat, notInFormat2Yet } from '../../support/queue-format.js';
 
 const hourMs = 3_600_000;
 
@@ -36,7 +37,13 @@ async function twoGroups(world: World): Promise<Queue> {
   return queue;
 }
 
-const populated = { ready: 1, grouped: 1, delayed: 1, held: 2, dead: 1, running: [{ isOrphan: false }] };
+const populated = {
+  ...byFormat({ ready: 1, grouped: 1 }, { ready: 0, grouped: 2 }),
+  delayed: 1,
+  held: 2,
+  dead: 1,
+  running: [{ isOrphan: false }],
+};
 
 async function idsIn(queue: Queue, state: keyof JobsByState, limit = 20): Promise<string[]> {
   const ids: string[] = [];
@@ -86,6 +93,7 @@ describe('reading one group', () => {
   });
 
   it('reports the pause of the group or of its queue', async () => {
+    notInFormat2Yet('pauses');
     await using world = await World.open();
     const queue = (await world.client()).queue('q');
     const paused = (): Promise<boolean[]> =>
@@ -101,8 +109,8 @@ describe('reading one group', () => {
     atEachRequest(async (world, queue, race) => {
       await queue.enqueue(0, { id: 'job', group: 'a' });
       const count = async (slow: Queue): Promise<void> => {
-        const { ready, delayed } = await slow.inspect({ group: 'a' });
-        expect(ready + delayed).toBe(1);
+        const { ready, grouped, delayed } = await slow.inspect({ group: 'a' });
+        expect(ready + grouped + delayed).toBe(1);
       };
       await race(count, async () => {
         await queue.change('job', { delayMs: hourMs });
@@ -115,7 +123,10 @@ describe('reading one group', () => {
     await using world = await World.open();
     const queue = await twoGroups(world);
 
-    for (const state of ['ready', 'grouped', 'delayed', 'running', 'completed', 'cancelled', 'dead'] as const)
+    expect([await idsIn(queue, 'ready', limit), await idsIn(queue, 'grouped', limit)]).toEqual(
+      byFormat([['a ready'], ['a grouped']], [[], ['a ready', 'a grouped']]),
+    );
+    for (const state of ['delayed', 'running', 'completed', 'cancelled', 'dead'] as const)
       expect(await idsIn(queue, state, limit)).toEqual([`a ${state}`]);
     expect(await idsIn(queue, 'waiting', limit)).toEqual([
       'a ready',
@@ -133,7 +144,7 @@ describe('reading one group', () => {
       await queue.enqueue(0, { id, priority, group: 'a' });
     await world.advance(100);
 
-    expect(await idsIn(queue, 'ready', 1)).toEqual(['y', 'w', 'z', 'x']);
+    expect(await idsIn(queue, byFormat('ready', 'grouped'), 1)).toEqual(['y', 'w', 'z', 'x']);
   });
 
   it('ends a page after about 1,000 jobs of other groups', async () => {
@@ -218,6 +229,7 @@ describe('clearing one group', () => {
 
   it.each([{ group: 'a' }, {}])('removes a job that a pause takes out of its slot: %j', (scope) =>
     atEachRequest(async (_, queue, race) => {
+      assertsFormat1('slots');
       await queue.enqueue(0, { id: 'job', group: 'a' });
 
       await race(

@@ -33,7 +33,7 @@ it('a new job has made no attempt, and has expiresAt only if it was enqueued wit
     ]),
   );
 
-  expect(await read()).toEqual(['ready', 5, 5, 0, expiresAt]);
+  expect(await read()).toEqual([byFormat('ready', 'grouped'), 5, 5, 0, expiresAt]);
   expect(await read('b')).toEqual(['grouped', 2, 2, 0, expiresAt]);
   expect(await read('d')).toEqual(['held', 5, 5, 0, expiresAt]);
   expect(await world.run(queue.get('c'))).not.toHaveProperty('expiresAt');

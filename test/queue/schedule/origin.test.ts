@@ -34,7 +34,7 @@ describe.each([undefined, 'g'])('a scheduled job in the group %s', (group) => {
 
   it('has its schedule and occurrence in every attempt, also after a change and a dead letter', async () => {
     expect(await queue.get(id)).toMatchObject(occurrence);
-    expect((await queue.jobs()).jobs).toMatchObject([occurrence]);
+    expect((await queue.jobs({ state: 'waiting' })).jobs).toMatchObject([occurrence]);
     await queue.change(id, { value: 'changed', priority: 1 });
 
     const first = await world.run(queue.receive());

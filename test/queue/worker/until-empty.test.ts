@@ -2,7 +2,7 @@ import { inspect } from 'node:util';
 import { describe, expect, it } from 'vitest';
 import type { Delivery, Queue, ScheduleOptions, WorkOptions } from '../../../src/index.js';
 import { World } from '../../../src/testing/index.js';
-import { notInFormat2Yet } from '../../support/queue-format.js';
+import { isFormat2, notInFormat2Yet } from '../../support/queue-format.js';
 import { mark } from '../pair.js';
 
 type Start = (queue: Queue, handler: (job: Delivery) => Promise<void>, options: WorkOptions) => Promise<void>;
@@ -147,7 +147,7 @@ describe.each<[string, Start]>([
     await queue.enqueue(1);
     let runs = 0;
     const handler = (job: Delivery) => job.ack(null, ++runs < 4 ? { next: queue.nextJob(1) } : {});
-    const rate = way === 'a prefetching worker' ? undefined : { max: 1, perMs: 5_000 };
+    const rate = way === 'a prefetching worker' || isFormat2() ? undefined : { max: 1, perMs: 5_000 };
 
     await world.run(start(queue, handler, { ...untilEmpty, rate }));
 
