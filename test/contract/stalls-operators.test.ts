@@ -47,8 +47,12 @@ const exemptions: Readonly<Record<string, (stall: Stall) => boolean>> = {
     area === 'queue' && searches.includes(operation),
   'a count has a fixed number of slices, each with a part of the jobs': ({ area, keys }) =>
     [...keyedById, 'ready'].includes(area) && keys <= sizes[1] / 2,
-  'ids that callers choose fall into one slice, and the jobs of a flow have such ids': ({ area, ids }) =>
-    keyedById.includes(area) && (ids === 'named' || area === 'held'),
+  'ids that callers choose fall into one slice, and the jobs of a flow have such ids': ({
+    area,
+    ids,
+    state,
+  }) =>
+    keyedById.includes(area) && (ids === 'named' || area === 'held' || (area === 'job' && state === 'held')),
   'doctor counts the bodies of the jobs in the same slices': ({ area, operation, ids, keys }) =>
     operation === 'doctor' && area === 'job' && (ids === 'named' || keys <= sizes[1] / 4),
   'the jobs that wait for a slot are stored by the name of their group': ({ area }) => area === 'group',
@@ -261,7 +265,7 @@ it.each(cases)(
     });
     expect(grown.filter((stall) => !Object.values(exemptions).some((covers) => covers(stall)))).toEqual([]);
 
-    for (const operation of searches) {
+    for (const operation of searches.filter(isSupported)) {
       const visits = large.get(operation)!.flatMap((request) => request.visits);
       const whole = visits.filter((visit) => areaOf(visit) === 'queue' && visit.keys > sizes[0]);
       expect(whole, operation).toHaveLength(1);

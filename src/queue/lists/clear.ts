@@ -26,6 +26,7 @@ import { deleteOps } from './change.js';
 import { entryDeletion } from './edits.js';
 import { listKeysOf } from './keys.js';
 import type { Listed } from './locate.js';
+import { maxJobsPerList } from './planner.js';
 import { Snapshot, snapshotReads } from './read/snapshot.js';
 import { endsOf, namesOf, type Stretch } from './stretch.js';
 import { listIn } from './values.js';
@@ -36,8 +37,8 @@ interface ListRemoval extends Removal {
   readonly stretch: Stretch;
 }
 
-/** etcd applies no other write while it deletes the bodies of one transaction. */
-const maxJobsPerCommit = 1_000;
+/** A call reads all lists, wherever they are. This many more slices per lane cost it five requests. */
+const evenSlices = 60;
 
 /**
  * Deletes each list that is unchanged together with its jobs. It removes the jobs of other lists and of offers one by
@@ -51,8 +52,7 @@ export class ListClearing extends Clearing {
     const { group } = this.options;
     await this.#clearRange(prefix(keys.delayed));
     if (group === undefined) await this.#clearRange(prefix(keys.grouped));
-    for (const each of await this.#usedSlices(group === undefined ? keys.ready : keys.listsOf(group)))
-      await this.#clearRange(each);
+    await this.#clearLanes(group === undefined ? keys.ready : keys.listsOf(group));
     for await (const page of this.scan.records(prefix(keys.assigned))) {
       const offers = page.filter(({ key }) => !keys.isRun(toText(key)));
       const stretches = offers.flatMap((kv) => ifReadable(() => listIn(kv))?.stretches ?? []);
@@ -102,20 +102,24 @@ export class ListClearing extends Clearing {
     }
   }
 
-  /** Returns the slices of some lanes that have lists, because etcd applies no write while it visits one range. */
-  async #usedSlices(start: string): Promise<readonly KeyRange[]> {
+  /** Reads only the slices that have lists, because etcd applies no write while it visits one range. */
+  async #clearLanes(start: string): Promise<void> {
     const { store } = this.context.client;
     const { signal } = this.options;
+    const keys = this.#keys;
     const { used } = await this.scan.read(async (at) => {
-      const reads = snapshotReads(this.#keys).map((read) => ({ ...read, revision: at }));
+      const reads = snapshotReads(keys).map((read) => ({ ...read, revision: at }));
       const { revision: latest, results } = await readTogether(store, reads, { signal });
       const revision = at || latest;
-      const slices = new Snapshot({ store, keys: this.#keys }, { revision, results }).laneSlices(start);
-      const counts = slices.map(({ keys }) => ({ read: get(keys, { countOnly: true }), slices: [keys] }));
+      const slices = new Snapshot({ store, keys }, { revision, results }).laneSlices(start, evenSlices);
+      const counts = slices.map((slice) => ({
+        read: get(slice.keys, { countOnly: true }),
+        slices: [slice.keys],
+      }));
       const found = await readSliced(store, counts, { revision, signal });
-      return { revision, used: slices.filter((_, i) => found[i]?.count).map(({ keys }) => keys) };
+      return { revision, used: slices.filter((_, i) => found[i]?.count) };
     });
-    return used;
+    for (const slice of used) await this.#clearRange(slice.keys);
   }
 
   /** After a compaction, the scan also finds later jobs. */
@@ -127,6 +131,7 @@ export class ListClearing extends Clearing {
     return (this.options.group ?? group) === group;
   }
 
+  /** etcd applies no other write while it deletes the bodies of one batch. */
   *#inBatches(lists: readonly Waiting[]): Generator<readonly Waiting[]> {
     let batch: Waiting[] = [];
     let jobs = 0;
@@ -142,7 +147,7 @@ export class ListClearing extends Clearing {
       bytes += size;
       if (
         batch.length > 0 &&
-        (batch.length === maxBatchOps || jobs > maxJobsPerCommit || bytes > bytesPerTransaction)
+        (batch.length === maxBatchOps || jobs > maxJobsPerList || bytes > bytesPerTransaction)
       ) {
         yield batch;
         batch = [];

@@ -18,6 +18,7 @@ import { packError, unpackError } from '../../../src/queue/worker/processes/pack
 import { World } from '../../../src/testing/index.js';
 import { notInFormat2Yet } from '../../support/queue-format.js';
 import { RecordingLogger } from './recording-logger.js';
+import { deleteClaim } from '../../queue/stored.js';
 
 const secret = 'hunter2';
 
@@ -166,7 +167,8 @@ describe('the lines of a job', () => {
       { id: 'b', value: { type: 'mail' }, group: 'bolt', dependentsIfFailed: 'fail' },
       { id: 'c', value: { type: 'report' }, group: 'core', after: ['b'] },
     ]);
-    await world.store.remove((await world.run(queue.receive())).key);
+    await deleteClaim(world, await world.run(queue.receive()));
+    queue.receive().catch(() => {});
     await world.advance(5_000);
 
     const jobs = (event: string) => log.of(event).map(({ id, group, type }) => [id, group, type].join(' '));

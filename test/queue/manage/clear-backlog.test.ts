@@ -56,7 +56,7 @@ describe('clear of a backlog', () => {
       requests.filter(({ visits }) => visits.some(({ from }) => from.includes('/job/'))).length,
     ).toBeLessThan(20);
     expect(largestCommit(requests)).toBeGreaterThanOrEqual(120);
-    expect(largestCommit(requests)).toBeLessThanOrEqual(byFormat(120, 1_000));
+    expect(largestCommit(requests)).toBeLessThanOrEqual(byFormat(120, 256));
     expect((await world.store.get(prefix(`${keys}job/`))).count).toBe(0);
   });
 

@@ -16,6 +16,8 @@ import { type List, listIn, workerIn } from '../values.js';
 
 /** A queue often starts with an import, whose keys get narrow slices for this many revisions. */
 const importRevisions = 1_000;
+/** These revisions list up to about 2,500 jobs with chosen ids. */
+const minEvenRevisions = 64;
 
 /** Some jobs of a list, an offer or a run. */
 export type Part = Omit<Entry, 'name'>;
@@ -117,11 +119,15 @@ export class Snapshot {
   /**
    * Divides the lanes of the queue or of one group by the revisions in their keys. Lanes have no floor, so the slices
    * also cover the deleted keys before the backlog. They are narrowest at its ends, where a burst is most likely.
+   *
+   * @param evenSlices also divides all revisions of the queue into this many parts, unless they would be tiny
    */
-  laneSlices(start: string): readonly Slice[] {
+  laneSlices(start: string, evenSlices = 0): readonly Slice[] {
     const { first, from, to } = this.#landmarks;
+    const step = Math.max(minEvenRevisions, Math.ceil((to - first) / evenSlices) || 0);
     const cuts = [
       0,
+      ...Array.from({ length: (to - first) / step }, (_, i) => first + (i + 1) * step),
       ...distances(Math.min(from - first, importRevisions), 12, revisions).map(
         (distance) => first + distance,
       ),
