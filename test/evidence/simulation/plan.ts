@@ -150,14 +150,14 @@ export function drawUnconfigured(workload: SimulatedWorkload, size: Size['name']
   if (hasOutages) plan = withOutage(plan);
   if (workload.skewedShare) plan = withClockSkew(plan, workload.skewedShare);
   if (workload.usesKeepRecent) plan = withKeepRecent(plan);
-  if (workload.hasQueueFaults && !plan.isHarmless) plan = withQueueFaults(plan);
+  if (workload.hasQueueFaults && !plan.isHarmless) plan = withQueueFaults(plan, workload.farShare);
   if (workload.hasMildRuns) plan = withMildFaults(plan);
   if (workload.hasOnlySilentFaults) plan = withSilentFaults(plan);
   return plan;
 }
 
 /** Adds some kinds of `QueueFault`, and short periods over quota, after which lists outlive their jobs. */
-function withQueueFaults(plan: Plan): Plan {
+function withQueueFaults(plan: Plan, farShare = 0.2): Plan {
   const random = new Random(plan.seed ^ hashOf(`${plan.workload} queue faults`));
   const below = (end: number): number => Math.floor(random.between(0, end));
   const pick = <T>(...values: readonly T[]): T => values[below(values.length)]!;
@@ -182,7 +182,7 @@ function withQueueFaults(plan: Plan): Plan {
       return random.next() < 0.3 ? [stall, { ...stall, at: stall.at + 300 + below(300) }] : stall;
     }),
   ];
-  if (random.next() < 0.2)
+  if (random.next() < farShare)
     added.push({ at: 0, forMs: lengthMs, by: below(plan.clockRates.length), do: 'far', roundTripMs: 300 });
   const restores = random.next() < 0.15;
   if (restores) added.push({ ...period(pick(300, 3_000)), do: 'restore', compacts: pick(true, false) });

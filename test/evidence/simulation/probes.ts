@@ -12,7 +12,7 @@ export const probes: readonly Probe[] = all.filter((probe) => !otherProbes.inclu
 
 /** Returns the probes that a workload can reach. */
 export function probesOf(workload: string): readonly Probe[] {
-  return [...probes, ...(workload === 'scheduled-queue' ? scheduleProbes : [])].filter((probe) =>
+  return [...probes, ...(workload.endsWith('scheduled-queue') ? scheduleProbes : [])].filter((probe) =>
     ['barrier', 'queue', 'shards', 'hand-over'].every(
       (part) => !probe.startsWith(`${part}.`) || workload.endsWith(part),
     ),

@@ -1,5 +1,5 @@
 import { sleep } from '../../../src/base/runtime.js';
-import { type Delivery, isConclaveError, type NewJob, type Queue } from '../../../src/index.js';
+import { type Delivery, isConclaveError, type NewJob } from '../../../src/index.js';
 import { Random } from '../../../src/testing/random.js';
 import { numberOf } from '../history/facts.js';
 import { checkBulkChanges, expiredLettersOf } from '../history/jobs/check-bulk.js';
@@ -10,9 +10,10 @@ import type { Payload } from '../history/jobs/payload.js';
 import type { Violation } from '../history/record.js';
 import { contextOf } from './client-context.js';
 import { checkJobs, historyOf } from './mixed-queue.js';
-import { Actor, queueName, retryOptions, sharedIds } from './mixed/actor.js';
+import { Actor, openQueue, retryOptions, sharedIds } from './mixed/actor.js';
 import { completeAll, perform, settle, start } from './mixed/consume.js';
 import { enqueueFlow } from './mixed/produce.js';
+import { isEmpty } from './mixed/rounds.js';
 import type { Evidence, Workload, WorkloadContext } from './workload.js';
 
 const timeoutMs = 250;
@@ -74,7 +75,7 @@ function optionsOf(seed = 0): { maxSize: number; keepDeadMs: number; reuseId: bo
 }
 
 function actorOf(context: WorkloadContext): Actor {
-  const queue: Queue = context.conclave.queue(queueName, {
+  const queue = openQueue(context, {
     ...retryOptions,
     ...optionsOf(context.seed),
     timeoutMs,
@@ -160,7 +161,7 @@ function groupOf(actor: Actor): { readonly group?: string } {
 /** Runs a worker whose jobs often fail, until the queue is empty or some time has passed. */
 async function workUntilEmpty(actor: Actor): Promise<void> {
   const stop = new AbortController();
-  const isBatched = actor.withProbability(0.25);
+  const isBatched = actor.hasAllFeatures && actor.withProbability(0.25);
   const options = { untilEmpty: true, signal: stop.signal, concurrency: 2, drainTimeoutMs: 300 };
   const handle = async (delivery: Delivery): Promise<unknown> => {
     const tag = start(actor, delivery, { isBatched });
@@ -218,8 +219,7 @@ async function drain(actor: Actor): Promise<void> {
         () => actor.queue.deadLetters.dropAll(),
         (count) => ({ count }),
       );
-    const { ready, delayed, grouped, held, dead, running } = await actor.queue.inspect();
-    if (ready + delayed + grouped + held + dead + running.length === 0) break;
+    if (await isEmpty(actor)) break;
   }
   stop.abort();
   await working;

@@ -1,11 +1,12 @@
 /** The checks and the rare states that only queue format 2 has. */
 import { parseFacts, textOf } from '../history/facts.js';
 import { restored } from '../history/injected-faults.js';
+import { listedName } from '../history/jobs/stretches.js';
 import { existsAt, type Lifetime, lifetimesOf, revisionAt } from '../history/lifetimes.js';
 import { notesOf, operationsOf } from '../history/record.js';
 import type { JobsEvidence } from './check-jobs.js';
 import { resyncMs } from './jobs-order.js';
-import { listedName, listEntries } from './listed-jobs.js';
+import { listEntries } from './listed-jobs.js';
 import { storedJobs } from './stored-jobs.js';
 import type { Evidence } from './workload.js';
 
@@ -53,9 +54,10 @@ export function* leakedKeys({
 }
 
 /** Returns the states of the protocol that a run has reached, for `Workload.reached`. */
-export function reachedInLists({ changes, entries, namespace }: Evidence): string[] {
-  const queue = operationsOf(entries)[0]?.on ?? '';
-  const prefix = `${namespace}/queue/${queue}/`;
+export function reachedInLists(evidence: Evidence): string[] {
+  const { changes, entries, namespace } = evidence;
+  const queue = queueOf(evidence);
+  const prefix = prefixOf(evidence);
   const lifetimes = lifetimesOf(changes);
   const reached = new Set<string>();
   const isRegistered = (key: string, revision: number): boolean =>
@@ -93,4 +95,13 @@ export function reachedInLists({ changes, entries, namespace }: Evidence): strin
     }
   }
   return [...reached];
+}
+
+/** Returns the prefix of the keys of a run's only queue. */
+export function prefixOf(evidence: Evidence): string {
+  return `${evidence.namespace}/queue/${queueOf(evidence)}/`;
+}
+
+function queueOf({ entries }: Evidence): string {
+  return operationsOf(entries)[0]?.on ?? '';
 }

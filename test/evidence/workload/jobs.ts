@@ -6,8 +6,8 @@ import {
   type Queue,
   type QueueOptions,
 } from '../../../src/index.js';
-import { formatSwitch } from '../../../src/queue/format.js';
 import type { EnqueueOptions } from '../../../src/queue/model/options.js';
+import { inQueueFormat } from './client-context.js';
 import type { WorkloadContext } from './workload.js';
 
 /**
@@ -25,14 +25,10 @@ export class Jobs {
     this.#options = options;
   }
 
-  queue({ conclave, queueFormat }: WorkloadContext): Queue {
-    return this.#queues.getOrInsertComputed(conclave, () => {
-      const selected: unknown = Reflect.get(globalThis, formatSwitch);
-      Reflect.set(globalThis, formatSwitch, queueFormat ?? selected);
-      const queue = conclave.queue(this.name, this.#options);
-      Reflect.set(globalThis, formatSwitch, selected);
-      return queue;
-    });
+  queue(context: WorkloadContext): Queue {
+    return this.#queues.getOrInsertComputed(context.conclave, (conclave) =>
+      inQueueFormat(context, () => conclave.queue(this.name, this.#options)),
+    );
   }
 
   /**

@@ -1,17 +1,8 @@
-/** Decodes the lists of queue format 2 (docs/internals/queue-lists.md). It shares no code with the library. */
-import { parseFacts } from '../history/facts.js';
+/** Follows the jobs of queue format 2 through its lists. It shares no code with the library. */
+import { listedName, listIn, namesIn } from '../history/jobs/stretches.js';
 import type { Lifetime } from '../history/lifetimes.js';
 import type { Change, Facts } from '../history/record.js';
 import { grouped } from './grouped.js';
-
-interface Stretch {
-  readonly position: string;
-  readonly count: number;
-  readonly name?: string;
-  readonly born?: number;
-  readonly dueAt?: number;
-  readonly lost?: unknown;
-}
 
 /** A period during which one list names a job, whether or not the job's body exists. */
 export interface ListEntry {
@@ -28,14 +19,6 @@ interface Moment {
   readonly at: number;
 }
 
-/** A position is a block, and two digits for an index within it. */
-const blockDigits = 26;
-
-/** Identifies a job by the name and the create revision of its body. A generated name has a position after `=`. */
-export function listedName(name: string, born: number): string {
-  return `${born}/${/=.{28}/.exec(name)?.[0] ?? name}`;
-}
-
 /** Returns the entries of all jobs by `listedName`, oldest first. @param prefix the prefix of the queue's keys */
 export function listEntries(changes: readonly Change[], prefix: string): Map<string, ListEntry[]> {
   const live = `${prefix}live/`;
@@ -50,7 +33,7 @@ export function listEntries(changes: readonly Change[], prefix: string): Map<str
       const [folder = '', worker = '', assigned] = key.slice(live.length).split('/');
       if (folder === 'worker') workers[type === 'put' ? 'add' : 'delete'](key);
       if (!['ready', 'group', 'delayed', 'assigned'].includes(folder)) continue;
-      const { stretches = [], by } = parseFacts(value) as { stretches?: readonly Stretch[]; by?: Facts };
+      const { stretches, by } = listIn(value);
       const before = open.get(key) ?? new Map<string, ListEntry>();
       const after = new Map<string, ListEntry>();
       for (const stretch of stretches) {
@@ -81,13 +64,6 @@ export function listEntries(changes: readonly Change[], prefix: string): Map<str
         for (const { claim } of entries.values()) if (claim && !workers.has(claim.key)) end(claim, now);
   }
   return all;
-}
-
-function namesIn({ name, position, count }: Stretch): readonly string[] {
-  if (name !== undefined) return [name];
-  const first = Number.parseInt(position.slice(blockDigits), 16);
-  const start = `=${position.slice(0, blockDigits)}`;
-  return Array.from({ length: count }, (_, i) => start + (first + i).toString(16).padStart(2, '0'));
 }
 
 function startOf(key: string, { revision, at }: Moment, value: Facts = {}): Lifetime {

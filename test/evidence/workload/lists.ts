@@ -1,10 +1,20 @@
 import { prefix } from '../../../src/index.js';
+import { restored } from '../history/injected-faults.js';
+import { checkDrained } from '../history/jobs/check-operators.js';
+import { timelineOf } from '../history/jobs/timeline.js';
+import { notesOf } from '../history/record.js';
+import { boundedQueue } from './bounded-queue.js';
 import { burstQueue } from './burst-queue.js';
-import { reachedInLists } from './check-lists.js';
+import { prefixOf, reachedInLists } from './check-lists.js';
+import { editedQueue } from './edited-queue.js';
+import { flowQueue } from './flow-queue.js';
+import { historyOf, mixedQueue } from './mixed-queue.js';
 import { priorityQueue } from './priority-queue.js';
 import { queue } from './queue.js';
 import { retryQueue } from './retry-queue.js';
+import { scheduledQueue } from './scheduled-queue.js';
 import { spreadQueue } from './spread.js';
+import { typedQueue } from './typed-queue.js';
 import {
   quietWorkQueue,
   silentWorkQueue,
@@ -18,6 +28,8 @@ import type { Workload, WorkloadContext } from './workload.js';
 const maxCleanupMs = 18_000;
 const takeovers = ['takeover', 'takeover from a live worker', 'offer taken back'];
 const faults = ['events dropped', 'mirror reloaded', 'stall begins', 'restored'];
+/** Format 2 has no slots, and no maintenance that promotes jobs. */
+const onlyInFormat1 = ['queue.promoted', 'row takeSlot', 'row yieldSlot'];
 
 /** The workloads of queues on format 2. */
 export const listWorkloads: readonly Workload[] = [
@@ -31,9 +43,47 @@ export const listWorkloads: readonly Workload[] = [
   onLists(threadedWorkQueue, takeovers),
   onLists(quietWorkQueue, takeovers),
   onLists(silentWorkQueue, ['events dropped', 'mirror reloaded', 'restored']),
+  onLists(flowQueue, takeovers),
+  onTimeline(mixedQueue, []),
+  onTimeline(boundedQueue, []),
+  onTimeline(typedQueue, []),
+  onTimeline(scheduledQueue, []),
+  onTimeline(editedQueue, [
+    'split a stretch in three',
+    'edited an offer',
+    'edits shared a transaction',
+    'edited the new front of a list',
+    'entry outlived its job',
+  ]),
 ];
 
+/** Adapts a workload whose checkers do not replay the layout of the keys. */
 function onLists(workload: Workload, sometimes: readonly string[]): Workload {
+  return {
+    ...inFormat2(workload, sometimes),
+    check(evidence) {
+      const { violations } = timelineOf(evidence.changes, prefixOf(evidence));
+      return [...workload.check(evidence), ...violations];
+    },
+  };
+}
+
+/** Adapts a workload with the checkers of `history/jobs`. After a restore, only their checks of the stored keys apply. */
+function onTimeline(workload: Workload, sometimes: readonly string[]): Workload {
+  return {
+    ...inFormat2(workload, sometimes),
+    check(evidence) {
+      if (!notesOf(evidence.entries).some(({ what }) => what === restored)) return workload.check(evidence);
+      const history = historyOf(evidence);
+      return [...history.timeline.violations, ...checkDrained(history)].map(({ rule, what }) => ({
+        rule,
+        what: `in a run with a restore, ${what}`,
+      }));
+    },
+  };
+}
+
+function inFormat2(workload: Workload, sometimes: readonly string[]): Workload {
   const listed = (context: WorkloadContext): WorkloadContext => ({ ...context, queueFormat: 2 });
   return {
     ...workload,
@@ -42,9 +92,8 @@ function onLists(workload: Workload, sometimes: readonly string[]): Workload {
     skipsShortRun: true,
     hasQueueFaults: true,
     skewedShare: 0.3,
-    // Format 2 has no maintenance that promotes jobs.
-    sometimes: [...(workload.sometimes ?? []).filter((each) => each !== 'queue.promoted'), ...sometimes],
-    reached: reachedInLists,
+    sometimes: [...(workload.sometimes ?? []).filter((each) => !onlyInFormat1.includes(each)), ...sometimes],
+    reached: (evidence) => [...(workload.reached?.(evidence) ?? []), ...reachedInLists(evidence)],
     runRound: (context) => workload.runRound(listed(context)),
     async finish(context) {
       await workload.finish?.(listed(context));

@@ -14,7 +14,7 @@ import {
   firingsOf,
 } from '../history/schedules/check-schedules.js';
 import { historyOf } from './mixed-queue.js';
-import { Actor, queueName, retryOptions } from './mixed/actor.js';
+import { Actor, openQueue, retryOptions } from './mixed/actor.js';
 import { start } from './mixed/consume.js';
 import { drain } from './mixed/rounds.js';
 import type { Evidence, Workload, WorkloadContext } from './workload.js';
@@ -82,7 +82,7 @@ export const scheduledQueue: Workload = {
 
 /** Retains no outcomes, because a reserved id would hide an occurrence that fires twice. */
 function actorOf(context: WorkloadContext): Actor {
-  const queue = context.conclave.queue(queueName, { ...retryOptions, keepMs: 0 });
+  const queue = openQueue(context, { ...retryOptions, keepMs: 0 });
   return new Actor(context, { misusesApi: false, queue });
 }
 

@@ -1,10 +1,11 @@
 import { idIn } from '../../../src/queue/model/lane.js';
 import { QueueLayout } from '../../../src/queue/model/keys.js';
 import { parseFacts } from '../history/facts.js';
+import { listedName } from '../history/jobs/stretches.js';
 import { existsAt, type Lifetime, lifetimesOf } from '../history/lifetimes.js';
 import type { Change, Facts } from '../history/record.js';
 import { grouped } from './grouped.js';
-import { listedName, listEntries, type ListEntry } from './listed-jobs.js';
+import { listEntries, type ListEntry } from './listed-jobs.js';
 
 /** A period that a job spends in one waiting or running state. In format 2, a job in an offer is `ready`. */
 export interface Phase {
@@ -109,12 +110,16 @@ function keyedHistory(body: Lifetime, { phases, claims }: Parts): JobHistory {
 }
 
 /** Each entry is a phase while it is valid, so a job with two entries or none has two phases or none. */
-function listedHistory(body: Lifetime, all: readonly ListEntry[], { ends }: Parts): JobHistory {
+function listedHistory(
+  body: Lifetime,
+  all: readonly ListEntry[],
+  { ends, phases: keyed }: Parts,
+): JobHistory {
   const { deleteRevision, deletedAt } = body;
   const whileValid = (lifetime: Lifetime): Lifetime =>
     lifetime.deleteRevision < deleteRevision ? lifetime : { ...lifetime, deleteRevision, deletedAt };
   const entries = all.filter(({ lifetime }) => existsAt(body, lifetime.createRevision));
-  const phases: Phase[] = [];
+  const phases = keyed.filter(({ lifetime }) => lifetime.createRevision === body.createRevision); // held
   for (const entry of entries) {
     const kind = entry.kind === 'offer' ? 'ready' : entry.kind === 'run' ? 'active' : entry.kind;
     const lifetime = whileValid(entry.lifetime);

@@ -1,9 +1,16 @@
-import { type Delivery, type JobStreamEvent, jobType, type StandardSchema } from '../../../src/index.js';
+import {
+  type Delivery,
+  type JobStreamEvent,
+  jobType,
+  type Queue,
+  type StandardSchema,
+} from '../../../src/index.js';
 import { checkJobEvents } from '../history/jobs/check-job-events.js';
 import { rowsReached } from '../history/jobs/check-table.js';
 import { checkTypes } from '../history/jobs/check-types.js';
 import type { Payload } from '../history/jobs/payload.js';
 import type { Json } from '../history/record.js';
+import { inQueueFormat } from './client-context.js';
 import { checkJobs, historyOf } from './mixed-queue.js';
 import { Actor, queueName, retryOptions, sharedFlow, sharedIds } from './mixed/actor.js';
 import { perform, settle, start, work } from './mixed/consume.js';
@@ -67,11 +74,15 @@ function typesOf(client: string): typeof oldTypes {
   return client.startsWith('c0.') || !client.endsWith('.0') ? newTypes : oldTypes;
 }
 
+function openTypedQueue(context: WorkloadContext): Queue {
+  const options = { ...retryOptions, types: typesOf(context.name) };
+  return inQueueFormat(context, () => context.conclave.queue(queueName, options));
+}
+
 /** Gives each value one of the types that its client declares. */
 class TypedActor extends Actor {
   constructor(context: WorkloadContext) {
-    const queue = context.conclave.queue(queueName, { ...retryOptions, types: typesOf(context.name) });
-    super(context, { misusesApi: false, queue });
+    super(context, { misusesApi: false, queue: openTypedQueue(context) });
   }
 
   override payload(via: Payload['via']): Payload {
@@ -90,7 +101,7 @@ async function workByType(actor: Actor, signal: AbortSignal): Promise<void> {
     return settle(actor, delivery, tag);
   };
   const handlers = Object.fromEntries(Object.keys(types).map((name) => [name, handlerOf(name)]));
-  const queue = actor.context.conclave.queue(queueName, { ...retryOptions, types });
+  const queue = openTypedQueue(actor.context);
   await actor.call('work', {}, () =>
     queue.work(handlers as never, { signal, concurrency: 2, drainTimeoutMs: 300 }),
   );

@@ -142,6 +142,12 @@ export interface Workload {
    */
   readonly hasQueueFaults?: boolean;
   /**
+   * The share of those runs that have a distant client.
+   *
+   * @default 0.2
+   */
+  readonly farShare?: number;
+  /**
    * Whether half of the simulated runs are long and have only the faults under which progress has a tight bound.
    *
    * @default false

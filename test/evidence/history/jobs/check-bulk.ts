@@ -37,7 +37,7 @@ const retryAll: BulkChange = {
   isResult: ({ record }) => record.because === 'retried',
 };
 
-/** Checks `clear`, `retryAll` and `dropAll`, in a workload in which no other call has their effects. */
+/** Checks `clear`, `retryAll` and `dropAll`, in a workload in which no other call has their effects, except `cancel`. */
 export function checkBulkChanges(history: JobHistory): Violation[] {
   return [clear, dropAll, retryAll].flatMap((change) => [
     ...checkScope(history, change),
@@ -58,7 +58,7 @@ export function expiredLettersOf(history: JobHistory): Transition[] {
 
 function checkScope(history: JobHistory, change: BulkChange): Violation[] {
   return effectsOf(history, change)
-    .filter((effect) => !mayBeExpiry(effect) && causesOf(history, change, effect).length === 0)
+    .filter((effect) => !hasOtherCause(history, effect) && causesOf(history, change, effect).length === 0)
     .map((effect) => ({
       rule: 'bulk',
       what: `${describe(effect)} is outside the scope of every ${change.name}`,
@@ -70,7 +70,7 @@ function checkCount(history: JobHistory, { change, call }: BulkCall): Violation[
     causesOf(history, change, each).includes(call),
   );
   const certain = possible.filter(
-    (each) => !mayBeExpiry(each) && causesOf(history, change, each).length === 1,
+    (each) => !hasOtherCause(history, each) && causesOf(history, change, each).length === 1,
   );
   const count = numberOf(call.output, 'count');
   const period = { from: call.invokedAt, to: call.returnedAt };
@@ -142,6 +142,8 @@ function isInScope({ appliesTo, timeOf }: BulkChange, { input }: Operation, job:
   return appliesTo(job) && isInGroup && isOldEnough;
 }
 
-function mayBeExpiry({ before, after }: Transition): boolean {
-  return before.letter?.expires === true && after.state === 'absent';
+/** Checks whether a dead letter may have expired, or `cancel` may have removed the job. */
+function hasOtherCause(history: JobHistory, { id, at, before, after }: Transition): boolean {
+  if (before.letter) return before.letter.expires && after.state === 'absent';
+  return history.calls('cancel').some((call) => call.input['id'] === id && isInProgress(call, at));
 }

@@ -12,10 +12,15 @@ const requeues: Readonly<Record<string, string>> = { failed: 'retrying', crashed
 
 /** Checks each stream of `events({ id })` against the changes of its job. */
 export function checkJobEvents(history: JobHistory): Violation[] {
+  const { isListed } = history.timeline;
   return history.calls('events').flatMap(({ id: call, input, output }) => {
     const id = textOf(input, 'id');
     const notes = history.notes('event').filter(({ facts }) => facts['stream'] === input['stream']);
-    const events = notes.map(({ facts: { revision, kind, detail } }): Event => ({ revision, kind, detail }));
+    const events = notes.map(({ facts: { revision, kind, detail } }): Event => ({
+      revision,
+      kind,
+      detail: isListed && detail === 'grouped' ? 'ready' : detail,
+    }));
     const changes = changesOf(history, id);
     const problems = events.flatMap((event, i) => {
       const previous = events[i - 1];
@@ -23,10 +28,18 @@ export function checkJobEvents(history: JobHistory): Violation[] {
       const mayRestart = (prior: Event): boolean =>
         event['kind'] === 'state' &&
         mayMissEvents(history, id, { reported: numberOf(prior, 'revision'), now: notes[i]!.at });
+      // A stream omits the progress reports whose events etcd drops.
+      const isNext = (change: Event, prior: Event): boolean =>
+        numberOf(change, 'revision') > numberOf(prior, 'revision') &&
+        !(
+          change['kind'] === 'progress' &&
+          numberOf(change, 'revision') < revision &&
+          mayBeDropped(history, change)
+        );
       const expected =
         !previous || mayRestart(previous)
           ? { revision, kind: 'state', detail: stateOf(jobAt(history, id, revision)) }
-          : changes.find((change) => numberOf(change, 'revision') > numberOf(previous, 'revision'));
+          : changes.find((change) => isNext(change, previous));
       if (previous && revision < numberOf(previous, 'revision')) return `went back to revision ${revision}`;
       return isDeepStrictEqual(event, expected)
         ? []
@@ -60,6 +73,10 @@ function mayMissEvents(
   );
 }
 
+function mayBeDropped({ changes, faults }: JobHistory, event: Event): boolean {
+  return changes.some(({ revision, at }) => revision === event['revision'] && at < faults.dropsEventsUntil());
+}
+
 function jobAt(history: JobHistory, id: string, revision: number): Snapshot {
   return history.transitionsOf(id).findLast((each) => each.revision <= revision)?.after ?? absent;
 }
@@ -72,8 +89,12 @@ function stateOf(job: Snapshot): string {
 /** Returns the events of a job, in order. */
 function changesOf(history: JobHistory, id: string): Event[] {
   const claims = `${history.prefix}active/${encodeURIComponent(id)}/`;
+  const reports = `${history.prefix}progress/${encodeURIComponent(id)}/`;
   const progress = history.changes
-    .filter(({ key, version }) => key.startsWith(claims) && version > 1)
+    .filter(
+      ({ key, version }) =>
+        (key.startsWith(claims) && version > 1) || (key.startsWith(reports) && version > 0),
+    )
     .map(({ revision, value }) => ({ revision, kind: 'progress', detail: parseFacts(value)['progress'] }));
   const moves = history.transitionsOf(id).flatMap((transition) => {
     const kind = kindOf(transition);

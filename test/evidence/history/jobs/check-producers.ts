@@ -1,7 +1,9 @@
 import { textOf } from '../facts.js';
 import type { Operation, Violation } from '../record.js';
+import { statesDuring } from '../states.js';
 import { isClearedBetween } from './check-clear-finished.js';
 import { describe, type JobHistory } from './job-history.js';
+import { absent, isUnfinished, type Snapshot } from './snapshot.js';
 
 /** Checks that a value is stored once if its enqueue was accepted, and never if it was rejected. */
 export function checkEnqueues(history: JobHistory): Violation[] {
@@ -15,6 +17,26 @@ export function checkEnqueues(history: JobHistory): Violation[] {
     const what = `${call.id} (${call.error ?? JSON.stringify(call.output)}): ${tag} was stored ${times} times`;
     if (isAccepted && times === 0 && !isCoalesced(history, call)) return [{ rule: 'lost', what }];
     return times > (isRejected ? 0 : 1) ? [{ rule: 'result', what }] : [];
+  });
+}
+
+/** Checks that `change` resolves with true only if it stored its priority, and with false only if the job was not waiting. */
+export function checkChanges(history: JobHistory): Violation[] {
+  return history.calls('change').flatMap((call) => {
+    const { id, input, output, outcome } = call;
+    const past = [{ at: -Infinity, after: absent }, ...history.transitionsOf(textOf(input, 'id'))];
+    const explainsResult = ({ after }: { readonly after: Snapshot }): boolean => {
+      const { priority } = after.content?.options ?? {};
+      const isWaiting = isUnfinished(after) && after.state !== 'running';
+      return output['isStored'] ? isWaiting && priority === (input['priority'] ?? priority) : !isWaiting;
+    };
+    if (outcome !== 'ok' || statesDuring(past, history.faults.backdate(call)).some(explainsResult)) return [];
+    return [
+      {
+        rule: 'result',
+        what: `${id} (change) of ${JSON.stringify(input)} resolved with ${JSON.stringify(output)}`,
+      },
+    ];
   });
 }
 

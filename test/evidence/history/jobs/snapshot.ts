@@ -13,6 +13,7 @@ export interface StoredKey {
   readonly value: string;
   readonly json: StoredJson;
   readonly createRevision: number;
+  readonly modRevision: number;
 }
 
 interface StoredBody extends PayloadOptions {
@@ -44,6 +45,9 @@ export interface StoredJson extends Partial<StoredBody>, Partial<StoredRecord> {
   readonly state?: State;
   readonly at?: number;
   readonly keepDeadMs?: number;
+  /** In format 2: a body's mark of a retried dead letter, and a held record's bound on the size of its body. */
+  readonly isRetried?: true;
+  readonly bytes?: number;
 }
 
 /** The value, options and steps of one run of a job. */

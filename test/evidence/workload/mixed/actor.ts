@@ -1,8 +1,8 @@
-import { type Conclave, isConclaveError, type Queue } from '../../../../src/index.js';
+import { type Conclave, isConclaveError, type Queue, type QueueOptions } from '../../../../src/index.js';
 import type { Payload, PayloadOptions } from '../../history/jobs/payload.js';
 import type { Defaults } from '../../history/limits/stored-limits.js';
 import type { Facts } from '../../history/record.js';
-import { contextOf } from '../client-context.js';
+import { contextOf, inQueueFormat } from '../client-context.js';
 import type { WorkloadContext } from '../workload.js';
 
 export const queueName = 'mixed';
@@ -33,6 +33,8 @@ export class Actor {
   readonly limits: Defaults | undefined;
   /** Undefined unless this client uses `keepRecent`, which may be 0, `recent` and `clearFinished`. */
   readonly keepRecent: number | undefined;
+  /** Whether the queue has pauses, rates, `prefetch` and `workBatches`, which format 2 lacks. */
+  readonly hasAllFeatures: boolean;
   readonly #name: string;
 
   constructor(context: WorkloadContext, { misusesApi, queue, name, limits }: ActorOptions) {
@@ -40,6 +42,7 @@ export class Actor {
     this.misusesApi = misusesApi;
     this.#name = name ?? queueName;
     this.limits = limits;
+    this.hasAllFeatures = context.queueFormat === undefined;
     this.keepRecent = context.keepRecent;
     this.queue = queue ?? queues.get(context.conclave) ?? this.#openQueue();
   }
@@ -102,7 +105,7 @@ export class Actor {
   }
 
   #openQueue(): Queue {
-    const queue = this.context.conclave.queue(queueName, {
+    const queue = openQueue(this.context, {
       ...retryOptions,
       ...recentOption(this.context, this.keepRecent),
       strictGroupOrder: this.withProbability(0.5),
@@ -110,6 +113,10 @@ export class Actor {
     queues.set(this.context.conclave, queue);
     return queue;
   }
+}
+
+export function openQueue(context: WorkloadContext, options: QueueOptions): Queue {
+  return inQueueFormat(context, () => context.conclave.queue(queueName, options));
 }
 
 /** Returns the `keepRecent` option of a client, and notes it for the checkers. */

@@ -10,8 +10,8 @@ const drainTimeoutMs = 300;
 
 /** Runs a worker with an erratic handler until `signal` aborts. */
 export async function work(actor: Actor, signal: AbortSignal): Promise<void> {
-  const hasRate = actor.withProbability(0.25);
-  const isBatched = actor.withProbability(0.25);
+  const hasRate = actor.hasAllFeatures && actor.withProbability(0.25);
+  const isBatched = actor.hasAllFeatures && actor.withProbability(0.25);
   const prefetch = hasRate || isBatched ? undefined : prefetchOf(actor);
   const options = {
     signal,
@@ -75,7 +75,7 @@ export function completeAll(actor: Actor, signal: AbortSignal): Promise<void> {
 
 /** Returns the option for some of the workers. */
 function prefetchOf(actor: Actor): { readonly prefetch: number } | undefined {
-  if (actor.limits?.groupRate || actor.limits?.maxRunning) return undefined;
+  if (!actor.hasAllFeatures || actor.limits?.groupRate || actor.limits?.maxRunning) return undefined;
   return actor.withProbability(0.3) ? { prefetch: actor.integer(1, 6) } : undefined;
 }
 
@@ -147,7 +147,7 @@ export async function settle(actor: Actor, delivery: Delivery, tag: string): Pro
 }
 
 /** Records that the handler wants its job completed. @returns the job's result */
-function complete(actor: Actor, delivery: Delivery, tag: string): string {
+export function complete(actor: Actor, delivery: Delivery, tag: string): string {
   actor.note('completing', factsOf(delivery));
   return tag;
 }

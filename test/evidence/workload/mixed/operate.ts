@@ -8,7 +8,10 @@ type Listable = keyof JobsByState;
 const unfinished: readonly Listable[] = ['ready', 'grouped', 'delayed', 'held', 'running'];
 
 export async function cancel(actor: Actor): Promise<void> {
-  const id = await pickJob(actor, ['running', ...unfinished]);
+  await cancelJob(actor, await pickJob(actor, ['running', ...unfinished]));
+}
+
+export async function cancelJob(actor: Actor, id: string): Promise<void> {
   await actor.call('cancel', { id }, () => actor.queue.cancel(id), resultOf);
 }
 

@@ -62,7 +62,11 @@ export async function replace(
   );
 }
 
-function enqueueOne(actor: Actor, value: Payload, options: EnqueueOptions): Promise<Enqueued | undefined> {
+export function enqueueOne(
+  actor: Actor,
+  value: Payload,
+  options: EnqueueOptions,
+): Promise<Enqueued | undefined> {
   return actor.call(
     'enqueue',
     { id: options.id?.toString(), tag: value.tag, via: value.via },
@@ -71,7 +75,7 @@ function enqueueOne(actor: Actor, value: Payload, options: EnqueueOptions): Prom
   );
 }
 
-async function recordBatch(
+export async function recordBatch(
   actor: Actor,
   values: readonly Payload[],
   results: Promise<readonly Enqueued[]>,

@@ -1,7 +1,7 @@
 import { overlay } from '../../../../src/base/overlay.js';
 import { Queue } from '../../../../src/queue/queue.js';
 import type { Store } from '../../../../src/store/store.js';
-import { contextOf } from '../client-context.js';
+import { contextOf, inQueueFormat } from '../client-context.js';
 import { type Actor, queueName } from './actor.js';
 
 /** Longer than the delay of a trim and a request that times out. */
@@ -54,7 +54,8 @@ async function clearFinished(actor: Actor): Promise<void> {
     }
     return result;
   };
-  const queue = new Queue(overlay(client, { store: overlay(client.store, { get }) }), queueName);
+  const observed = overlay(client, { store: overlay(client.store, { get }) });
+  const queue = inQueueFormat(actor.context, () => new Queue(observed, queueName));
   await actor.call(
     'clearFinished',
     input,

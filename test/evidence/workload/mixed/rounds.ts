@@ -1,4 +1,7 @@
-import type { Actor } from './actor.js';
+import { prefix, toText } from '../../../../src/index.js';
+import { listKey } from '../../history/jobs/listed-keys.js';
+import { listIn } from '../../history/jobs/stretches.js';
+import { type Actor, queueName } from './actor.js';
 import { completeAll, work } from './consume.js';
 import {
   cancel,
@@ -68,12 +71,29 @@ export async function drain(actor: Actor): Promise<void> {
   for (let waitedMs = 0, pauseMs = 100; waitedMs < 150_000; pauseMs = Math.min(2 * pauseMs, 10_000)) {
     await actor.context.pause(pauseMs);
     waitedMs += pauseMs;
-    await actor.call('dropDead', {}, () => actor.queue.deadLetters.dropAll());
+    await actor.call(
+      'dropDead',
+      {},
+      () => actor.queue.deadLetters.dropAll(),
+      (count) => ({ count }),
+    );
     if (await hasRows()) continue;
-    const { ready, delayed, grouped, held, dead, running } = await actor.queue.inspect();
-    if (ready + delayed + grouped + held + dead + running.length === 0) break;
+    if (await isEmpty(actor)) break;
   }
   stop.abort();
   await Promise.all(services);
   await awaitQuiet(actor);
+}
+
+/** In format 2, it also requires that the workers have dropped the entries that outlived their jobs. */
+export async function isEmpty({ queue, context }: Actor): Promise<boolean> {
+  const { ready, delayed, grouped, held, dead, running } = await queue.inspect();
+  if (ready + delayed + grouped + held + dead + running.length > 0) return false;
+  if (context.queueFormat === undefined) return true;
+  const start = `${context.conclave.namespace}/queue/${queueName}/`;
+  const { kvs } = await context.conclave.store.get(prefix(start));
+  return !kvs.some(({ key, value }) => {
+    const name = toText(key).slice(start.length);
+    return name.startsWith('held/') || (listKey.test(name) && listIn(toText(value)).stretches.length > 0);
+  });
 }
