@@ -3,6 +3,7 @@ import { latencyOf } from '../injected-faults.js';
 import type { Facts, Note, Violation } from '../record.js';
 import { mayBeRevoked } from '../revoked-tokens.js';
 import { describe, type JobHistory } from './job-history.js';
+import { absent, isUnfinished, type Snapshot } from './snapshot.js';
 import type { Transition } from './timeline.js';
 
 /** The tolerance for events at the same virtual time. */
@@ -46,7 +47,7 @@ export function checkSteps(history: JobHistory): Violation[] {
   });
 }
 
-/** Checks that an ack resolves only if it was applied, and that its next job is stored in the same transaction. */
+/** Checks that an ack resolves only if it was applied, and that its next job is stored atomically, unless its id is taken. */
 export function checkAcks(history: JobHistory): Violation[] {
   return history.calls('ack').flatMap(({ id, input, outcome, error }) => {
     const applied = history
@@ -56,10 +57,21 @@ export function checkAcks(history: JobHistory): Violation[] {
           before.token === input['token'] && ['completed', 'absent'].includes(after.state),
       );
     const next = history.arrivalsOf(textOf(input, 'next')).map(({ revision }) => revision);
+    const isTaken = (): boolean => {
+      const past = history.transitionsOf(textOf(input, 'nextId'));
+      const latest = (end: number): Snapshot =>
+        past.findLast(({ revision }) => revision < end)?.after ?? absent;
+      const revision = applied?.revision ?? 0;
+      return [latest(revision), latest(revision + 1)].some(
+        (job) =>
+          isUnfinished(job) || job.nextRun !== undefined || (!input['reusesId'] && job.state !== 'absent'),
+      );
+    };
+    const isAtomic = next.join() === `${applied?.revision ?? ''}` || (next.length === 0 && isTaken());
     const problems = [
       outcome === 'ok' && !applied && 'resolved, but was not applied',
       error === 'HOLD_LOST' && applied && 'reported a lost claim, but was applied',
-      'next' in input && next.join() !== `${applied?.revision ?? ''}` && 'was not atomic with its next job',
+      'next' in input && !isAtomic && 'was not atomic with its next job',
     ];
     return problems
       .filter(Boolean)

@@ -153,10 +153,28 @@ export function complete(actor: Actor, delivery: Delivery, tag: string): string 
 }
 
 function ack(actor: Actor, delivery: Delivery, tag: string): Promise<void> {
-  const value = actor.withProbability(0.6) ? actor.payload('enqueue') : undefined;
-  const options = value && { next: actor.queue.nextJob(value, value.options) };
-  const input = { ...factsOf(delivery), ...(value && { next: value.tag }) };
+  const chosen = chosenIdOf(actor, delivery);
+  const value = actor.withProbability(0.6)
+    ? actor.payload(chosen?.reuseId ? 'reuseId' : 'enqueue')
+    : undefined;
+  const options = value && { next: actor.queue.nextJob(value, { ...value.options, ...chosen }) };
+  const input = {
+    ...factsOf(delivery),
+    ...(value && { next: value.tag, nextId: chosen?.id, reusesId: chosen?.reuseId }),
+  };
   return actor.call('ack', input, () => delivery.ack(complete(actor, delivery, tag), options));
+}
+
+/** Returns a shared id for some next jobs in format 2, whose settlements share a transaction that writes each key once. */
+function chosenIdOf(
+  actor: Actor,
+  delivery: Delivery,
+): { readonly id: string; readonly reuseId: boolean } | undefined {
+  if (actor.context.queueFormat === undefined || actor.withProbability(0.6)) return undefined;
+  return {
+    id: actor.pick(sharedIds.filter((id) => id !== delivery.id)),
+    reuseId: actor.withProbability(0.7),
+  };
 }
 
 function factsOf({ id, fencingToken }: Delivery): { readonly id: string; readonly token: number } {
