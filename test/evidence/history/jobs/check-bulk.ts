@@ -76,8 +76,12 @@ function checkCount(history: JobHistory, { change, call }: BulkCall): Violation[
   const period = { from: call.invokedAt, to: call.returnedAt };
   const isResentWithoutReceipt =
     history.faults.mayBeOverQuota(period) && history.faults.mayHaveResent(period);
+  // In format 2, the first request of `clear` writes a counter, so its outcome is unknown if etcd is over quota.
+  const mayBeRejected =
+    change === clear && history.timeline.isListed && history.faults.mayBeOverQuota(period);
   // Without a receipt or a response, a deletion counts the jobs that have left their state.
   const isInDoubt =
+    mayBeRejected ||
     (change !== retryAll && history.faults.mayHaveLostResponse(period, call.client)) ||
     (change === dropAll && isResentWithoutReceipt);
   const departures = history.timeline.transitions.filter(
