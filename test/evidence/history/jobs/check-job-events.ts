@@ -38,7 +38,7 @@ export function checkJobEvents(history: JobHistory): Violation[] {
         );
       const expected =
         !previous || mayRestart(previous)
-          ? { revision, kind: 'state', detail: stateOf(jobAt(history, id, revision)) }
+          ? { revision, kind: 'state', detail: reportedAt(history, id, revision) }
           : changes.find((change) => isNext(change, previous));
       if (previous && revision < numberOf(previous, 'revision')) return `went back to revision ${revision}`;
       return isDeepStrictEqual(event, expected)
@@ -81,7 +81,14 @@ function jobAt(history: JobHistory, id: string, revision: number): Snapshot {
   return history.transitionsOf(id).findLast((each) => each.revision <= revision)?.after ?? absent;
 }
 
-/** Returns the state that `get` reports. */
+/** Returns the state that `get` reports. The copy of a dependency's result can outlast the result. */
+function reportedAt(history: JobHistory, id: string, revision: number): string {
+  const state = stateOf(jobAt(history, id, revision));
+  const copy = `${history.prefix}flow/kept/${encodeURIComponent(id)}`;
+  const latest = history.changes.findLast((each) => each.key === copy && each.revision <= revision);
+  return state === 'absent' && latest?.type === 'put' ? 'completed' : state;
+}
+
 function stateOf(job: Snapshot): string {
   return job.nextRun && !isUnfinished(job) ? 'held' : job.state;
 }
