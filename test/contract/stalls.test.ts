@@ -61,6 +61,8 @@ const exemptions: Readonly<Record<string, (stall: Stall) => boolean>> = {
   }) => call === 'Delivery.ack' && area === 'floor',
   'the first receive of a process loads a mirror, which has no floor to start from, and has all grouped jobs':
     ({ area, call }) => isFormat2() && call === 'Delivery.ack' && ['live', 'group'].includes(area),
+  'the window of that mirror follows a clear, and visits the lists whose revisions share their first digits':
+    ({ area, call, ids }) => isFormat2() && call === 'Queue.clear' && area === 'ready' && ids === 'named',
 };
 
 interface Caller {

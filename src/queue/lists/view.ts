@@ -195,8 +195,14 @@ function byOrder(a: Waiting, b: Waiting): number {
   return inOrder(a.content, b.content) || compareStrings(a.key, b.key);
 }
 
-function byDueTime({ content: a }: Waiting, { content: b }: Waiting): number {
-  return (a.dueAt ?? 0) - (b.dueAt ?? 0) || a.order - b.order || compareStrings(a.position, b.position);
+/** Between the events of a new priority, a job that blocks its group has two lists that differ only in that. */
+function byDueTime({ content: a, key }: Waiting, { content: b, key: otherKey }: Waiting): number {
+  return (
+    (a.dueAt ?? 0) - (b.dueAt ?? 0) ||
+    a.order - b.order ||
+    compareStrings(a.position, b.position) ||
+    compareStrings(key, otherKey)
+  );
 }
 
 /** Ignores `rank`, which orders a group among others. */

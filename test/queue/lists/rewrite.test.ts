@@ -259,6 +259,16 @@ describe('a retry that blocks its group', () => {
     expect(await drain(world, queue)).toEqual(['new', 'b']);
   });
 
+  it('runs once when it is due, if its priority changes during the delay', async () => {
+    await using world = await World.open();
+    const queue = await block(world);
+    await queue.change('a', { delayMs: 1_000 });
+
+    await queue.change('a', { priority: 9 });
+
+    expect(await drain(world, queue)).toEqual(['a', 'b']);
+  });
+
   it('keeps a new due time that a distant change of its value has not seen', async () => {
     await using world = await World.open();
     const queue = await block(world);

@@ -96,6 +96,7 @@ const older: Record<string, Race> = {
   'becomes due': race(delay, (queue) => queue.change('job', { delayMs: 0 })),
   'is delayed': race(enqueue, (queue) => queue.change('job', { delayMs: hourMs })),
   'gets another priority': race(enqueue, (queue) => queue.change('job', { priority: 7 })),
+  'gets the same priority': race(enqueue, (queue) => queue.change('job', { priority: 0 })),
   'starts as a pending next run': async (queue) => {
     const delivery = await running(queue);
     await queue.enqueue('next', replace);
