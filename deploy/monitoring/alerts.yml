@@ -118,13 +118,15 @@ groups:
       # Grouped jobs have an age unless their groups are paused until they are resumed.
       - alert: ConclaveQueueWithoutWorkers
         expr: >-
-          sum without (state) (
-            conclave_jobs{state="ready"}
-            or conclave_jobs{state="grouped"} and ignoring (state) conclave_queue_oldest_grouped_job_age_seconds
-          ) > 0
-          and conclave_queue_claimed_jobs == 0
-          and conclave_queue_waiting_workers == 0
-          and conclave_queue_paused == 0
+          (
+            conclave_jobs{state="ready"} > 0
+            or ignoring (state) (
+              conclave_jobs{state="grouped"} > 0 and ignoring (state) conclave_queue_oldest_grouped_job_age_seconds
+            )
+          )
+          and ignoring (state) conclave_queue_claimed_jobs == 0
+          and ignoring (state) conclave_queue_waiting_workers == 0
+          and ignoring (state) conclave_queue_paused == 0
         for: 10m
         labels: { severity: critical }
         annotations:
