@@ -164,7 +164,8 @@ function tooEarly({ jobs, operations, entries, faults, clockDrift = usualDrift }
         lifetime.createRevision === body.createRevision ? enqueues.get(tag)?.[0] : undefined;
       const cause = claim ? nacks.get(`${id} ${claim.token}`) : enqueueCall;
       const delayMs = cause ? numberOf(cause.input, 'delayMs') : 0;
-      if (!cause || !(delayMs > 0)) return [];
+      const isCanceled = kind === 'delayed' && lifetime.deleteRevision === body.deleteRevision;
+      if (!cause || !(delayMs > 0) || isCanceled) return [];
       const due = cause.invokedAt + delayMs;
       // The delay may already have elapsed when the job is stored.
       const passedAt = kind === 'delayed' ? lifetime.deletedAt : lifetime.createdAt;
