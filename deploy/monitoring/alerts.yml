@@ -115,15 +115,9 @@ groups:
             etcd rejects new locks and jobs when it reaches its quota. Enable auto-compaction, and defragment the
             members one at a time. If that does not help, look for a queue that no worker consumes, or raise the quota.
 
-      # Grouped jobs have an age unless their groups are paused until they are resumed.
       - alert: ConclaveQueueWithoutWorkers
         expr: >-
-          (
-            conclave_jobs{state="ready"} > 0
-            or ignoring (state) (
-              conclave_jobs{state="grouped"} > 0 and ignoring (state) conclave_queue_oldest_grouped_job_age_seconds
-            )
-          )
+          conclave_jobs{state="ready"} > 0
           and ignoring (state) conclave_queue_claimed_jobs == 0
           and ignoring (state) conclave_queue_waiting_workers == 0
           and ignoring (state) conclave_queue_paused == 0
@@ -138,14 +132,13 @@ groups:
         expr: >-
           conclave_queue_problem{cause="no-worker"}
           unless ignoring (cause, state) conclave_jobs{state="ready"} > 0
-          unless ignoring (cause) conclave_queue_oldest_grouped_job_age_seconds
           unless ignoring (cause) conclave_queue_overdue_job_seconds > 60
         for: 10m
         labels: { severity: critical }
         annotations:
           summary: 'Queue {{ $labels.queue }} ({{ $labels.namespace }}) has schedules or unfinished jobs, and no workers'
           description: >-
-            Its schedules do not fire, and its interrupted jobs do not start. Start its workers, or remove
+            Its schedules do not fire, and its interrupted or grouped jobs do not start. Start its workers, or remove
             the schedules if the queue is no longer used.
 
       - alert: ConclaveJobOverdue

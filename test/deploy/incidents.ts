@@ -129,17 +129,6 @@ export const incidents: readonly Incident[] = [
     clears: 60,
   })),
   {
-    alert: 'ConclaveQueueWithoutWorkers',
-    when: 'all jobs are grouped, and their groups are not paused',
-    series: {
-      ...withoutWorkers,
-      [jobs('grouped')]: always(5),
-      [queue('oldest_grouped_job_age_seconds')]: present,
-    },
-    fires: 20,
-    clears: 60,
-  },
-  {
     alert: 'ConclaveQueuePostponing',
     when: 'the problem is reported intermittently',
     series: { [problem('postponing')]: `_x10${' 1 stale'.repeat(25)}` },

@@ -37,7 +37,7 @@ export function parseQuery(text: string): Query {
       if (name !== 'GroupingLabels') return;
       const labels = source.match(/\w+/g) ?? [];
       groupings.push(...labels);
-      if (node.prevSibling?.name === 'By') by ??= labels;
+      if (node.parent?.name === 'AggregateModifier') by ??= labels;
     },
   });
   return {

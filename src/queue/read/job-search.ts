@@ -201,7 +201,13 @@ export class JobSearch {
 
   #listJobs(limit: number): Promise<Page> {
     const { states, group } = this.#options;
-    const scope = { states, group, after: this.cursor, what: `${this.#layout.title}: search` };
+    const scope = {
+      states,
+      group,
+      isSearch: true,
+      after: this.cursor,
+      what: `${this.#layout.title}: search`,
+    };
     return openReader(this.#store, this.#layout).list(scope, limit);
   }
 

@@ -18,6 +18,8 @@ export interface ListScope {
   readonly states: readonly (Exclude<State, 'absent'> | 'waiting')[];
   /** The listing may still have jobs of other groups. */
   readonly group?: string | undefined;
+  /** The caller checks the group of each job, and reports those that it cannot read. @default false */
+  readonly isSearch?: boolean;
   readonly after?: string | undefined;
   /** Names the call in errors. */
   readonly what: string;

@@ -226,3 +226,23 @@ describe('the dashboard', () => {
     await world.run(working);
   });
 });
+
+it('a page of a burst of grouped jobs takes few requests', async () => {
+  await world.run(
+    Promise.all(Array.from({ length: 4_000 }, (_, value) => queue.enqueue(value, { group: 'g' }))),
+  );
+  const before = world.calls(client).length;
+
+  const { jobs } = await world.run(queue.jobs({ state: 'grouped', group: 'g', limit: 3 }));
+
+  expect(jobs.map(({ value }) => value)).toEqual([0, 1, 2]);
+  expect(world.calls(client).length - before).toBeLessThan(40);
+});
+
+it('a cursor with short positions neither repeats a job nor reads more', async () => {
+  await queue.enqueueAll([0, 1, 2].map((id) => ({ id, value: id })));
+
+  const { jobs } = await queue.jobs({ after: 'conclave/queue/q/live/ready/9/0,,,,,,,,,' });
+
+  expect(jobs.map(({ value }) => value)).toEqual([0, 1, 2]);
+});

@@ -65,7 +65,7 @@ export class ListSweep implements GroupSweep {
     const reads = lanes.map((lane) => get(prefix(lane), { limit: listsPerLane, revision }));
     const lists = kvsOf(await readInBatches(store, reads, signal))
       .flatMap((kv) => tryDecode(() => waitingIn(keys, toText(kv.key), kv)) ?? [])
-      .filter(({ content }) => content.dueAt === undefined)
+      .filter(({ content }) => (content.dueAt ?? 0) <= store.runtime.wallNow())
       .sort((a, b) => a.content.order - b.content.order);
     const oldest = [...Map.groupBy(lists, ({ content }) => content.group ?? '')]
       .slice(0, maxGroups)

@@ -11,19 +11,21 @@
 import { toBytes, toText } from '../../../base/bytes.js';
 import { compareStrings } from '../../../base/collections.js';
 import { includesKey } from '../../../store/model/key-text.js';
-import { get, range } from '../../../store/model/operations.js';
+import { get, type KeyRange, range } from '../../../store/model/operations.js';
 import { type KeyValue, kvsOf } from '../../../store/model/results.js';
-import { readSliced, scanSlices, type Slice } from '../../../store/read/read-sliced.js';
+import { readSliced, type Slice } from '../../../store/read/read-sliced.js';
 import { readInBatches, readLeading } from '../../../store/read/read-together.js';
-import { positionIn, type ScanPage, type ScanPosition } from '../../../store/read/scan.js';
+import { positionIn, type ScanPage, scanPage, type ScanPosition } from '../../../store/read/scan.js';
+import { positionDigits } from '../../model/names.js';
 import { type Cursor, formatCursor } from '../../read/cursor.js';
 import type { ListKeys } from '../keys.js';
-import { blockIn, hex, positionAt, revisionDigits, slice } from '../stretch.js';
+import { blockIn, blockSize, hex, positionAt, revisionDigits, slice } from '../stretch.js';
 import { waitingIn } from '../view.js';
 import { jobsIn, type Part, type Snapshot } from './snapshot.js';
 
 /** The most blocks that a cursor names. The scan then continues at the next straggler. */
 const maxBlocks = 8;
+const maxPageSize = 1_000;
 /** The most lists that a request reads beyond those that are needed, to pass the rank of the last one. */
 const lookahead = 100;
 /** A straggler this close to the end of the scan is cheaper to scan again than to name. */
@@ -64,7 +66,13 @@ export async function readInOrder(
     seen.push(...lists.slice(0, maxSeen - seen.length));
     parts = firstJobs([...parts, ...lists], size);
   };
-  const blocks = starts.map((position) => get(blockFrom(lane, position), at));
+  // A cursor can come from a URL, and a shorter position would make this read a whole lane.
+  const named = new Map(
+    starts.filter((each) => each.length === positionDigits).map((each) => [blockIn(each), each]),
+  );
+  const blocks = [...named.values()].map((position) =>
+    get(blockFrom(lane, position), { ...at, limit: blockSize }),
+  );
   add(kvsOf(await readInBatches(store, blocks, at.signal)), -Infinity);
 
   const pageSize = size + Math.min(size, lookahead);
@@ -102,8 +110,18 @@ async function* scanLists(
 ): AsyncGenerator<Pick<ScanPage, 'kvs' | 'next'>> {
   const index = slices.findIndex(({ keys }) => !start || includesKey(keys, start.from));
   const rest = slices.slice(Math.max(0, index));
+  let size = pageSize;
+  /** The lists of a burst have the same revision, so a listing has to pass all of them. Its pages therefore grow. */
+  async function* scanFrom(keys: KeyRange, from: ScanPosition): AsyncGenerator<ScanPage> {
+    for (let next: ScanPosition | undefined = from; next;) {
+      const page: ScanPage = await scanPage(store, keys, next, { ...at, pageSize: size });
+      yield page;
+      if (page.kvs.length === size) size = Math.max(size, Math.min(2 * size, maxPageSize));
+      next = page.next;
+    }
+  }
   // A depth shows that the slice is large.
-  if (start?.depth !== undefined) yield* scanSlices(store, rest.splice(0, 1), { ...at, pageSize, start });
+  if (start?.depth !== undefined && rest[0]) yield* scanFrom((rest.shift() as Slice).keys, start);
   else if (start && rest[0]) rest[0] = { keys: { ...rest[0].keys, key: start.from } };
   for (let wanted = 2; rest.length > 0;) {
     const last = rest.filter(({ isLikelyEmpty }) => !isLikelyEmpty)[wanted - 1];
@@ -117,7 +135,7 @@ async function* scanLists(
       const [current] = rest.splice(0, 1) as [Slice];
       const next = positionIn(current.keys, result);
       if (result.count > 0) yield { kvs: result.kvs, next };
-      if (next) yield* scanSlices(store, [current], { ...at, pageSize, start: next });
+      if (next) yield* scanFrom(current.keys, next);
     }
   }
 }

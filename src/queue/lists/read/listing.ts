@@ -1,6 +1,7 @@
 /* Lists jobs section by section. A *section* is the prefix of some keys, or of the ranks of offered or running jobs. */
 import { toText } from '../../../base/bytes.js';
 import { compareStrings } from '../../../base/collections.js';
+import { isConclaveError } from '../../../base/errors.js';
 import { get, prefix } from '../../../store/model/operations.js';
 import { scanSlices, type Slice } from '../../../store/read/read-sliced.js';
 import { slicesByDueTime } from '../../model/due-slices.js';
@@ -59,7 +60,14 @@ export async function list(source: Source, scope: ListScope, limit: number): Pro
 }
 
 /** See `QueueReader.countBefore`. The jobs of a list are counted only in its value, so it lists them. */
-export async function countBefore(source: Source, scope: ListScope): Promise<number | undefined> {
+export function countBefore(source: Source, scope: ListScope): Promise<number | undefined> {
+  return countListed(source, scope).catch((error: unknown) => {
+    if (!isConclaveError(error, 'COMPACTED', 'CONFLICT')) throw error;
+    return undefined;
+  });
+}
+
+async function countListed(source: Source, scope: ListScope): Promise<number | undefined> {
   const sections = sectionsOf(source.keys, scope);
   const last = rankIn(parseCursor(scope.after, sections, scope.what).position?.key ?? '');
   const [snapshot] = await readSnapshot(source);

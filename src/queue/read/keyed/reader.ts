@@ -43,7 +43,9 @@ export class KeyedReader implements QueueReader {
   async list(scope: ListScope, limit: number): Promise<Listing> {
     const { group, states } = scope;
     const cursor = this.#cursorOf(scope);
-    const { revision, keys, cursorAfter, rest } = await (group === undefined || states.length > 1
+    const { revision, keys, cursorAfter, rest } = await (group === undefined ||
+    states.length > 1 ||
+    scope.isSearch
       ? listKeys(this.#store, this.#layout, cursor, limit)
       : listGroupKeys(this.#store, this.#layout, { group, cursor, limit }));
     return {

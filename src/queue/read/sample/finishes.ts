@@ -44,6 +44,8 @@ interface Deletions {
   readonly deadLetters: number;
   /** The encoded ids of the running jobs that were canceled, and may have completed anyway. */
   readonly cancelled: readonly string[];
+  /** The jobs that were held, which are the only ones that can die without running. */
+  readonly held: readonly string[];
 }
 
 /** Returns the keys whose deletions a `FinishCounter` needs. One watch delivers a revision whole. */
@@ -74,13 +76,17 @@ export class FinishCounter {
     const under = (start: string): string[] => keys.filter((key) => key.startsWith(start));
     const all = under(layout.jobs).map((key) => key.slice(layout.jobs.length).replace(generatedMark, ''));
     const isCancelled = (id: string): boolean => deleted.has(layout.cancels + id);
-    const none = { revision, ended: 0, ids: [], wereRunning: false, deadLetters: 0, cancelled: [] };
+    const none = { revision, ended: 0, ids: [], wereRunning: false, deadLetters: 0, cancelled: [], held: [] };
     const deadLetters = under(layout.dead).length;
     if (deadLetters > 0) this.#uncounted.push({ ...none, deadLetters });
-    const byState = Map.groupBy(all, (id) => isCancelled(id) || this.#reader.wasRunning?.(id, deleted));
+    const wasHeld = (id: string): boolean => deleted.has(layout.held + id);
+    const byState = Map.groupBy(
+      all,
+      (id) => isCancelled(id) || (!wasHeld(id) && this.#reader.wasRunning?.(id, deleted)),
+    );
     for (const [wereRunning, ids] of byState) {
       const jobs = { ended: ids.length, ids: ids.slice(-maxRecentIds), cancelled: ids.filter(isCancelled) };
-      this.#uncounted.push({ ...none, ...jobs, wereRunning });
+      this.#uncounted.push({ ...none, ...jobs, wereRunning, held: wereRunning ? [] : ids.filter(wasHeld) });
     }
   }
 
@@ -103,8 +109,8 @@ export class FinishCounter {
     const deletedDead = sumOf(batch, 'deadLetters');
     const countDead = (revision: bigint): GetOp[] =>
       deadSlices.map((keys) => get(keys, { countOnly: true, revision }));
-    const checkWaiting = ({ ids, wereRunning, revision }: Deletions): GetOp[] =>
-      wereRunning ? [] : ids.map((id) => get(layout.dead + id, { countOnly: true, revision }));
+    const checkWaiting = ({ held, revision }: Deletions): GetOp[] =>
+      held.map((id) => get(layout.dead + id, { countOnly: true, revision }));
     const [first] = batch;
     const last = batch.at(-1);
     const groups =

@@ -15,6 +15,7 @@ import { DeadLetterIndex } from './dead-letter-index.js';
 import { FinishCounter, type Finishes } from './finishes.js';
 import { readGroupDeadlocks } from './group-deadlocks.js';
 import { JobGroupIndex } from './job-groups.js';
+import { startableOf } from './limits.js';
 import { PausedGroups } from './paused-groups.js';
 import { PostponedJobs } from './postponed-jobs.js';
 import { type Completions, type Interval, maxIntervalMs, type QueueSample } from './queue-sample.js';
@@ -117,7 +118,12 @@ export class ObservedQueue {
       const [paused, limits] = [layout.paused, layout.limits].map((key) =>
         controls?.kvs.find((kv) => toText(kv.key) === key),
       );
-      const isUnattended = ready + grouped > 0 && current.workers.length === 0 && !paused;
+      const mayStart =
+        ready > 0 ||
+        (grouped > 0 &&
+          this.state !== undefined &&
+          startableOf({ ...this.state, jobs: { ...this.state.jobs, ready } }) > 0);
+      const isUnattended = mayStart && current.workers.length === 0 && !paused;
       this.#unattendedSince = isUnattended ? (this.#unattendedSince ?? now) : undefined;
       const reported = this.#statistics.observe(current.workers, now);
       const interval = intervalAfter(this.state, { now, dead, reported, finishes });
