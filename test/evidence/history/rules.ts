@@ -25,6 +25,7 @@ export const rules: Readonly<Record<string, string>> = {
   'holder-limit': 'without a stored limit, no grant of a semaphore exceeds the limit of any holder',
   table: 'a row of the transition table explains every change of a job: its edge, its cause and its columns',
   layout: 'at every revision a job has one state, and only the keys of that state',
+  counters: 'the counters of a transaction equal the number of its changes in `live/`',
   slot: 'a job occupies a slot of its group exactly while its state requires one',
   lost: 'every accepted job is stored, and leaves the queue only by an ack or at the request of an operator',
   exclusive: 'a job has at most one claim, and a claim at most one handler',
