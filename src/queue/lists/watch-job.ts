@@ -12,7 +12,14 @@ import { bisectDeletion } from '../../store/read/bisect-deletion.js';
 import { mirror, type MirrorOptions } from '../../store/read/mirror.js';
 import type { Store } from '../../store/store.js';
 import type { QueueContext } from '../model/context.js';
-import { deletedIn, deletionReads, finishedAt, fromHistory, readHistory } from '../model/history.js';
+import {
+  deletedIn,
+  deletionReads,
+  finishedAt,
+  fromHistory,
+  readHistory,
+  waitForDeletion,
+} from '../model/history.js';
 import type { MovedTo } from '../model/job-changes.js';
 import {
   type AbsentLocation,
@@ -64,17 +71,8 @@ async function untilNextRunMoved(
   const { generation } = store;
   const { id, nextRun: { createRevision = 0n, modRevision = 0n } = {} } = from;
   const key = layout.heldOf(id);
-  const holds = (kv: KeyValue | undefined): boolean => kv?.createRevision === createRevision;
-  const kv = {
-    key: toBytes(key),
-    value: new Uint8Array(),
-    createRevision,
-    modRevision,
-    version: 1n,
-    lease: 0n,
-  };
-  const known = { revision: start, kvs: [kv] };
-  const revision = await untilBroken(store, { key, keysOnly: true, holds }, { signal, known });
+  const seen = { key, revision: start, kv: { createRevision, modRevision } };
+  const revision = await waitForDeletion(context, seen, signal);
   const reads = [
     ...deletionReads(key, revision),
     // An operator can retry a dead job while its next run is pending.
@@ -82,7 +80,8 @@ async function untilNextRunMoved(
     get(layout.job(id), { revision }),
   ];
   const past = await readHistory(context, reads, signal);
-  if (!past || !holds(deletedIn(past)) || store.generation !== generation) return undefined;
+  if (!past || deletedIn(past)?.createRevision !== createRevision || store.generation !== generation)
+    return undefined;
   const [dead, body] = past.slice(2).map(({ kvs }) => kvs[0]);
   if (from.state === 'dead' && dead?.modRevision !== from.modRevision) return undefined;
   if (!body) return { revision, location: { id, state: 'cancelled' } };

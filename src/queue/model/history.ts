@@ -1,8 +1,9 @@
-import { type Bytes, toText } from '../../base/bytes.js';
+import { type Bytes, toBytes, toText } from '../../base/bytes.js';
 import { isConclaveError } from '../../base/errors.js';
 import { get, type GetOp } from '../../store/model/operations.js';
 import { type GetResult, type KeyValue, kvsOf } from '../../store/model/results.js';
 import { bisectDeletion, type RevisionRange } from '../../store/read/bisect-deletion.js';
+import { mirror } from '../../store/read/mirror.js';
 import { readTogether } from '../../store/read/read-together.js';
 import { isUnreachable, retry } from '../../store/request/retry.js';
 import type { QueueContext } from './context.js';
@@ -10,6 +11,37 @@ import { deadAt, type FinishedLocation, nextRunIn, outcomeAt } from './location.
 
 /** How a run of a job finished, with the revisions that created and deleted its body or its result. */
 export type PastRun = FinishedLocation & { readonly createRevision: bigint; readonly deleteRevision: bigint };
+
+/** A key that existed at a revision. */
+export interface Seen {
+  readonly key: string;
+  readonly revision: bigint;
+  readonly kv: Pick<KeyValue, 'createRevision' | 'modRevision'>;
+}
+
+/** Returns the revision at which a key is deleted, even if it is created again before the watch notices. */
+export async function waitForDeletion(
+  context: QueueContext,
+  { key, revision: start, kv: { createRevision, modRevision } }: Seen,
+  signal: AbortSignal,
+): Promise<bigint> {
+  const kv = {
+    key: toBytes(key),
+    value: new Uint8Array(),
+    createRevision,
+    modRevision,
+    version: 1n,
+    lease: 0n,
+  };
+  const options = { signal, known: { revision: start, kvs: [kv] }, keysOnly: true, latestOnly: true };
+  let from = start;
+  for await (const { kvs, revision, readAt } of mirror(context.client.store, key, options)) {
+    if (kvs[0]?.createRevision === createRevision) from = revision;
+    else if (readAt === undefined && kvs.length === 0) return revision;
+    else return deletionOf(context, key, { from, to: revision }, signal);
+  }
+  throw signal.reason;
+}
 
 /** Finds the revision at which a key was deleted. A key that was created again counts as deleted. */
 export async function deletionOf(

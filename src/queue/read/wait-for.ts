@@ -1,10 +1,9 @@
-import { toBytes, toText } from '../../base/bytes.js';
+import { toText } from '../../base/bytes.js';
 import { NotFoundError } from '../../base/errors.js';
 import type { Wait, WaitOptions } from '../../base/wait.js';
 import { withWait } from '../../core/context/with-wait.js';
 import { get } from '../../store/model/operations.js';
-import { type KeyValue, kvsOf } from '../../store/model/results.js';
-import { mirror } from '../../store/read/mirror.js';
+import { kvsOf } from '../../store/model/results.js';
 import { isUnavailable, retry } from '../../store/request/retry.js';
 import type { QueueContext } from '../model/context.js';
 import {
@@ -15,19 +14,14 @@ import {
   finishedWithin,
   type PastRun,
   readHistory,
+  type Seen,
+  waitForDeletion,
 } from '../model/history.js';
 import { type FinishedLookup, locateFinished } from '../model/locate.js';
 import { revisionOfEnqueue } from '../model/own-enqueues.js';
 import { bodyIn } from '../model/records.js';
 import { detectGroupDeadlock } from '../worker/own-group-wait.js';
 import { type JobEnd, jobEndOf } from './job-info.js';
-
-/** A key that existed at a revision. */
-interface Seen {
-  readonly key: string;
-  readonly revision: bigint;
-  readonly kv: Pick<KeyValue, 'createRevision' | 'modRevision'>;
-}
 
 /**
  * See `Queue.waitFor`. The transaction that finishes a job deletes its body, so this watches that key and
@@ -180,28 +174,4 @@ async function waitForNextRun(
   // Without the history, a retained outcome could belong to the earlier run. Only a newer job is conclusive.
   const isNewer = found.body !== undefined && found.since > seen.revision;
   return isNewer && !(await isErased(context, seen, wait.signal)) ? found : undefined;
-}
-
-/** Returns the revision at which a key is deleted, even if it is created again before the watch notices. */
-async function waitForDeletion(
-  context: QueueContext,
-  { key, revision: start, kv: { createRevision, modRevision } }: Seen,
-  signal: AbortSignal,
-): Promise<bigint> {
-  const kv = {
-    key: toBytes(key),
-    value: new Uint8Array(),
-    createRevision,
-    modRevision,
-    version: 1n,
-    lease: 0n,
-  };
-  const options = { signal, known: { revision: start, kvs: [kv] }, keysOnly: true, latestOnly: true };
-  let from = start;
-  for await (const { kvs, revision, readAt } of mirror(context.client.store, key, options)) {
-    if (kvs[0]?.createRevision === createRevision) from = revision;
-    else if (readAt === undefined && kvs.length === 0) return revision;
-    else return deletionOf(context, key, { from, to: revision }, signal);
-  }
-  throw signal.reason;
 }
