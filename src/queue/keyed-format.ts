@@ -8,6 +8,7 @@ import { readContent } from '../core/wait-queue/ticket-value.js';
 import { compare, type Op, prefix, put } from '../store/model/operations.js';
 import { planIntake } from './enqueue/lane-intake.js';
 import { laneEnqueue } from './enqueue/transaction.js';
+import { queueTokens } from './limits/queue-limits.js';
 import { QueueMaintenance } from './maintenance/maintenance.js';
 import { GroupPromotion } from './maintenance/promote-grouped.js';
 import { KeyClearing } from './manage/clear-keys.js';
@@ -24,6 +25,7 @@ import type { QueueFormat } from './queue-format.js';
 import { inspectGroup, inspectQueue } from './read/inspect.js';
 import { changesIn, lastState, untilMoved } from './read/keyed-events.js';
 import { Slicer } from './read/slicer.js';
+import { announceLimits } from './worker/idle/wake-up.js';
 import { Consumer } from './worker/worker-loop.js';
 
 const form: StoredForm = {
@@ -41,6 +43,12 @@ const form: StoredForm = {
   rewriteWaiting,
   setNextRun: ({ layout }, { location: from }, nextRun) =>
     transition(layout, { cause: 'setNextRun', from, nextRun }),
+  announceLimits,
+  queueTokens,
+  lanesOf: (layout) => ({
+    above: (priority) => layout.ready.above(priority),
+    priorityIn: (key) => layout.laneIn(key).priority,
+  }),
   afterCancel,
   requestStop,
   async forceRelease({ client, layout }, { id, message }, wait) {

@@ -11,8 +11,6 @@ export interface QueueFormat {
   readonly form: StoredForm;
   readonly enqueue: EnqueueFormat;
   readonly Clearing: ClearingClass;
-  /** Replaces each method of a queue that the format lacks with a method that fails. */
-  restrict?(queue: object, title: string): void;
   /** Performs no I/O. @param onGroup called after a write that may let a job of that group start */
   open(
     context: QueueContext,

@@ -1,6 +1,5 @@
 import { describe, expect } from 'vitest';
 import { TransportError } from '../../src/store/transport.js';
-import { notInFormat2Yet } from '../support/queue-format.js';
 import { hasRegister, itEach, type RegisterRow } from './row.js';
 import { rows } from './rows.js';
 import { type Backend, Fixture } from './fixture.js';
@@ -22,7 +21,6 @@ const faults: Record<string, (fixture: Fixture) => WriteFault> = {
 
 export function callOrderContract(backend: Backend): void {
   describe('un-awaited writes end with the last value', () => {
-    notInFormat2Yet('pauses');
     itEach(rows.filter(hasRegister), async (row) => {
       await Promise.all(
         Object.entries(faults).map(([name, fault]) =>

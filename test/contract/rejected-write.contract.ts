@@ -1,7 +1,6 @@
 import { describe, expect } from 'vitest';
 import { AuthError, InvalidRequestError } from '../../src/base/errors.js';
 import { TransportError } from '../../src/store/transport.js';
-import { notInFormat2Yet } from '../support/queue-format.js';
 import { Participants } from './participants.js';
 import { hasRegister, itEach, type RegisterRow, type Row } from './row.js';
 import { rows } from './rows.js';
@@ -18,7 +17,6 @@ export function rejectedWriteContract(backend: Backend): void {
   });
 
   describe('a rejected value is neither stored nor remembered, even after a session loss', () => {
-    notInFormat2Yet('pauses');
     itEach(rows.filter(hasRegister), (row) =>
       Fixture.run(backend, 'too large', (fixture) => rejectValue(fixture, row)),
     );

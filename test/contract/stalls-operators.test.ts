@@ -97,10 +97,6 @@ const bulkCommands = [
   'clear',
 ].map(onQueue);
 
-function isSupported(operation: string): boolean {
-  return !isFormat2() || !/pause|resume|limits/.test(operation); // notInFormat2Yet
-}
-
 function onQueue(line: string): string {
   const [verb, ...rest] = line.split(' ');
   return ['queue', verb, queueName, ...rest].join(' ');
@@ -173,8 +169,7 @@ async function measure(backlog: Backlog): Promise<ReadonlyMap<string, readonly V
   const recordCommands = async (lines: readonly string[]): Promise<void> => {
     using _out = vi.spyOn(process.stdout, 'write').mockReturnValue(true);
     using _error = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
-    for (const line of lines.filter(isSupported))
-      await record(line, () => runCommand(world, client, line.replace('ID', id)));
+    for (const line of lines) await record(line, () => runCommand(world, client, line.replace('ID', id)));
   };
 
   await recordCommands(readingCommands);
@@ -209,7 +204,7 @@ async function measure(backlog: Backlog): Promise<ReadonlyMap<string, readonly V
       jobVersion((await world.run(openReader(client.store, layout).locate(jobId, client.stopping))).location);
     const pauseVersion = async (): Promise<string> =>
       String((await world.run(client.store.get(layout.pauseOf(undefined)))).kvs[0]?.modRevision ?? 0);
-    for (const action of actionsOf(otherId).filter((each) => isSupported(JSON.stringify(each)))) {
+    for (const action of actionsOf(otherId)) {
       const post = (route: string, shown = {}): Promise<Response> =>
         send(route, {
           method: 'POST',
@@ -265,7 +260,7 @@ it.each(cases)(
     });
     expect(grown.filter((stall) => !Object.values(exemptions).some((covers) => covers(stall)))).toEqual([]);
 
-    for (const operation of searches.filter(isSupported)) {
+    for (const operation of searches) {
       const visits = large.get(operation)!.flatMap((request) => request.visits);
       const whole = visits.filter((visit) => areaOf(visit) === 'queue' && visit.keys > sizes[0]);
       expect(whole, operation).toHaveLength(1);

@@ -3,7 +3,7 @@
 import { expect, it } from 'vitest';
 import type { Conclave, Queue, QueueOptions, WorkOptions } from '../../src/index.js';
 import type { World } from '../../src/testing/index.js';
-import { byFormat, isFormat2 } from '../support/queue-format.js';
+import { byFormat } from '../support/queue-format.js';
 import { largestVisit, visitsDuring } from '../support/visits.js';
 import {
   areaOf,
@@ -225,7 +225,7 @@ const activities: Readonly<Record<string, (scene: Scene) => Promise<unknown>>> =
       { id: 'b', value: 0, after: ['a'] },
     ];
     await world.run(operator.enqueueFlow(flow));
-    if (!isFormat2()) await world.run(operator.pause());
+    await world.run(operator.pause());
     const stop = new AbortController();
     const { signal } = stop;
     // Without a pause, the worker keeps its first job, so that the backlog remains.

@@ -3,7 +3,6 @@ import type { Conclave } from '../../src/index.js';
 import { TransportError } from '../../src/store/transport.js';
 import { deadStream } from '../../src/testing/faulty-stream.js';
 import { World } from '../../src/testing/index.js';
-import { notInFormat2Yet } from '../support/queue-format.js';
 import { longRunningCalls, startCall } from './long-running-calls.js';
 
 /** Starts a fault, and returns a function that ends it. */
@@ -82,7 +81,6 @@ async function openWorld() {
 }
 
 describe.each(Object.entries(longRunningCalls))('%s', (name, { kind, trigger }) => {
-  if (/prefetch|limits|workBatches|Outbox/.test(name)) notInFormat2Yet(name);
   async function duringFault(fault: Fault, start: 'before' | 'during' = 'before') {
     const opened = await openWorld();
     const { world, client, operator } = opened;

@@ -3,7 +3,6 @@ import type { Conclave, Queue, QueueState } from '../../src/index.js';
 import { World } from '../../src/testing/index.js';
 import { idOf } from '../project/tables.js';
 import { documentedTable } from './document.js';
-import { isFormat2 } from '../support/queue-format.js';
 
 interface Symptom {
   /** Makes the queue stall. */
@@ -115,8 +114,7 @@ const symptoms: Readonly<Record<string, Symptom>> = {
 it('inspect reveals each cause of a stuck queue that docs/guide/queues/job-states.md lists', async () => {
   const rows = documentedTable('stuck-queue-table');
   expect(rows.map(idOf)).toEqual(Object.keys(symptoms));
-  for (const [id, { cause, shows }] of Object.entries(symptoms)) {
-    if (isFormat2() && ['paused', 'limited'].includes(id)) continue; // notInFormat2Yet: pauses and stored limits
+  for (const { cause, shows } of Object.values(symptoms)) {
     await using world = await World.open();
     const client = await world.client();
     await cause(world, client);

@@ -10,7 +10,6 @@ import {
 } from '../../src/index.js';
 import { World } from '../../src/testing/index.js';
 import { outcome } from '../lock/observe.js';
-import { isFormat2, notInFormat2Yet } from '../support/queue-format.js';
 import { completeNext, completeAll } from './pair.js';
 import { isClaim, isEnqueue } from './requests.js';
 
@@ -71,7 +70,7 @@ async function fill(world: World): Promise<void> {
   await (await queue.receive()).fail('broken');
   await queue.receive();
   await queue.scheduleAll('app', [{ name: 'old', when: { everyMs: 1e9 } }]);
-  if (!isFormat2()) await owner.queue('paused').pause();
+  await owner.queue('paused').pause();
   await world.advance(10);
 }
 
@@ -81,12 +80,7 @@ async function stored(world: World): Promise<string> {
   return kvs.map(({ key, modRevision }) => `${Buffer.from(key).toString()} ${modRevision}`).join('\n');
 }
 
-const inFormat2 =
-  /^(enqueue|enqueueAll|cancel|forceRelease|retry|retryAll|drop|dropAll|get|inspect|deadLetters.*|.*recipe.*)$/;
-
-describe.each(Object.entries(calls))('%s with a signal', (name, call) => {
-  if (!inFormat2.test(name)) notInFormat2Yet(name);
-
+describe.each(Object.entries(calls))('%s with a signal', (_, call) => {
   it('sends nothing if the signal has already aborted', async () => {
     await using world = await World.open({ trace: false });
     const client = await world.client();

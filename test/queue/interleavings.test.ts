@@ -2,7 +2,6 @@ import { describe, expect, it } from 'vitest';
 import { type Conclave, type Delivery, isConclaveError } from '../../src/index.js';
 import { type RequestTo, World } from '../../src/testing/index.js';
 import { networkFaults } from '../lock/wait-queues.js';
-import { isFormat2, notInFormat2Yet } from '../support/queue-format.js';
 import * as requests from './requests.js';
 import { leftoverKeys } from './stored.js';
 
@@ -49,9 +48,9 @@ class JobLifecycle {
     await put('g2', { group: 'g' });
     await put('urgent', { priority: 5 });
     await put('cancelled', { runAt: 1_700_000_000_000 + this.#world.now() + 50_000 });
-    if (!isFormat2()) await persist(() => queue.pause());
+    await persist(() => queue.pause());
     await persist(() => queue.cancel('cancelled'));
-    if (!isFormat2()) await persist(() => queue.resume());
+    await persist(() => queue.resume());
   }
 
   async work(client: Conclave): Promise<void> {
@@ -107,9 +106,7 @@ async function expectAllDone(world: World, lifecycle: JobLifecycle, observer: Co
   expect(await leftoverKeys(world)).toEqual([]);
 }
 
-describe.each(kinds)('%s', (kind, where) => {
-  if (kind === 'a pause') notInFormat2Yet('pauses');
-
+describe.each(kinds)('%s', (_, where) => {
   it.each(networkFaults)('%s', async (_fault, inject) => {
     for (const nth of [1, 2]) {
       await using world = await World.open({ seed: nth, trace: false });

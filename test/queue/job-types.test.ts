@@ -13,7 +13,6 @@ import {
 } from '../../src/index.js';
 import { relayOutbox } from '../../src/integrations/outbox/index.js';
 import { World } from '../../src/testing/index.js';
-import { notInFormat2Yet } from '../support/queue-format.js';
 
 // The assertions about types are checked by the compiler, in `npm run check`.
 
@@ -120,8 +119,7 @@ describe('a job of a type that the worker does not know', () => {
       receive: (jobs, call, signal) => jobs.receive({ signal }).then(call, () => {}),
     };
 
-  it.each(Object.entries(ways))('is left to a newer worker by %s', async (way, start) => {
-    if (way === 'workBatches') notInFormat2Yet('workBatches');
+  it.each(Object.entries(ways))('is left to a newer worker by %s', async (_, start) => {
     await using setup = await open();
     const { world, jobs } = setup;
     const stop = new AbortController();

@@ -2,7 +2,6 @@ import { describe, expect, it } from 'vitest';
 import type { Conclave, Queue, RecipeQueue, StandardSchema } from '../../src/index.js';
 import { toText } from '../../src/base/bytes.js';
 import { World } from '../../src/testing/index.js';
-import { notInFormat2Yet } from '../support/queue-format.js';
 
 type Call = (queue: Queue<number>) => Promise<unknown>;
 
@@ -61,7 +60,6 @@ describe('concurrent calls on separate Queue objects', () => {
   });
 
   it('each apply their own options', async () => {
-    notInFormat2Yet('maxRunning');
     await using world = await World.open();
     const client = await harness(world);
     await client.queue<number>('q').enqueueAll([{ value: 1 }, { value: 2 }]);
@@ -76,7 +74,6 @@ describe('concurrent calls on separate Queue objects', () => {
 describe('calls that are not awaited', () => {
   // guarantees.md: queue-call-order
   it('pause and resume a queue in call order', async () => {
-    notInFormat2Yet('pauses');
     await using world = await World.open();
     const client = await harness(world);
     const queue = (): Queue<number> => client.queue<number>('q');
@@ -88,7 +85,6 @@ describe('calls that are not awaited', () => {
 
   // guarantees.md: queue-call-order
   it('pause and resume a group in call order', async () => {
-    notInFormat2Yet('pauses');
     await using world = await World.open();
     const queue = (await harness(world)).queue<number>('q');
     const scope = { group: 'g' };
@@ -130,8 +126,7 @@ describe('calls that are not awaited', () => {
     ['schedule', (client) => client.queue('q').schedule('s', { everyMs: 60_000 }, 1)],
     ['unschedule', (client) => client.queue('q').unschedule('s')],
     ['scheduleAll', (client) => client.queue('q').scheduleAll('app', [])],
-  ])('fail together if etcd is unavailable: %s', async (method, call) => {
-    if (!method.startsWith('enqueue')) notInFormat2Yet(method);
+  ])('fail together if etcd is unavailable: %s', async (_, call) => {
     await using world = await World.open();
     const client = await harness(world);
     world.partition(client, { refuses: true });

@@ -2,7 +2,6 @@ import { expect, it } from 'vitest';
 import type { Queue } from '../../src/index.js';
 import { World } from '../../src/testing/index.js';
 import { fullAfter } from '../lock/wait-queues.js';
-import { isFormat2 } from '../support/queue-format.js';
 import { isCancelled } from './requests.js';
 import { completeNext } from './pair.js';
 
@@ -14,7 +13,7 @@ it('operations that only delete work while etcd is over quota, and workers resum
   for (const id of ['a', 'b', 'c']) await queue.enqueue(id, { id });
   await queue.enqueue('later', { id: 'later', delayMs: 3_600_000 });
   await queue.schedule('s', { everyMs: 86_400_000 }, 'x');
-  if (!isFormat2()) await queue.pause();
+  await queue.pause();
   const end = queue.waitFor('a');
   await world.settle();
   world.engine.noSpace = true;
@@ -22,7 +21,7 @@ it('operations that only delete work while etcd is over quota, and workers resum
   expect(await queue.cancel('a')).toBe('waiting');
   expect(await queue.cancel('later')).toBe('waiting');
   expect(await queue.cancel('a')).toBeUndefined();
-  if (!isFormat2()) await queue.resume();
+  await queue.resume();
   expect(await queue.unschedule('s')).toBe(true);
 
   expect(await end).toEqual({ state: 'cancelled' });

@@ -11,7 +11,7 @@ import { Engine } from '../../src/transport/memory/engine.js';
 import type { JournalEntry } from '../../src/transport/memory/journal.js';
 import { MemoryTransport } from '../../src/transport/memory/transport.js';
 import { ManualRuntime } from '../store/manual-runtime.js';
-import { assertsFormat1, isFormat2, notInFormat2Yet } from '../support/queue-format.js';
+import { assertsFormat1, isFormat2 } from '../support/queue-format.js';
 import { type RestoreKind, restoreKinds } from '../support/rig/restore.js';
 
 const gap = 200n;
@@ -325,7 +325,6 @@ describe.each(restoreKinds)('after a restore (%s)', (kind) => {
   });
 
   it('a worker applies limits that have the revision of erased ones', async () => {
-    notInFormat2Yet('stored limits');
     await save();
     const { limits } = Queue.contextOf(queue).layout;
     let running = 0;

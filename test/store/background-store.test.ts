@@ -9,7 +9,7 @@ import { credits } from '../../src/store/request/throttle.js';
 import type { Store } from '../../src/store/store.js';
 import { World } from '../../src/testing/index.js';
 import { leaseOfClaim } from '../queue/stored.js';
-import { isFormat2, notInFormat2Yet } from '../support/queue-format.js';
+import { isFormat2 } from '../support/queue-format.js';
 
 let world: World;
 let busy: Conclave;
@@ -97,7 +97,6 @@ describe('work that other processes depend on, in a process with a burst of call
   });
 
   it('the limit keeper ends the pause of a group', async () => {
-    notInFormat2Yet('pauses');
     await queue.setLimits({ group: 'g', concurrency: 1 });
     await maintain();
     await queue.pause({ group: 'g', forMs: 1_000 });
@@ -115,7 +114,6 @@ describe('work that other processes depend on, in a process with a burst of call
   });
 
   it('a worker searches while it holds the only permit', async () => {
-    notInFormat2Yet('maxRunning');
     const options = { maxRunning: 1 };
     await queue.enqueueAll(times(2, (value) => ({ value })));
 

@@ -14,19 +14,10 @@ export function isFormat2(): boolean {
   return selectedFormat() === 2;
 }
 
-/** Marks tests that have to run on format 2 once that has the feature. */
-export function notInFormat2Yet(feature: string): void {
-  skipOnFormat2(`feature not in format 2 yet (${feature})`);
-}
-
 /** Marks tests of a mechanism, key or cost that only format 1 has. They are deleted with it. */
 export function assertsFormat1(mechanism: string): void {
-  skipOnFormat2(`asserts a mechanism, key or cost of format 1 (${mechanism})`);
-}
-
-function skipOnFormat2(reason: string): void {
   if (!isFormat2()) return;
-  const note = `format 1 only: ${reason}`; // see scripts/report.js
+  const note = `format 1 only: asserts a mechanism, key or cost of format 1 (${mechanism})`; // see scripts/report.js
   const test = TestRunner.getCurrentTest();
   if (test) test.context.skip(note);
   else beforeEach(({ skip }) => skip(note));

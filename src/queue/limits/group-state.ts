@@ -5,16 +5,11 @@ import type { KeyValue } from '../../store/model/results.js';
 import type { Move } from '../model/batch.js';
 import type { QueueLayout } from '../model/keys.js';
 import { encode } from '../model/records.js';
+import { merged, type Starts as RateStarts } from './starts.js';
 import { fieldsIn, type LimitOverrides, overridesIn, validRate } from './limits.js';
 
-/** Jobs of a group that were claimed at or before one revision. */
-export interface Starts {
-  readonly count: number;
-  readonly revision: bigint;
-  /** The time of the latest of these claims, by its worker's wall clock. */
-  readonly at: number;
-  /** The window of the `groupRate` under which they were claimed, or 0 under an override. */
-  readonly perMs: number;
+/** Starts of a group. Their `perMs` is 0 under an override. */
+export interface Starts extends RateStarts {
   /** They have left the window of the connected workers, and are kept for `perMs` in case their worker returns. */
   readonly isRetained: boolean;
 }
@@ -36,9 +31,6 @@ export interface GroupLimitState {
   /** How long the starts are kept while no worker has a `groupRate`, because such workers may only be offline. */
   readonly keepMs: number;
 }
-
-/** Bounds a list of starts to about 1.5 kB. With a higher `max`, some tokens return a few percent of the window late. */
-const maxLogEntries = 50;
 
 export function groupLimitStateIn(layout: QueueLayout, kvs: Iterable<KeyValue>): GroupLimitState {
   const byName = new Map([...kvs].map((kv) => [layout.limitIn(toText(kv.key)).name, kv]));
@@ -173,21 +165,4 @@ export function updateRateKeys(layout: QueueLayout, update: RateUpdate): Move {
       ...dropped.map((slot) => remove(layout.tokenOf(group, slot))),
     ],
   };
-}
-
-/** Adds entries to their successors where that delays tokens least. A start never moves to an earlier time. */
-function merged(starts: readonly Starts[]): readonly Starts[] {
-  const log = [...starts];
-  while (log.length > maxLogEntries) {
-    const delays = log.map(({ count, at }, i) => count * Math.abs((log[i + 1]?.at ?? Infinity) - at));
-    const index = delays.indexOf(Math.min(...delays));
-    const sum = log.slice(index, index + 2).reduce((earlier, later) => ({
-      ...later,
-      count: earlier.count + later.count,
-      at: Math.max(earlier.at, later.at),
-      perMs: Math.max(earlier.perMs, later.perMs),
-    }));
-    log.splice(index, 2, sum);
-  }
-  return log;
 }

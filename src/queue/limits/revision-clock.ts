@@ -15,12 +15,12 @@ const precision = 0.01;
  * the writer's clock showed and however long its request took.
  */
 export class RevisionClock {
-  readonly #runtime: Runtime;
+  readonly #runtime: Pick<Runtime, 'now' | 'wallNow'>;
   /** Nothing was observed before this. */
   #first: (Mark & { readonly wallAt: number }) | undefined;
   #marks: Mark[] = [];
 
-  constructor(runtime: Runtime) {
+  constructor(runtime: Pick<Runtime, 'now' | 'wallNow'>) {
     this.#runtime = runtime;
   }
 
@@ -35,6 +35,11 @@ export class RevisionClock {
     for (const mark of this.#marks.reverse())
       if ((kept.at(-1)?.at ?? Infinity) - mark.at > precision * (at - mark.at)) kept.push(mark);
     this.#marks = kept.reverse();
+  }
+
+  /** Converts a wall-clock time. */
+  monotonicOf(wallTime: number): number {
+    return this.#runtime.now() + wallTime - this.#runtime.wallNow();
   }
 
   /** @param writtenAt the writer's wall-clock time, which dates a revision from before the first `record` */

@@ -14,6 +14,8 @@ import { fittingIn, maxOffers } from './planner.js';
 import type { RunSettlement } from './settlement.js';
 import { SettlementBatch, type Settling, spansOf } from './settlement-batch.js';
 import { countOf, inOrder, namesOf, offsetOf, slice, type Stretch } from './stretch.js';
+import type { Suspects } from './suspects.js';
+import { queueGuards } from './terms.js';
 import { listIn, type Offer, type Run } from './values.js';
 import type { Stored } from './view.js';
 
@@ -44,6 +46,10 @@ export class Assignments {
   readonly #due = new Set<OwnRun>();
   readonly #worker: Assignee;
   readonly #seenAt = new Map<string, bigint>();
+  /** The offers that were made under earlier limits. The dispatcher takes them back. */
+  readonly #outdated = new WeakSet<Stored<Offer>>();
+  /** The offers that the latest transaction takes from. */
+  #touched: Stored<Offer>[] = [];
   /** What the transaction that is being built or sent changes. */
   #effects: ((revision: bigint) => void)[] = [];
 
@@ -56,6 +62,11 @@ export class Assignments {
     let count = 0;
     for (const { claims, orphans } of this.#runs.values()) count += claims.length + countOf(orphans);
     return count;
+  }
+
+  /** The jobs in the offers, in the order in which they are claimed. */
+  get offered(): readonly Stretch[] {
+    return this.#usableOffers().flatMap(({ content }) => content.stretches);
   }
 
   get hasDueRuns(): boolean {
@@ -101,6 +112,7 @@ export class Assignments {
   /** Starts a transaction with the runs that have to be rewritten. One comparison fences all jobs of a run. */
   addSettlements(change: ListChange, maxCompares: number): Settling {
     this.#effects = [];
+    this.#touched = [];
     const batch = new SettlementBatch(change, { client: this.#worker.context.client, maxCompares });
     for (const run of this.#due) {
       if (change.if.length >= maxCompares || !batch.hasRoom()) break;
@@ -118,6 +130,7 @@ export class Assignments {
       change.rewrite(run.key, { by: run.by, stretches: [...stretchesOf(claims), ...orphans] });
       this.#effects.push((modRevision) => {
         Object.assign(run, { modRevision, claims, orphans, hasUnmarkedOrphans: false });
+        if (claims.length === 0) run.onEmpty();
         this.#seenAt.set(run.key, modRevision);
         if (!claims.some(isDue)) this.#due.delete(run);
         if (claims.length + orphans.length === 0) this.#runs.delete(run.key);
@@ -127,55 +140,92 @@ export class Assignments {
     return batch;
   }
 
-  /** Takes the first jobs from the offers, and deletes those that have none. */
-  addClaims(change: ListChange, wanted: { readonly jobs: number; readonly bytes: number }): Stretch[] {
-    const claimed: Stretch[] = [];
+  /**
+   * Takes the first jobs from the offers, and deletes those that have none.
+   *
+   * @returns what it took from each offer. The caller must add their guards, for which it leaves room.
+   */
+  addClaims(change: ListChange, wanted: Record<'jobs' | 'bytes' | 'maxCompares', number>): Offer[] {
+    const parts: Offer[] = [];
     let { jobs } = wanted;
     let bytes = 0;
-    const maxCompares =
-      change.if.length + this.#worker.ticketRequest.session.store.txnLimit.scale(2 * maxOffers);
-    for (const { key, modRevision, content } of [...this.offers.values()].sort(byFirstJob)) {
+    let room = wanted.maxCompares - change.if.length - queueGuards;
+    const maxKeys = this.#worker.ticketRequest.session.store.txnLimit.scale(2 * maxOffers);
+    for (const offer of this.#usableOffers().slice(0, Math.max(1, maxKeys))) {
+      const { content } = offer;
+      const claimed: Stretch[] = [];
       const rest: Stretch[] = [];
+      room--;
       for (const stretch of content.stretches) {
+        if (stretch.group !== undefined && content.terms?.revision !== undefined) room--;
+        if (room < 0 && bytes > 0) jobs = 0;
         const count = Math.min(jobs, stretch.count, fittingIn(wanted.bytes, bytes, stretch.bytes));
         if (count > 0) claimed.push(slice(stretch, 0, count));
         if (count < stretch.count) rest.push(slice(stretch, count));
         jobs = count < stretch.count ? 0 : jobs - count;
         bytes += count * stretch.bytes;
       }
-      if (rest.length > 0 && countOf(rest) === countOf(content.stretches)) break;
-      const left = { ...content, stretches: rest };
-      change.expect(key, modRevision);
-      change.rewrite(key, left);
-      this.#effects.push((revision) => {
-        this.#seenAt.set(key, revision);
-        if (rest.length > 0) this.offers.set(key, { key, modRevision: revision, content: left });
-        else this.offers.delete(key);
-      });
-      if (change.if.length >= maxCompares) break;
+      if (rest.length > 0 && claimed.length === 0) break;
+      this.#shorten(change, offer, rest);
+      const isLast = rest.length === 0 ? content.isLast : undefined;
+      if (claimed.length > 0) parts.push({ stretches: claimed, terms: content.terms, isLast });
     }
-    return claimed;
+    return parts;
+  }
+
+  /** Takes the suspects from the first offer that has jobs. */
+  addDeferrals(change: ListChange, suspects: Suspects): void {
+    const offer = this.#usableOffers().find(({ content }) => content.stretches.length > 0);
+    if (!offer) return;
+    const { rest, onApplied } = suspects.defer(change, offer.content);
+    this.#shorten(change, offer, rest);
+    this.#effects.push(onApplied);
+  }
+
+  /** Records that a transaction was refused that had only claims. Unless an offer has changed, its limits have. */
+  onClaimRefused(): void {
+    for (const offer of this.#touched) if (offer.content.stretches.length > 0) this.#outdated.add(offer);
   }
 
   /** Stores a new run. @param onClaimed called with its jobs if the transaction is applied */
-  addRun(change: ListChange, { by, stretches }: Run, onClaimed: (claims: readonly RunClaim[]) => void): void {
+  addRun(change: ListChange, run: Run & RunFacts, onClaimed: (claims: readonly RunClaim[]) => void): void {
+    const { by, stretches } = run;
     const { context, keys, name: worker } = this.#worker;
     const key = firstUnused(this.#runs, (index) => keys.run(worker, index));
     change.expect(key, 0n);
     change.rewrite(key, { by, stretches });
     this.#effects.push((token) => {
-      const run = this.#open(key, { token, by });
+      const own = this.#open(key, { token, by });
+      own.counted = run.counted;
+      own.onEmpty = run.onEmpty;
       for (const stretch of stretches)
         namesOf(stretch).forEach((name, offset) =>
-          run.claims.push(new RunClaim(context, run, { stretch, offset, name })),
+          own.claims.push(new RunClaim(context, own, { stretch, offset, name })),
         );
       this.#seenAt.set(key, token);
-      onClaimed(run.claims);
+      onClaimed(own.claims);
     });
   }
 
   onApplied(revision: bigint): void {
     for (const effect of this.#effects.splice(0)) effect(revision);
+  }
+
+  #usableOffers(): readonly Stored<Offer>[] {
+    return [...this.offers.values()].filter((offer) => !this.#outdated.has(offer)).sort(byFirstJob);
+  }
+
+  #shorten(change: ListChange, offer: Stored<Offer>, stretches: readonly Stretch[]): void {
+    const { key, modRevision, content } = offer;
+    const left = { ...content, stretches };
+    change.expect(key, modRevision);
+    change.rewrite(key, left);
+    this.#touched.push(offer);
+    this.#effects.push((revision) => {
+      this.#seenAt.set(key, revision);
+      if (stretches.length > 0) this.offers.set(key, { key, modRevision: revision, content: left });
+      else this.offers.delete(key);
+    });
   }
 
   #open(key: string, { token, by }: Pick<ClaimedRun, 'token' | 'by'>): OwnRun {
@@ -205,6 +255,14 @@ export class Assignments {
   }
 }
 
+/** What a worker knows of a run that it has claimed, without storing it. */
+interface RunFacts {
+  /** The scopes whose rates count its jobs. */
+  readonly counted: ReadonlySet<string>;
+  /** Called when the worker holds none of its jobs any more. It must be idempotent. */
+  readonly onEmpty: () => void;
+}
+
 /** A run as its worker last wrote or saw it. */
 class OwnRun implements ClaimedRun {
   readonly keys: ListKeys;
@@ -216,6 +274,8 @@ class OwnRun implements ClaimedRun {
   readonly ticketEntries: readonly TicketEntry[];
   readonly markDue: () => void;
   modRevision: bigint;
+  counted: RunFacts['counted'] | undefined;
+  onEmpty: RunFacts['onEmpty'] = () => {};
   /** The jobs that the worker holds, in the order of the run. */
   claims: RunClaim[] = [];
   /** The jobs that wait for recovery. */
@@ -253,6 +313,7 @@ class OwnRun implements ClaimedRun {
 
   lose(): void {
     this.yielding?.cancel();
+    this.onEmpty();
     for (const claim of this.claims) claim.lose();
   }
 
@@ -279,6 +340,7 @@ class OwnRun implements ClaimedRun {
     });
     this.modRevision = modRevision;
     this.claims = held.map(({ claim }) => claim);
+    if (held.length === 0) this.onEmpty();
     this.hasUnmarkedOrphans = orphans.some(({ lost }) => !lost);
     this.orphans = orphans.map((each) => ({ ...each, lost: each.lost ?? true }));
     for (const { claim, stretch, offset } of found) claim.observe(stretch, offset, revision);

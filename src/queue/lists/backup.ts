@@ -22,8 +22,8 @@ export interface BackupHost {
   readonly turnMs: number;
   /** Whether it has room for a job, and no mirror. */
   readonly isStarving: boolean;
-  /** Whether its latest offer had a job of a group, whose end may let the next one start. */
-  readonly hadGroup: boolean;
+  /** Whether its latest offer had a job whose end may let another one start. */
+  readonly hadLimitedJob: boolean;
   /** Requests an offer, and opens a mirror unless it gets one. */
   poll(): void;
   /** Called once, when fewer than `seniors` older workers are left. */
@@ -158,7 +158,7 @@ export class Backup {
   async #checkTurn(since: bigint, checking: Cancellation): Promise<void> {
     const { revision, results } = await this.#read(this.#heads);
     const { turn, isTurnPending, isWatcher } = this.#headsIn(results);
-    const isUnblocked = this.#host.hadGroup && turn.content?.waiting === 'blocked';
+    const isUnblocked = this.#host.hadLimitedJob && turn.content?.waiting === 'blocked';
     if (checking.aborted) return;
     if ((isTurnPending || isUnblocked) && turn.modRevision < since) this.#host.poll();
     else if (isTurnPending) this.#expectTurn(turn.modRevision + 1n, this.#host.turnMs / 2);

@@ -2,6 +2,7 @@ import { type Signal, whenAborted } from '../../base/cancellation.js';
 import { isConclaveError } from '../../base/errors.js';
 import { type Link, LinkedList } from '../../base/linked-list.js';
 import { isTransient } from '../../core/context/is-transient.js';
+import { overridesIn } from '../limits/limits.js';
 import type { QueueContext } from '../model/context.js';
 import type { CheckedQueueOptions } from '../model/options.js';
 import { Delivery } from '../worker/delivery.js';
@@ -11,6 +12,8 @@ import type { ClaimedJob } from '../worker/verdict.js';
 import type { WithBody } from './bodies.js';
 import type { RunClaim } from './claim.js';
 import type { Pace } from './pace.js';
+import type { Terms } from './terms.js';
+import type { Offer } from './values.js';
 
 /** The `Queue` object that a call was made on. */
 export type CallContext = ReadContext & { readonly options: CheckedQueueOptions };
@@ -39,6 +42,10 @@ export class Calls {
   onChange: () => void = () => {};
   /** The claims whose jobs are being read. Their calls may become pending again. */
   readonly delivering: Set<Promise<unknown>> = new Set();
+  /** Set by the worker while a suspect keeps the runners from getting jobs. */
+  blocksRunners = false;
+  /** The limits under which the latest jobs were claimed. */
+  terms: Terms | undefined;
   readonly #context: QueueContext;
   readonly #pending = new LinkedList<Call>();
   /** The pending calls of `Queue.receive`. */
@@ -59,6 +66,15 @@ export class Calls {
 
   get size(): number {
     return this.#pending.size;
+  }
+
+  get counts(): { readonly runners: number; readonly receives: number } {
+    return { runners: this.size - this.#receives.size, receives: this.#receives.size };
+  }
+
+  /** The number of calls that may get a job. */
+  get wanted(): number {
+    return this.blocksRunners ? this.#receives.size : this.size;
   }
 
   /** Whether the latest call was a runner's, and no `receive` is pending. Only a runner is sure to want another job. */
@@ -107,6 +123,7 @@ export class Calls {
 
   /** Counts the calls that a plan may serve, up to `max`. @param announced the free slots that the mirror shows */
   countServable(max: number, announced: number): number {
+    if (this.blocksRunners) return Math.min(max, this.wanted, announced);
     if (this.#receives.size === 0) return Math.min(max, this.size);
     let runners = 0;
     this.#pending.find(({ value }) => {
@@ -120,7 +137,9 @@ export class Calls {
   /** Counts a new transaction, and returns what it has to announce. @param served the calls that it claims a job for */
   announce(served: number): { readonly hasNewCall: boolean; readonly poll: number | undefined } {
     this.#built++;
-    const unserved = this.#receives.size > 0 ? this.#pending.values().slice(served) : [];
+    const calls =
+      this.blocksRunners || this.#receives.size === 0 ? [...this.#receives] : this.#pending.values();
+    const unserved = calls.slice(served);
     const isPolling = (this.#isProbing && served === 0) || unserved.some(({ poll }) => poll !== undefined);
     if (served > 0) this.#isProbing = false;
     return {
@@ -144,8 +163,13 @@ export class Calls {
   }
 
   /** Times out the calls that had polled by then, because there is no job for them. */
-  onEmptyResponse(poll: number): void {
-    for (const call of this.#receives) if ((call.poll ?? Infinity) <= poll) this.#timeOut(call);
+  onEmptyResponse(poll: number, reached: Offer['reached']): void {
+    for (const call of this.#receives) {
+      if ((call.poll ?? Infinity) > poll) continue;
+      if (typeof reached === 'number') call.wait?.setReason(`${reached} jobs are already running`);
+      else if (reached === 'rate') call.wait?.setReason("the queue's rate limit is exhausted");
+      this.#timeOut(call);
+    }
   }
 
   /** Rejects all calls if the error is permanent. A transient error only times out the calls with `timeoutMs: 0`. */
@@ -169,7 +193,8 @@ export class Calls {
   }
 
   /** Passes each job to the oldest call. A job for which no call is left goes back to the queue. */
-  deliver(jobs: readonly WithBody<RunClaim>[], pace: Pace): void {
+  deliver(jobs: readonly WithBody<RunClaim>[], pace: Pace, last: Offer | undefined): void {
+    this.terms = last?.terms;
     const claimedAt = this.#context.client.runtime.now();
     const { roundTripMs } = pace;
     const onEnd = (): void => pace.recordJob(this.#context.client.runtime.now() - claimedAt - roundTripMs);
@@ -186,7 +211,7 @@ export class Calls {
         revision: claim.run.token,
         readyRevision: BigInt(stretch.order),
         roundTripMs,
-        mayLeaveJobs: true,
+        mayLeaveJobs: !last?.isLast,
       };
       delivering.push(
         this.#deliver({ id, ticket, claim, body, record, priority: stretch.priority }, report, onEnd),
@@ -208,7 +233,10 @@ export class Calls {
   ): Promise<void> {
     const { claim } = claimed;
     const { session } = claim;
+    const { runtime } = this.#context.client;
+    const claimedAt = runtime.now();
     let call = this.#take();
+    const runner = call?.runner;
     try {
       if (!call) {
         await claim.settle(withoutBody(claimed, {}), { kind: 'returned' });
@@ -216,18 +244,20 @@ export class Calls {
       }
       const { context } = call;
       claim.context = context;
-      call.runner?.listener?.claimed?.(call.runner, report);
+      runner?.listener?.claimed?.(runner, report);
       // This settles a job that has expired or is invalid, and then returns undefined.
       const read = await readJob(context, claimed, call);
       if (read) {
+        // The listener only tunes how long `workBatches` waits for further jobs.
+        if (call.ended.aborted) runner?.listener?.missed?.(runtime.now() - claimedAt);
         // Nothing is granted while the session is in doubt. The wait throws if the session is lost.
         if (!session.isValid()) await session.untilValid(session.signal);
         // A later call inherits the job, or a caller that polls with a short timeout would never get one.
         if (call.ended.aborted)
           call = this.#take((next) => next.context.options.schema === context.options.schema);
-        const isExpired = context.client.runtime.wallNow() > (read.job.body.expiresAt ?? Infinity);
+        const isExpired = runtime.wallNow() > (read.job.body.expiresAt ?? Infinity);
         if (call && claim.state === 'held' && !isExpired) {
-          call.resolve(deliveryOf(call, read, onEnd));
+          call.resolve(deliveryOf(call, read, { terms: this.terms, onEnd }));
           return;
         }
         await claim.settle(read.job, { kind: 'returned' });
@@ -237,11 +267,12 @@ export class Calls {
       if (isConclaveError(error, 'CONFLICT')) return call?.reject(error);
       if (session.isAlive()) call?.runner?.onError(error);
     }
+    runner?.listener?.dropped?.(runner);
     if (call && !call.ended.aborted) this.#link(call, this.#pending.addFirst(call));
   }
 
   #take(accepts: (call: Call) => boolean = () => true): Call | undefined {
-    const call = this.#pending.first;
+    const call = this.blocksRunners ? this.#receives.values().next().value : this.#pending.first;
     if (!call || !accepts(call)) return undefined;
     this.#unlink(call);
     return call;
@@ -275,7 +306,11 @@ export class Calls {
 }
 
 /** @throws SessionLostError */
-function deliveryOf({ context, wait }: Call, { job, value }: ReadJob, onEnd: () => void): Delivery {
+function deliveryOf(
+  { context, wait }: Call,
+  { job, value }: ReadJob,
+  { terms, onEnd }: { terms: Terms | undefined; onEnd: () => void },
+): Delivery {
   const { options } = context;
   const timeoutMs = job.body.timeoutMs ?? options.timeoutMs;
   return Delivery.of(context, job, value, {
@@ -283,9 +318,18 @@ function deliveryOf({ context, wait }: Call, { job, value }: ReadJob, onEnd: () 
     timeoutMs,
     profile: options,
     permit: undefined,
+    isLimited: () => terms?.isLimited ?? hasStoredConcurrency(context),
     onEnd: () => {
       onEnd();
       context.onGroup?.(undefined);
     },
   });
+}
+
+/** A limit that was stored after the claim also counts the job. Never rejects. */
+function hasStoredConcurrency({ client, layout }: QueueContext): Promise<boolean> {
+  return client.store.get(layout.limits).then(
+    ({ kvs }) => overridesIn(kvs[0]).concurrency !== undefined,
+    () => true,
+  );
 }

@@ -1,5 +1,6 @@
 import { compare, type Compare, type Op, put, putBytesOf, remove } from '../../store/model/operations.js';
 import { type Move, packed } from '../model/batch.js';
+import { crashesIn } from '../model/crashes.js';
 import { firstPositionOf, idOf } from '../model/names.js';
 import type { RecentStamp } from '../model/recent-list.js';
 import { encode, type JobBody, type JobRecord } from '../model/records.js';
@@ -145,6 +146,7 @@ export class ListChange {
       order: position === undefined ? stretch.order : undefined,
       bytes: record ? (to.bodyBytes ?? stretch.bytes) + record.length : stretch.bytes,
       attemptsMade: to.record ? to.record.failures + to.record.crashes : stretch.attemptsMade,
+      crashed: to.record ? crashesIn(to.record) : stretch.crashed,
       isMoved: true,
       dueAt: to.dueAt,
       delayMs: to.delayMs,

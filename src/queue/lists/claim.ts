@@ -23,6 +23,8 @@ export interface ClaimedRun {
   /** The create revision of the run. */
   readonly token: bigint;
   readonly by: JobRun;
+  /** The scopes whose rates count its jobs. */
+  readonly counted: ReadonlySet<string> | undefined;
   /** Holds while the worker is registered. */
   readonly isRegistered: Compare;
   readonly ticketRequest: TicketRequest;
@@ -45,6 +47,7 @@ export class RunClaim implements JobClaim, SettledClaim {
   /** `gone`: the body is deleted, so the run only has to forget the job. `abandoned`: recovery has to return it. */
   state: 'held' | 'gone' | 'abandoned' | 'lost' = 'held';
   settlement: RunSettlement | undefined;
+  hasStarted = false;
   hasProgress = false;
   onLost: (() => void) | undefined;
 

@@ -4,20 +4,23 @@ import { keepProcessAlive, sleep } from '../../base/runtime.js';
 import { Wait, type WaitOptions } from '../../base/wait.js';
 import type { ClientContext } from '../../core/context/client-context.js';
 import { limitAttempt } from '../../core/context/with-wait.js';
+import type { Rate } from '../../core/rate-tokens/rate.js';
 import { backoffMs, defaultBackoff } from '../../store/request/retry.js';
 import type { QueueMaintenance } from '../maintenance/maintenance.js';
 import type { QueueContext } from '../model/context.js';
+import type { CheckedQueueOptions } from '../model/options.js';
 import { jobRunSettings } from '../model/records.js';
 import type { Delivery } from '../worker/delivery.js';
 import type { Runner } from '../worker/receive-call.js';
 import type { JobSource } from '../worker/run-jobs.js';
 import { type CallContext, Calls } from './calls.js';
-import type { WorkerSettings } from './values.js';
+import type { WorkerLimits, WorkerSettings } from './values.js';
 import { Worker } from './worker.js';
 
 /** The calls that share a worker, and that worker while there is one. */
 interface Shared {
   readonly calls: Calls;
+  readonly limits: WorkerLimits | undefined;
   worker: Worker | undefined;
 }
 
@@ -29,12 +32,16 @@ export function onEnqueued({ client, layout }: QueueContext, revision: bigint): 
   for (const { worker } of sharedOf(client).get(layout.prefix)?.values() ?? []) worker?.onEnqueued(revision);
 }
 
-/** Gets the jobs of one `Queue` object from a worker. All objects of a client with the same settings share one. */
+/** Gets the jobs of one `Queue` object from a worker. All objects of a client with the same settings and limits share one. */
 export class ListConsumer implements JobSource {
   readonly #context: CallContext;
   readonly #maintenance: QueueMaintenance;
   readonly #settings: WorkerSettings;
-  readonly #settingsKey: string;
+  /** The limits of a worker and the key of its settings, by the `rate` of its runners. */
+  readonly #variants = new WeakMap<
+    object,
+    { readonly limits: WorkerLimits | undefined; readonly key: string }
+  >();
   #shared: Shared | undefined;
 
   constructor(context: Omit<CallContext, 'pending'>, maintenance: QueueMaintenance) {
@@ -47,7 +54,10 @@ export class ListConsumer implements JobSource {
     this.#context = { ...context, pending };
     this.#maintenance = maintenance;
     this.#settings = jobRunSettings(context.options);
-    this.#settingsKey = JSON.stringify(this.#settings);
+  }
+
+  get hasStoredLimits(): boolean {
+    return this.#shared?.calls.terms?.revision !== undefined;
   }
 
   receive(options: WaitOptions, runner?: Runner): Promise<Delivery> {
@@ -55,7 +65,7 @@ export class ListConsumer implements JobSource {
     // A runner's signal also aborts when the client closes, and its supervisor keeps the process alive.
     if (!runner || !signal) return this.#receiveWithWait(options);
     if (signal.aborted) return Promise.reject(signal.reason as Error);
-    return this.#calls().add(this.#context, { runner }, signal);
+    return this.#calls(runner.rate).add(this.#context, { runner }, signal);
   }
 
   async #receiveWithWait(options: WaitOptions): Promise<Delivery> {
@@ -75,13 +85,17 @@ export class ListConsumer implements JobSource {
     return await (this.#maintenance.catchUp?.poll(wait, attempt) ?? attempt());
   }
 
-  #calls(): Calls {
-    const { client, layout } = this.#context;
+  #calls(rate?: Rate): Calls {
+    const { client, layout, options } = this.#context;
+    const { limits, key } = this.#variants.getOrInsertComputed(rate ?? this, () => {
+      const own = limitsOf(options, rate);
+      return { limits: own, key: JSON.stringify([this.#settings, own]) };
+    });
     const all = sharedOf(client).getOrInsertComputed(layout.prefix, () => new Map());
-    this.#shared = all.getOrInsertComputed(this.#settingsKey, () => {
-      const shared = { calls: new Calls(this.#context), worker: undefined };
+    this.#shared = all.getOrInsertComputed(key, () => {
+      const shared = { calls: new Calls(this.#context), limits, worker: undefined };
       const unregister = (): void => {
-        all.delete(this.#settingsKey);
+        all.delete(key);
         if (all.size === 0) sharedOf(client).delete(layout.prefix);
       };
       void detached(() => this.#serve(shared, unregister));
@@ -93,13 +107,13 @@ export class ListConsumer implements JobSource {
   /** Runs one worker after another, until no call is left. Never rejects. */
   async #serve(shared: Shared, unregister: () => void): Promise<void> {
     const { client } = this.#context;
-    const { calls } = shared;
+    const { calls, limits } = shared;
     const endUse = this.#maintenance.use();
     let failures = 0;
     do {
       try {
         const session = await client.session();
-        const worker = new Worker(this.#context, session, { settings: this.#settings, calls });
+        const worker = new Worker(this.#context, session, { settings: this.#settings, limits, calls });
         shared.worker = worker;
         calls.onChange = (): void => worker.onCallsChanged();
         calls.onNewWorker();
@@ -116,4 +130,17 @@ export class ListConsumer implements JobSource {
     unregister();
     endUse();
   }
+}
+
+function limitsOf(
+  { maxRunning, groupRate, strictGroupOrder }: CheckedQueueOptions,
+  rate: Rate | undefined,
+): WorkerLimits | undefined {
+  const limits = {
+    maxRunning: maxRunning < Infinity ? maxRunning : undefined,
+    rate,
+    groupRate,
+    strictGroupOrder: strictGroupOrder || undefined,
+  };
+  return Object.values(limits).some(Boolean) ? limits : undefined;
 }

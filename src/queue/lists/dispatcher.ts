@@ -183,6 +183,7 @@ export class Dispatcher {
   #plan(view: QueueView, demand: Demand, stalled: Member | undefined): Plan | undefined {
     const { runtime } = this.#client;
     const now = runtime.now();
+    view.limits.advance(now);
     const planned = plan(view, {
       ...demand,
       worker: this.#host.name,

@@ -1,3 +1,4 @@
+import { compare, put, txn } from '../../store/model/operations.js';
 import { QueueMaintenance } from '../maintenance/maintenance.js';
 import type { StoredForm } from '../model/context.js';
 import type { QueueFormat } from '../queue-format.js';
@@ -8,17 +9,22 @@ import { listEnqueue } from './enqueue.js';
 import { changeDecoder, lastState } from './events.js';
 import { inspect } from './inspect.js';
 import { ListIntake } from './intake.js';
+import { listKeysOf } from './keys.js';
 import { locate } from './locate.js';
 import { forceRelease, requestStop, setNextRun } from './marks.js';
 import { identify } from './positions.js';
 import { rewriteWaiting } from './rewrite.js';
-import { rejectOptions, restrict } from './unsupported.js';
 import { untilMoved } from './watch-job.js';
 
 const form: StoredForm = {
   identify,
   planIntake: (client) => ({ reads: [], open: () => new ListIntake(client) }),
-  rejectOptions,
+  // Shows a mirror that it has missed the change, and makes backups expect a turn. An unused queue has neither.
+  limitOps(layout) {
+    const { arrivals } = listKeysOf(layout);
+    return [txn({ if: [compare.createRevision(arrivals, '>', 0n)], then: [put(arrivals, '0')] })];
+  },
+  lanesOf: listKeysOf,
   locate,
   inspector: (context, group) => (signal) => inspect(context, group, signal),
   cancelWaiting,
@@ -37,11 +43,8 @@ export const listFormat: QueueFormat = {
   form,
   enqueue: listEnqueue,
   Clearing: ListClearing,
-  restrict,
   open(context, options, onGroup) {
-    const { maxRunning, groupRate, maxCrashes } = options;
-    rejectOptions(context.layout.title, { maxRunning: maxRunning < Infinity, groupRate });
-    const maintenance = new QueueMaintenance(context, { maxCrashes });
+    const maintenance = new QueueMaintenance(context, { maxCrashes: options.maxCrashes });
     return { maintenance, consumer: new ListConsumer({ ...context, options, onGroup }, maintenance) };
   },
 };

@@ -36,11 +36,17 @@ export async function inspect(
   );
   const counted = group === undefined ? queueReads(snapshot) : [];
   const reports = { read: get(prefix(keys.progress)), slices: slicesById(keys.progress) };
+  const pauses = [...new Set([layout.paused, layout.pauseOf(group)])].map((key) => {
+    const read = get(key, { countOnly: true });
+    return { read, slices: [read.range] };
+  });
   try {
-    const [parts, results] = await Promise.all([
+    const [parts, all] = await Promise.all([
       snapshot.withoutStale(inScope),
-      readSliced(store, [reports, ...counted], snapshot.at),
+      readSliced(store, [reports, ...counted, ...pauses], snapshot.at),
     ]);
+    const results = all.slice(0, -pauses.length);
+    const isPaused = all.slice(-pauses.length).some(({ count }) => count > 0);
     const kvs = new Map([...snapshot.workers, ...byKey(results)]);
     const entries = parts.flatMap(entriesOf).sort((a, b) => compareStrings(encodedIdOf(a), encodedIdOf(b)));
     const running = entries.flatMap((entry) => {
@@ -55,7 +61,7 @@ export async function inspect(
     const workers = snapshot.countIdleWorkers();
     // After a restore, the same revision can have other keys.
     if (store.generation === generation)
-      return serializable({ revision, isPaused: false, ...counts, workers, running });
+      return serializable({ revision, isPaused, ...counts, workers, running });
   } catch (error) {
     if (!isConclaveError(error, 'COMPACTED', 'FUTURE_REVISION')) throw error;
   }

@@ -1,6 +1,8 @@
+import { toBytes } from '../../base/bytes.js';
 import { weakMemo } from '../../base/collections.js';
-import { encodeName } from '../../base/keys.js';
-import { type KeyRange, range } from '../../store/model/operations.js';
+import { decodeName, encodeName } from '../../base/keys.js';
+import { type KeyRange, prefixEnd, range } from '../../store/model/operations.js';
+import { ifReadable } from '../model/if-readable.js';
 import { dueKeyOf, type QueueLayout } from '../model/keys.js';
 import { hex, positionAt, revisionDigits, type StoredStretch } from './stretch.js';
 
@@ -9,8 +11,9 @@ export const listKeysOf: (layout: QueueLayout) => ListKeys = weakMemo((layout) =
 /** The keys that format 2 adds to a `QueueLayout`, as described in `docs/internals/queue-lists.md`. */
 export class ListKeys {
   readonly layout: QueueLayout;
-  /** The parent of all keys that a mirror copies. */
   readonly live: string;
+  /** What a mirror copies: `QueueLayout.groupLimits` and `live`, between which no other key sorts. */
+  readonly mirrored: KeyRange;
   /**
    * A key that every transaction writes if it creates a job, with the number of other keys that it puts in `live`.
    * Whatever deletes a body without a `ListChange` deletes it too. See `events.ts`.
@@ -27,6 +30,9 @@ export class ListKeys {
   readonly workers: string;
   /** The offers and runs of all workers. */
   readonly assigned: string;
+  /** The logs and notes of rates. See `starts.ts`. */
+  readonly starts: string;
+  readonly notes: string;
   readonly pointers: string;
   readonly records: string;
   readonly progress: string;
@@ -35,6 +41,7 @@ export class ListKeys {
     const live = `${layout.prefix}live/`;
     this.layout = layout;
     this.live = live;
+    this.mirrored = range(layout.groupLimits, prefixEnd(toBytes(live)));
     this.arrivals = `${live}arrivals`;
     this.moves = `${live}moves`;
     this.stale = `${live}stale`;
@@ -44,6 +51,8 @@ export class ListKeys {
     this.delayed = `${live}delayed/`;
     this.workers = `${live}worker/`;
     this.assigned = `${live}assigned/`;
+    this.starts = `${live}starts/`;
+    this.notes = `${this.starts}note/`;
     this.pointers = `${layout.prefix}place/`;
     this.records = `${layout.prefix}record/`;
     this.progress = `${layout.prefix}progress/`;
@@ -52,6 +61,15 @@ export class ListKeys {
   /** Returns the prefix of the ready lists of one priority. Higher priorities sort first. */
   lane(priority: number): string {
     return `${this.ready}${9 - priority}/`;
+  }
+
+  /** Returns the ready lists of all higher priorities, unless there is none. */
+  above(priority: number): KeyRange | undefined {
+    return priority < 9 ? range(this.lane(9), this.lane(priority)) : undefined;
+  }
+
+  priorityIn(readyKey: string): number {
+    return 9 - Number(readyKey.charAt(this.ready.length));
   }
 
   /** Returns the key at which a stretch waits. It names the last job, because jobs leave a stretch at the front. */
@@ -97,6 +115,26 @@ export class ListKeys {
 
   isRun(key: string): boolean {
     return key.startsWith(this.assigned) && this.assignmentIn(key).isRun;
+  }
+
+  /** Checks whether a mirrored key has overrides or a pause. The counters omit such keys, which leases also delete. */
+  isLimit(key: string): boolean {
+    const { groupLimits, limits, paused } = this.layout;
+    return key === limits || key === paused || key.startsWith(groupLimits);
+  }
+
+  note(worker: string, index: number): string {
+    return `${this.notes}${worker}/${index}`;
+  }
+
+  /** Returns the key of the log of a group's starts, or of the queue's. */
+  logOf(scope: string): string {
+    return `${this.starts}log/${scope && encodeName(scope)}`;
+  }
+
+  scopeOfLog(key: string): string | undefined {
+    const scope = decodeName(key.slice(this.logOf('').length));
+    return ifReadable(() => this.logOf(scope)) === key ? scope : undefined;
   }
 
   body(name: string): string {

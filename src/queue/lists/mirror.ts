@@ -1,12 +1,13 @@
 /*
- * A *mirror* is a copy of a queue's `live/` keys that only its watch updates.
+ * A *mirror* is a copy of a queue's `live/` keys and limits that only its watch updates.
  *
  * 1. Watch `live/`, and read it at the revision at which the watch started. Of `ready/` and `delayed/`, read only the
  *    first keys (window.ts).
  * 2. Apply the events of each revision together, so that the planner never sees a part of a transaction.
  * 3. Check that no event is missing, because some etcd versions drop events. Every transaction writes `arrivals` or
  *    `moves`, so their versions must have no gap, and their values count the other events of the revision. Only the
- *    expiry of a lease and the writes of other applications have no counter (`needsNoCounter`).
+ *    expiry of a lease and the writes of other applications have no counter (`needsNoCounter`). A change of limits
+ *    writes `arrivals`, but is not counted.
  * 4. Start again after a gap, a deleted or recreated counter, a compaction, or a reconnect, which may hide a restore.
  *
  * A gap shows only in the next write of the same counter, so a view can lack the latest enqueues or the latest moves,
@@ -25,6 +26,7 @@ import { restartDelayMs } from '../../store/request/retry.js';
 import { backgroundStore } from '../../store/traffic-classes.js';
 import type { ResyncRead } from '../../store/watch/resync.js';
 import type { Watch } from '../../store/watch/watch.js';
+import { RevisionClock } from '../limits/revision-clock.js';
 import type { ListKeys } from './keys.js';
 import { QueueView, type Waiting, waitingIn } from './view.js';
 import { pageSize, type Window, windowsOf } from './window.js';
@@ -54,6 +56,8 @@ export class Mirror {
   #timer: Timer | undefined;
   #isExpected: ((view: QueueView) => boolean) | undefined;
   #failures = 0;
+  /** Outlasts a view, unless etcd was restored. */
+  #dates: { readonly clock: RevisionClock; readonly generation: number } | undefined;
 
   constructor(client: ClientContext, keys: ListKeys, listener: MirrorListener) {
     this.#client = client;
@@ -67,11 +71,19 @@ export class Mirror {
   }
 
   start(): void {
-    const copy = new Copy(this.#client, this.#keys, {
-      changed: (view) => this.#onChange(view),
-      correct: (list) => this.#listener.correct(list),
-      failed: (error) => this.#onFailure(error),
-    });
+    const { runtime, store } = this.#client;
+    const { generation } = store;
+    if (this.#dates?.generation !== generation)
+      this.#dates = { clock: new RevisionClock(runtime), generation };
+    const copy = new Copy(
+      this.#client,
+      { keys: this.#keys, clock: this.#dates.clock },
+      {
+        changed: (view) => this.#onChange(view),
+        correct: (list) => this.#listener.correct(list),
+        failed: (error) => this.#onFailure(error),
+      },
+    );
     this.#copy = copy;
     copy.start();
   }
@@ -104,13 +116,25 @@ export class Mirror {
     const reads = [keys.moves, keys.arrivals, prefix(keys.workers)].map((each) =>
       get(each, { keysOnly: true }),
     );
-    const onResult = (revision: bigint, [moves, arrivals, workers]: readonly GetResult[]): void => {
+    // The deletion of a limit is not counted.
+    if (this.view?.limits.hasKeys)
+      reads.push(
+        ...[keys.layout.controls, prefix(keys.layout.groupLimits)].map((each) =>
+          get(each, { countOnly: true }),
+        ),
+      );
+    const onResult = (
+      revision: bigint,
+      [moves, arrivals, workers, ...counts]: readonly GetResult[],
+    ): void => {
+      const limitKeys = counts.length > 0 ? counts.reduce((sum, { count }) => sum + count, 0) : Infinity;
       const present = new Set(workers?.kvs.map(({ key }) => toText(key).slice(keys.workers.length)));
       this.expect(
         (view) =>
           (view.moves?.modRevision ?? 0n) >= (moves?.kvs[0]?.modRevision ?? 0n) &&
           (view.arrivals?.modRevision ?? 0n) >= (arrivals?.kvs[0]?.modRevision ?? 0n) &&
           (arrivals?.count !== 0 || !view.arrivals || view.arrivals.createRevision > revision) &&
+          view.limits.countKeysUpTo(revision) <= limitKeys &&
           view.members
             .values()
             .every((each) => !each.entry || each.registeredAt > revision || present.has(each.name)),
@@ -147,14 +171,20 @@ class Copy {
   loadedAt: number | undefined;
   readonly #client: ClientContext;
   readonly #listener: MirrorListener;
+  readonly #clock: RevisionClock;
   readonly #windows: readonly Window[];
   /** The events that arrive during the load. */
   readonly #early: (readonly [bigint, readonly StoreEvent[]])[] = [];
   readonly #stop = new AbortController();
   #watch: Watch | undefined;
 
-  constructor(client: ClientContext, keys: ListKeys, listener: MirrorListener) {
-    this.view = new QueueView(keys);
+  constructor(
+    client: ClientContext,
+    { keys, clock }: { keys: ListKeys; clock: RevisionClock },
+    listener: MirrorListener,
+  ) {
+    this.view = new QueueView(keys, clock);
+    this.#clock = clock;
     this.startedAt = client.runtime.now();
     this.#client = client;
     this.#listener = listener;
@@ -163,7 +193,7 @@ class Copy {
 
   start(): void {
     this.#watch = this.#client.store.listen(
-      prefix(this.view.keys.live),
+      this.view.keys.mirrored,
       {},
       {
         created: (revision) => this.#await(this.#load(revision)),
@@ -184,8 +214,9 @@ class Copy {
 
   /** Reads `live/` in one request if it is small. It skips the rest of a window if a page ends in it. */
   async #load(revision: bigint): Promise<void> {
-    const live = prefix(this.view.keys.live);
+    const live = this.view.keys.mirrored;
     this.view.revision = revision;
+    this.#clock.record(revision);
     for (let position: ScanPosition | undefined = { from: live.key }; position;) {
       const { kvs, next }: ScanPage = await this.#read(live, position);
       for (const kv of kvs) this.#set(toText(kv.key), kv);
@@ -222,7 +253,7 @@ class Copy {
         const expected = previous?.createRevision ?? (key === keys.moves && kv.createRevision);
         if (kv.createRevision !== expected) throw missedEvents;
         unseen += Number(toText(kv.value));
-      } else unseen--;
+      } else if (!keys.isLimit(key)) unseen--;
       this.#set(key, value);
       if (!key.startsWith(keys.ready)) this.#checkDueTime(key, value);
     }

@@ -5,21 +5,27 @@
  *     then put `turn`, and:
  *          1. Take back the offers that their workers cannot use. If there are any, the other steps wait for the
  *             next plan, which offers those jobs first.
- *          2. Move delayed jobs whose time has come or is wrong, and offer waiting jobs: first for the free slots of
- *             all workers in equal shares, and then ahead to workers whose handlers are short.
+ *          2. End timed pauses, move delayed jobs whose time has come or is wrong, and offer waiting jobs within the
+ *             limits (allowance.ts): first for the free slots of all workers in equal shares, and then ahead to workers
+ *             whose handlers are short.
  *          3. If a worker is still *starving*, with a free slot and no job for it, take back another's surplus. If
  *             it has polled and no job is left, respond with an empty offer.
+ *          4. Log the starts that count against rates (starts.ts).
  *
- * If no step has anything to do, there is no transaction, except to record in `turn` that nothing waits (backup.ts).
+ * If no step has anything to do, there is no transaction, except to record in `turn` that nothing waits (backup.ts),
+ * and to delete expired keys of limits.
  *
  * Comparing the lists keeps each job in exactly one list, whatever the view has missed. Comparing `turn` shows that no
  * other decision has added to the offers and runs of the view, so the limits that the planner counts from them hold.
- * The dispatcher's own jobs need no offer: it puts them into a run in the same transaction.
+ * The dispatcher's own jobs need no offer: it puts them into a run in the same transaction, unless one has
+ * crashed a worker before (suspects.ts).
  */
 import { put, remove } from '../../store/model/operations.js';
 import { dueTimeOf } from '../model/keys.js';
+import { Allowance, type Leaving, limitsKeyOf } from './allowance.js';
 import { ListChange } from './change.js';
 import { firstUnused } from './keys.js';
+import { dropUnusedOverrides, endPauses, logStarts, sweepAt, type Upkeep } from './limit-upkeep.js';
 import { inOrder, namesOf, positionIn, slice, type Stretch } from './stretch.js';
 import { encodeValue, isPending, type Offer, type Turn, type WorkerEntry } from './values.js';
 import type { Member, QueueView, Stored, Waiting } from './view.js';
@@ -38,14 +44,14 @@ const idleShare = 0.1;
 const quietShare = 0.4;
 
 /** What the dispatcher's own worker can take in the same transaction. */
-export interface Demand {
+export interface Demand extends Leaving {
   readonly jobs: number;
   /** The bytes that the bodies may have. The first job is exempt, unless this is 0. */
   readonly bytes: number;
-  /** The groups of the jobs that the transaction finishes, once for each job. */
-  readonly finishing: readonly string[];
   /** The transaction changes the worker's offers, so the plan must not. */
   readonly isClaiming: boolean;
+  /** The number of jobs that the worker has seen in its offers. It gets no others until it has seen all. */
+  readonly offered: number;
   readonly maxCompares: number;
 }
 
@@ -66,8 +72,8 @@ export interface Situation extends Demand {
 export interface Plan {
   /** Undefined if there is nothing to do. */
   readonly change: ListChange | undefined;
-  /** The jobs that the change takes for the dispatcher. It must store them in a run. */
-  readonly own: readonly Stretch[];
+  /** The jobs that the change takes for the dispatcher. It must store them in a run, under their terms. */
+  readonly own: Offer;
   /** The time until the same view would give another plan. */
   readonly idleMs: number;
 }
@@ -81,6 +87,8 @@ interface Recipient {
   readonly member: Member;
   readonly entry: WorkerEntry;
   readonly isOwn: boolean;
+  /** Its jobs need no offer. */
+  isDirect: boolean;
   /** The jobs that it could start beyond those it has been offered. It is negative if it has jobs ahead. */
   readonly free: number;
   /** The most jobs that it may get. */
@@ -95,7 +103,7 @@ class Planner {
   readonly #situation: Situation;
   readonly #change: ListChange;
   readonly #recipients: readonly Recipient[];
-  readonly #finishing: ReadonlyMap<string, readonly string[]>;
+  readonly #allowance: Allowance;
   /** The number of jobs that this plan takes from each list. */
   readonly #taken = new Map<Waiting, number>();
   /** The groups that it takes jobs from. Each costs a comparison, for the rank of its next job. */
@@ -105,6 +113,7 @@ class Planner {
   /** The comparisons that are left, after that of `turn`. */
   #budget: number;
   #ownBytes = 0;
+  #own: Offer = { stretches: [] };
   #idleMs = Infinity;
   /** Jobs may be left that could start. */
   #hasBacklog = false;
@@ -114,23 +123,28 @@ class Planner {
     this.#situation = situation;
     this.#change = new ListChange(view.keys);
     this.#recipients = recipientsIn(view, situation);
-    this.#finishing = Map.groupBy(situation.finishing, (group) => group);
+    this.#allowance = new Allowance(view, situation);
     this.#budget = situation.maxCompares - 1;
   }
 
   plan(): Plan {
     const change = this.#change;
-    const { turn, heads, delayed } = this.#view;
-    const { worker, clock, stalled } = this.#situation;
-    this.#takeBackUnusable();
+    const view = this.#view;
+    const { turn, heads, ready, delayed } = view;
+    const { worker, clock, stalled, maxCompares } = this.#situation;
+    // A standby would do this at other times, which is no reason to take over.
+    if (!stalled) this.#hasElapsed(dropUnusedOverrides(view, this.#upkeep(0)));
+    if (change.isEmpty) this.#takeBackUnusable();
     // Jobs that were taken back come first, so the next plan has to see them.
     const isDrained = change.isEmpty && this.#dispatch();
-    const own = this.#recipients.find(({ isOwn }) => isOwn)?.stretches ?? [];
-    if (change.isEmpty && !(isDrained && this.#mustReassure()))
+    const own = this.#own;
+    const mustSweep = !stalled && this.#hasElapsed(sweepAt(view));
+    if (change.isEmpty && !mustSweep && !(isDrained && this.#mustReassure()))
       return { change: undefined, own, idleMs: this.#idleMs };
+    logStarts(view, this.#upkeep(maxCompares));
     if (stalled?.offers.size === 0 && this.#spend(1)) this.#offer(stalled, { stretches: [] });
     const dueAt = delayed.values().find(({ key }) => !this.#moved.has(key))?.content.dueAt;
-    const blocked = heads.size > 0 ? 'blocked' : undefined;
+    const blocked = heads.size + ready.size > 0 ? 'blocked' : undefined;
     const waiting = isDrained ? blocked : 'startable';
     const starving = this.#recipients.filter(isStarving).length;
     change.expect(turn.key, turn.modRevision);
@@ -142,30 +156,48 @@ class Planner {
   #dispatch(): boolean {
     const { members, delayedBound } = this.#view;
     const { clock, isRecovering } = this.#situation;
+    this.#hasElapsed(endPauses(this.#view, this.#upkeep(Math.ceil(this.#budget / 4))));
+    const endedPauses = this.#change.size;
+    this.#budget -= endedPauses;
     this.#moveDelayed();
     this.#distribute(0, equalShares);
     // A small offer costs its worker as much as a large one, and no slot is waiting for these jobs.
     for (let ahead = 1; ahead <= aheadFactor; ahead++) this.#distribute(ahead, wholeShares);
     this.#writeLists();
-    const served = this.#recipients.filter(({ isOwn, count }) => !isOwn && count > 0);
-    for (const { member, stretches } of served) this.#offer(member, { stretches });
+    this.#hasElapsed(this.#allowance.freeAt);
     this.#hasBacklog ||= this.#recipients.every(({ room }) => room <= 0); // no list was checked
-    const hasMore = this.#hasBacklog || this.#moved.size > 0 || clock.now >= delayedBound || isRecovering;
+    const hasMore =
+      this.#hasBacklog || endedPauses + this.#moved.size > 0 || clock.now >= delayedBound || isRecovering;
+    const served = this.#recipients.filter(({ count }) => count > 0);
+    for (const { member, entry, stretches, isDirect } of served) {
+      const offer = {
+        stretches,
+        terms: this.#allowance.termsOf(entry, stretches),
+        isLast: !hasMore || undefined,
+      };
+      if (isDirect) this.#own = offer;
+      else this.#offer(member, offer);
+    }
     if (!hasMore) this.#takeBackSurplus();
     // A job in an offer is still waiting, and may be taken back.
-    const isDrained = !hasMore && served.length === 0 && members.values().every(({ offered }) => !offered);
-    for (const each of this.#recipients) if (isDrained || each.free <= 0) this.#respond(each);
+    const isDrained =
+      !hasMore &&
+      served.every(({ isDirect }) => isDirect) &&
+      members.values().every(({ offered }) => !offered);
+    if (endedPauses === 0) for (const each of this.#recipients) this.#respond(each, isDrained);
     return isDrained;
   }
 
   // 1. Take back
 
-  /** Takes back the offers of a worker that is gone, has lowered its capacity, or has left them unclaimed. */
+  /** Takes back the offers of a worker that is gone, has lowered its capacity, or has left them unclaimed, and after new limits. */
   #takeBackUnusable(): void {
     for (const member of this.#view.members.values()) {
       const { entry, offers, offered, running } = member;
       if (offers.size === 0 || this.#isClaiming(member)) continue;
       if (!entry) this.#takeBack([...offers.values()]);
+      else if (withJobs(member).some(({ content }) => !this.#view.limits.allows(content)))
+        this.#takeBack(withJobs(member));
       else if (
         offered > Math.max(0, entry.capacity - running) + aheadOf(entry) &&
         this.#isQuiet(member, entry)
@@ -220,8 +252,8 @@ class Planner {
   }
 
   /**
-   * Deals the first startable jobs. Workers may disagree on the limit of a group, and each gets only the
-   * jobs that its own limit allows.
+   * Deals the first startable jobs. Workers may disagree on the default limits, and each gets only the
+   * jobs that its own allow.
    *
    * @param ahead how many times its capacity a recipient may have afterwards, beyond its free slots
    */
@@ -229,41 +261,41 @@ class Planner {
     const wantOf = ({ entry, free, room, count }: Recipient): number =>
       Math.min(room, free + ahead * entry.capacity) - count;
     const wanting = this.#recipients.filter((each) => wantOf(each) > 0);
-    for (const [limit, recipients] of Map.groupBy(wanting, ({ entry }) => entry.groupConcurrency)) {
+    for (const recipients of Map.groupBy(wanting, ({ entry }) => limitsKeyOf(entry)).values()) {
+      const [{ entry }] = recipients as [Recipient];
+      const limit = this.#allowance.ofQueue(entry);
+      const allowed = (): number => limit - sum(this.#recipients.map(({ count }) => count));
+      if (allowed() <= 0) continue;
       const wants = recipients.map(wantOf);
-      const lists = this.#firstStartable(sum(wants), limit).reverse();
-      const shares = divide(sum(lists.map((list) => this.#leftIn(list))), wants);
+      const { lists, hasMore } = this.#firstStartable(Math.min(allowed(), sum(wants)), entry);
+      const total = Math.min(allowed(), sum(lists.reverse().map((list) => this.#leftIn(list))));
+      const shares = divide(total, wants);
       for (const [i, recipient] of recipients.entries()) this.#give(recipient, shares[i] ?? 0, lists);
-      this.#hasBacklog ||= lists.length > 0;
+      this.#hasBacklog ||= allowed() > 0 && (hasMore || lists.length > 0);
     }
   }
 
   /** Returns the first lists whose jobs may start. Stops when it has enough, or at the edge of the view. */
-  #firstStartable(wanted: number, limit: number): Waiting[] {
+  #firstStartable(wanted: number, entry: WorkerEntry): { lists: Waiting[]; hasMore: boolean } {
     const { readyBound } = this.#view;
     const lists: Waiting[] = [];
     let count = 0;
     for (const list of this.#view.candidates()) {
       const isKnown = !readyBound || inOrder(list.content, readyBound) < 0;
-      if (!isKnown || count >= wanted || lists.length >= this.#budget) {
-        this.#hasBacklog = true;
-        return lists;
-      }
-      for (const each of this.#startableFrom(list, limit)) {
+      if (!isKnown || count >= wanted || lists.length >= this.#budget) return { lists, hasMore: true };
+      for (const each of this.#startableFrom(list, entry)) {
         count += this.#leftIn(each);
         lists.push(each);
       }
     }
-    this.#hasBacklog ||= readyBound !== undefined;
-    return lists;
+    return { lists, hasMore: readyBound !== undefined };
   }
 
   /** Returns what is left of a ready list, or the lists that a group may start. */
-  #startableFrom(head: Waiting, limit: number): readonly Waiting[] {
+  #startableFrom(head: Waiting, entry: WorkerEntry): readonly Waiting[] {
     const { group, priority } = head.content;
     if (group === undefined) return this.#leftIn(head) > 0 ? [head] : [];
-    const finishing = this.#finishing.get(group)?.length ?? 0;
-    const room = limit + finishing - (this.#view.assignedByGroup.get(group) ?? 0);
+    const room = this.#allowance.ofGroup(entry, group);
     const lists: Waiting[] = [];
     for (const list of this.#view.listsOf(group).take(Math.max(0, room))) {
       if (list.content.dueAt !== undefined) break;
@@ -282,13 +314,16 @@ class Planner {
     const { isOwn } = recipient;
     const total = recipient.count + share;
     for (let list = lists.at(-1); list; list = lists.at(-1)) {
-      const { bytes, group, count: length } = list.content;
+      const { bytes, group, crashed, count: length } = list.content;
       const from = this.#taken.get(list) ?? 0;
       const fitting = isOwn ? fittingIn(this.#situation.bytes, this.#ownBytes, bytes) : Infinity;
       const count = Math.min(total - recipient.count, length - from, fitting);
-      const isNewOffer = !isOwn && recipient.count === 0;
+      const isNewOffer = recipient.isDirect ? crashed !== undefined : recipient.count === 0;
+      const needsGuard = isOwn && group !== undefined && this.#view.limits.queue.revision > 0;
       const isNewGroup = group !== undefined && !this.#groups.has(group);
-      if (count === 0 || !this.#spend(Number(from === 0) + Number(isNewOffer) + Number(isNewGroup))) return;
+      const compares = Number(from === 0) + Number(isNewOffer) + Number(isNewGroup) + Number(needsGuard);
+      if (count === 0 || !this.#spend(compares)) return;
+      recipient.isDirect &&= !crashed;
       if (isOwn) this.#ownBytes += count * bytes;
       if (group !== undefined) this.#groups.add(group);
       this.#taken.set(list, from + count);
@@ -326,7 +361,9 @@ class Planner {
 
   /** Takes back the offers of workers that have no room for them yet, if a starving worker could start their jobs. */
   #takeBackSurplus(): void {
-    const limits = this.#recipients.filter(isStarving).map(({ entry }) => entry.groupConcurrency);
+    const limits = this.#recipients
+      .filter((each) => isStarving(each) && this.#allowance.reachedBy(each.entry) === undefined)
+      .map(({ entry }) => entry.groupConcurrency);
     for (const member of limits.length > 0 ? this.#view.members.values() : []) {
       const { entry, offered, running } = member;
       if (!entry || offered <= Math.max(0, entry.capacity - running) || this.#isClaiming(member)) continue;
@@ -337,9 +374,13 @@ class Planner {
   }
 
   /** Reports to a worker that has polled that there is no job for it. */
-  #respond({ member, entry: { poll }, count }: Recipient): void {
+  #respond({ member, entry, count, free }: Recipient, isDrained: boolean): void {
+    const { poll } = entry;
     if (poll === undefined || count > 0 || member.offers.size > 0 || this.#isClaiming(member)) return;
-    if (this.#spend(1)) this.#offer(member, { stretches: [], respondsTo: poll });
+    const hasJobs = !this.#view.candidates().next().done;
+    const reached = hasJobs && !this.#situation.isRecovering ? this.#allowance.reachedBy(entry) : undefined;
+    if (!isDrained && free > 0 && reached === undefined) return;
+    if (this.#spend(1)) this.#offer(member, { stretches: [], respondsTo: poll, reached });
   }
 
   /** Checks whether a starving worker without a mirror would conclude from `turn` that no dispatcher is left. */
@@ -358,6 +399,10 @@ class Planner {
   /** Checks whether the rest of the transaction changes a worker's offers. */
   #isClaiming({ name }: Member): boolean {
     return this.#situation.isClaiming && name === this.#situation.worker;
+  }
+
+  #upkeep(maxKeys: number): Upkeep {
+    return { change: this.#change, now: this.#situation.now, maxKeys };
   }
 
   #leftIn(list: Waiting): number {
@@ -380,17 +425,19 @@ class Planner {
 }
 
 /** Returns the workers in the order in which they are served: those that wait for a response, and then the idlest. */
-function recipientsIn(view: QueueView, { worker, jobs, stalled }: Situation): readonly Recipient[] {
+function recipientsIn(view: QueueView, { worker, jobs, stalled, ...own }: Situation): readonly Recipient[] {
   const recipients: Recipient[] = [];
   for (const member of view.members.values()) {
     const { entry, offers, offered, running } = member;
     if (!entry || member === stalled) continue;
     const isOwn = member.name === worker;
     const free = isOwn ? jobs : entry.capacity - running - offered;
-    const isBlocked = !isOwn && (offers.size >= maxOffers || withJobs(member).length < offers.size);
+    const isBlocked = isOwn
+      ? offered > own.offered
+      : offers.size >= maxOffers || withJobs(member).length < offers.size;
     const room = isBlocked ? 0 : Math.min(maxJobsPerList, isOwn ? free : free + aheadOf(entry));
     if (room > 0 || entry.poll !== undefined)
-      recipients.push({ member, entry, isOwn, free, room, stretches: [], count: 0 });
+      recipients.push({ member, entry, isOwn, isDirect: isOwn, free, room, stretches: [], count: 0 });
   }
   const loadOf = ({ free, entry }: Recipient): number => 1 - Math.min(1, free / (entry.capacity || 1));
   // Idle workers take turns with a job that came back, or a dispatcher that cannot run it would get it every time.

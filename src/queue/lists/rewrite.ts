@@ -52,6 +52,7 @@ export async function rewriteWaiting(
       // A value that shrinks and grows again must not rewrite the list each time.
       bytes: Math.max(stretch.bytes, bytes + (isReset ? 0 : recordBytesOf(from))),
       attemptsMade: isReset ? undefined : stretch.attemptsMade,
+      crashed: isReset ? undefined : stretch.crashed,
     };
     change.expect(keys.body(name), from.bodyRevision ?? 0n);
     change.if.push(compare.modRevision(keys.pointer(name, stretch.born), '<', revision + 1n), ...nextRun.if);

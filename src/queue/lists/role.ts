@@ -30,7 +30,7 @@ export class Role implements DispatcherHost, BackupHost {
   readonly name: string;
   readonly wake: () => void;
   dispatcher: Dispatcher | undefined;
-  hadGroup = false;
+  hadLimitedJob = false;
   readonly #context: QueueContext;
   readonly #session: Session;
   readonly #host: RoleHost;
@@ -63,7 +63,7 @@ export class Role implements DispatcherHost, BackupHost {
   }
 
   get isStarving(): boolean {
-    return !this.dispatcher && this.#host.calls.size > 0;
+    return !this.dispatcher && this.#host.calls.wanted > 0;
   }
 
   start(registeredAt: bigint): void {
@@ -99,13 +99,13 @@ export class Role implements DispatcherHost, BackupHost {
     this.dispatcher?.expectRevision(revision);
   }
 
-  onOffer({ stretches }: Offer): void {
+  onOffer({ stretches, terms }: Offer): void {
     const { calls, pace } = this.#host;
     const { revision, at } = this.#written;
     const wasWaiting = stretches.some(({ group, order }) => group === undefined && order < revision);
-    if (wasWaiting && calls.size > 0 && this.#now() - at > pace.promptMs + lateMs)
+    if (wasWaiting && !terms && calls.wanted > 0 && this.#now() - at > pace.promptMs + lateMs)
       this.#lateOfferAt = this.#now();
-    this.hadGroup = stretches.some(({ group }) => group !== undefined);
+    this.hadLimitedJob = terms?.isLimited ?? stretches.some(({ group }) => group !== undefined);
     calls.onOffer();
     if (!this.dispatcher) this.#cancelTimer();
   }
@@ -115,7 +115,7 @@ export class Role implements DispatcherHost, BackupHost {
     const { calls } = this.#host;
     if (!this.#backup || this.dispatcher) return;
     if (calls.isPolling) this.#timer ??= this.#after(this.turnMs, () => this.#replaceDispatcher());
-    else if (calls.size > 0) this.#backup.onStarving(this.#written.revision);
+    else if (calls.wanted > 0) this.#backup.onStarving(this.#written.revision);
   }
 
   resyncRead(): ResyncRead | undefined {

@@ -1,12 +1,16 @@
 import type { ClientContext } from '../../core/context/client-context.js';
 import { remove } from '../../store/model/operations.js';
 import { type PreparedNextJob, requestBytes } from '../enqueue/next-job.js';
+import type { PauseWrite } from '../limits/pause.js';
 import type { PreparedJob } from '../model/prepared-job.js';
+import type { Leaving } from './allowance.js';
 import { forgetOps, ListChange } from './change.js';
 import type { RunClaim } from './claim.js';
 import { ListIntake } from './intake.js';
 import { positionsFor } from './positions.js';
 import type { RunSettlement } from './settlement.js';
+import { scopesOf } from './terms.js';
+import type { Refund } from './values.js';
 
 /** The most jobs that one transaction settles, apart from those that it only deletes. Each may need a new position. */
 const maxWrittenJobs = 200;
@@ -16,12 +20,12 @@ const maxSettledBytes = 256 * 1024;
 const maxOps = 4 * maxWrittenJobs;
 
 /** The part of a transaction that rewrites runs. */
-export interface Settling {
+export interface Settling extends Leaving {
   readonly settlements: readonly RunSettlement[];
-  /** The number of jobs that leave the runs. */
-  readonly count: number;
-  /** The groups of the jobs that finish. */
-  readonly finishing: readonly string[];
+  /** The starts that the jobs leave unused. */
+  readonly refunds: readonly Refund[];
+  /** The pauses that postponed jobs request. No job may be claimed beside them. */
+  readonly pauses: readonly PauseWrite[];
   /** The transaction must have nothing else. */
   readonly isAlone: boolean;
 }
@@ -30,7 +34,9 @@ export interface Settling {
 export class SettlementBatch implements Settling {
   readonly settlements: RunSettlement[] = [];
   readonly finishing: string[] = [];
-  count = 0;
+  readonly refunds: Refund[] = [];
+  readonly pauses: PauseWrite[] = [];
+  leaving = 0;
   isAlone = false;
   #isFull = false;
   readonly #change: ListChange;
@@ -59,19 +65,26 @@ export class SettlementBatch implements Settling {
     const rest: RunClaim[] = [];
     const deleted: RunClaim[] = [];
     for (const claim of claims) {
-      const { settlement, state, stretch } = claim;
+      const { settlement, state } = claim;
       if (this.#isFull || (state !== 'gone' && !settlement?.isReady)) rest.push(claim);
       else if (state === 'gone') change.add(...forgetOps(change.keys, claim));
       else if (!settlement || !this.#add(settlement, claim)) rest.push(claim);
       else if (settlement.onlyDeletes) deleted.push(claim);
-      if (rest.at(-1) !== claim && stretch.group !== undefined && (state === 'gone' || settlement?.finishes))
-        this.finishing.push(stretch.group);
+      if (rest.at(-1) !== claim) this.#onLeaving(claim);
     }
     for (const [first, last] of spansOf(deleted))
       change.add(remove(change.keys.bodies(first.name, last.name)));
-    this.count += claims.length - rest.length;
     this.#isFull ||= change.size > maxOps;
     return rest;
+  }
+
+  #onLeaving({ stretch: { group }, state, settlement, hasStarted, run }: RunClaim): void {
+    this.leaving++;
+    if (group !== undefined && (state === 'gone' || settlement?.finishes)) this.finishing.push(group);
+    if (settlement?.pause) this.pauses.push(settlement.pause);
+    if (hasStarted) return;
+    for (const scope of scopesOf(group))
+      if (run.counted?.has(scope)) this.refunds.push([scope, Number(run.token)]);
   }
 
   #add(settlement: RunSettlement, { id }: RunClaim): boolean {

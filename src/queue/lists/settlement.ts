@@ -6,6 +6,7 @@ import { type KeyValue, kvsOf } from '../../store/model/results.js';
 import { isSpaceExceeded } from '../../store/request/outcome.js';
 import { fastBackoff, isUnreachableOrUnknown, retry } from '../../store/request/retry.js';
 import type { PreparedNextJob } from '../enqueue/next-job.js';
+import { type PauseRequest, type PauseWrite, preparePause } from '../limits/pause.js';
 import type { QueueContext } from '../model/context.js';
 import { DeadRetention } from '../model/dead-retention.js';
 import { dueTimeOf } from '../model/keys.js';
@@ -59,6 +60,9 @@ export class RunSettlement {
   mustGoAlone = false;
   /** The outcome of a request that had it is unknown. */
   mayBeApplied = false;
+  /** The pause of a postponement, once it has its lease. It applies even if the job turns out to be canceled. */
+  pause: PauseWrite | undefined;
+  readonly #pauseRequest: PauseRequest | undefined;
   readonly #claim: SettledClaim;
   readonly #job: OwnedJob;
   readonly #outcome: PromiseWithResolvers<boolean> = Promise.withResolvers();
@@ -81,6 +85,7 @@ export class RunSettlement {
     this.#job = job;
     this.#verdict = verdict;
     this.#onEnd = onEnd;
+    this.#pauseRequest = verdict.kind === 'requeue' ? verdict.pause : undefined;
     if (verdict.kind === 'requeue' && !job.lacksBody)
       this.#replacement = new PendingReplacement(claim.context, job.id);
   }
@@ -118,7 +123,8 @@ export class RunSettlement {
       this.#verdict = { kind: 'cancelled' };
     }
     this.#lease = undefined;
-    this.isReady = !(this.#needsLease() || this.#hasUnreadRun || this.#recent?.needsRead);
+    const needsPause = this.#pauseRequest !== undefined && !this.pause;
+    this.isReady = !(this.#needsLease() || needsPause || this.#hasUnreadRun || this.#recent?.needsRead);
     if (this.isReady) claim.run.markDue();
     else void this.#obtainInputs();
   }
@@ -185,6 +191,7 @@ export class RunSettlement {
   /** Called when etcd did not find one of the leases of a request. */
   forgetLease(): void {
     this.#deadRetention?.forget();
+    this.pause = undefined;
     if (this.#lease !== undefined) this.#claim.context.retention.select(this.#job.body).forget();
   }
 
@@ -261,6 +268,7 @@ export class RunSettlement {
         this.#replacement.observe((await session.store.get(context.layout.heldOf(this.#job.id))).kvs[0]);
         this.#hasUnreadRun = false;
       }
+      if (this.#pauseRequest) this.pause ??= await preparePause(context, this.#pauseRequest, session.store);
       // Only the revision of the response matters, so any key would do.
       if (this.#recent?.needsRead) await session.store.get(run.keys.moves, { keysOnly: true });
       if (!this.#needsLease()) return;

@@ -6,6 +6,7 @@
 import { hash } from 'node:crypto';
 import { compareStrings } from '../../base/collections.js';
 import type { ReleaseMessage } from '../../core/session/release-message.js';
+import type { Crashes } from '../model/crashes.js';
 import { idPrefixOf } from '../model/id-slices.js';
 import { firstPositionOf, generatedMark, positionDigits, secretDigits } from '../model/names.js';
 
@@ -28,6 +29,8 @@ export interface Stretch {
   readonly bytes: number;
   /** The job's failures and crashes. It is set once the job has left a run, and so has a stored record. */
   readonly attemptsMade?: number | undefined;
+  /** The crashes that count toward `maxCrashes`, if there are any, and the time of the latest. */
+  readonly crashed?: Crashes | undefined;
   /** The job has a pointer to its list. */
   readonly isMoved?: true | undefined;
   /** The wall-clock time before which the job must not start. */

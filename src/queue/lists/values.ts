@@ -1,8 +1,10 @@
 import { isObject } from '../../base/collections.js';
+import type { Rate } from '../../core/rate-tokens/rate.js';
 import type { Holder } from '../../core/session/holder.js';
 import type { KeyValue } from '../../store/model/results.js';
 import { decode, type JobRun } from '../model/records.js';
 import { blockSize, type StoredStretch, type Stretch } from './stretch.js';
+import type { Counted, Terms } from './terms.js';
 
 /** The value of a key that names jobs. A list of waiting jobs has one stretch. */
 export interface List<Entry = Stretch> {
@@ -13,6 +15,11 @@ export interface List<Entry = Stretch> {
 export interface Offer extends List {
   /** In an offer without jobs: the `WorkerEntry.poll` for which there is no job. Otherwise, an offer was taken back. */
   readonly respondsTo?: number | undefined;
+  /** In such a response: the limit of the queue that holds its jobs back. A number is its concurrency. */
+  readonly reached?: 'pause' | 'rate' | number | undefined;
+  readonly terms?: Terms | undefined;
+  /** No other job could start. */
+  readonly isLast?: true | undefined;
 }
 
 /** Jobs that a worker has claimed. The create revision of the key is their fencing token. */
@@ -22,6 +29,14 @@ export interface Run extends List {
 
 /** The queue options that a worker stores in its runs. */
 export type WorkerSettings = Omit<JobRun, 'holder' | 'session' | 'since'>;
+
+/** The limits in a worker's code that apply unless etcd has overrides, apart from its `groupConcurrency`. */
+export interface WorkerLimits {
+  readonly maxRunning?: number | undefined;
+  readonly rate?: Rate | undefined;
+  readonly groupRate?: Rate | undefined;
+  readonly strictGroupOrder?: true | undefined;
+}
 
 /** What a worker announces to the dispatcher. */
 export interface WorkerEntry {
@@ -33,6 +48,8 @@ export interface WorkerEntry {
   /** How long it may take to claim an offer. */
   readonly patienceMs: number;
   readonly groupConcurrency: number;
+  /** Undefined if it has none. */
+  readonly limits?: WorkerLimits | undefined;
   /** Requests an offer even if that has no jobs. Each new request has a higher number. */
   readonly poll?: number | undefined;
   /** What it reports to the dashboard. See `profileOf`. */
@@ -46,22 +63,45 @@ export interface Turn {
   readonly clock: { readonly now: number; readonly worker: string };
   /** When the next delayed job is due. */
   readonly dueAt?: number | undefined;
-  /** What it left behind: jobs that may be due or offered, or else jobs that the limits of their groups block. */
+  /** What it left behind: jobs that may be due or offered, or else jobs that limits hold back. */
   readonly waiting?: 'startable' | 'blocked' | undefined;
   /** The number of workers that it left with a free slot. */
   readonly starving: number;
 }
 
+/** What one transaction of a worker adds to the counts of rates. See `starts.ts`. */
+export interface Note {
+  /** The wall-clock time of the worker. */
+  readonly at: number;
+  readonly starts: readonly Counted[];
+  readonly refunds: readonly Refund[];
+}
+
+/** A job of a scope that did not start, and the revision of its claim. */
+export type Refund = readonly [scope: string, revision: number];
+
+/** The earlier starts of one scope. */
+export interface Log {
+  readonly starts: readonly (readonly [count: number, revision: number, at: number, perMs: number])[];
+}
+
 const format = 2;
 
-export function encodeValue(content: List<StoredStretch> | Offer | Run | WorkerEntry | Turn): string {
+export function encodeValue(
+  content: List<StoredStretch> | Offer | Run | WorkerEntry | Turn | Note | Log,
+): string {
   return `{"v":${format},${JSON.stringify(content).slice(1)}`;
 }
 
-/** Decodes a list, offer or run. Like `decode`, each decoder here returns undefined for another application's value. */
+/** Like `decode`, each decoder here returns undefined for another application's value. */
+export function decodeValue<Content>(kv: KeyValue): Partial<Content> | undefined {
+  return decode(kv, format);
+}
+
+/** Decodes a list, offer or run. */
 // oxlint-disable-next-line typescript/no-unnecessary-type-parameters -- the key decides the kind of list
 export function listIn<Content extends List = List>(kv: KeyValue): Content | undefined {
-  const content: Partial<List<Partial<Stretch>>> | undefined = decode(kv, format);
+  const content = decodeValue<List<Partial<Stretch>>>(kv);
   const stretches = content?.stretches;
   if (!Array.isArray(stretches) || !stretches.every(isStretch)) return undefined;
   const created = Number(kv.createRevision);
@@ -73,13 +113,13 @@ export function listIn<Content extends List = List>(kv: KeyValue): Content | und
 }
 
 export function workerIn(kv: KeyValue): WorkerEntry | undefined {
-  const entry: Partial<WorkerEntry> | undefined = decode(kv, format);
+  const entry = decodeValue<WorkerEntry>(kv);
   const numbers = [entry?.capacity, entry?.patienceMs, entry?.groupConcurrency];
   return numbers.every(Number.isSafeInteger) ? (entry as WorkerEntry) : undefined;
 }
 
 export function turnIn(kv: KeyValue): Turn | undefined {
-  const turn: Partial<Turn> | undefined = decode(kv, format);
+  const turn = decodeValue<Turn>(kv);
   return typeof turn?.clock?.now === 'number' ? (turn as Turn) : undefined;
 }
 

@@ -1,8 +1,10 @@
 import { compareStrings } from '../../base/collections.js';
 import { SortedList } from '../../base/sorted-list.js';
 import type { KeyValue } from '../../store/model/results.js';
+import type { RevisionClock } from '../limits/revision-clock.js';
 import { ifReadable } from '../model/if-readable.js';
 import type { ListKeys } from './keys.js';
+import { LimitsView } from './limits-view.js';
 import { countOf, inOrder, type Ordered, type Stretch } from './stretch.js';
 import { listIn, type Offer, type Run, type Turn, turnIn, type WorkerEntry, workerIn } from './values.js';
 
@@ -47,7 +49,7 @@ export class QueueView {
   readonly ready: SortedList<Waiting> = new SortedList(byOrder);
   /** If set, `ready` lacks lists, and all of those follow this bound. */
   readyBound: Ordered | undefined;
-  /** The first list of each group, unless that has a due time. */
+  /** The first list of each group, unless that has a due time, or `limits` holds the group back. */
   readonly heads: SortedList<Waiting> = new SortedList(byOrder);
   /** The lists that have a due time, including those that block a group. */
   readonly delayed: SortedList<Waiting> = new SortedList(byDueTime);
@@ -61,11 +63,13 @@ export class QueueView {
   readonly runsWithLosses: Set<string> = new Set();
   /** The keys among the offers and runs that another application wrote. */
   readonly foreign: Set<string> = new Set();
+  readonly limits: LimitsView;
   readonly #grouped = new SortedList(byGroup);
   readonly #waiting = new Map<string, Waiting>();
 
-  constructor(keys: ListKeys) {
+  constructor(keys: ListKeys, clock: RevisionClock) {
     this.keys = keys;
+    this.limits = new LimitsView(keys, clock, (group) => this.#changeGroup(group));
     this.turn = { key: keys.turn, modRevision: 0n, content: undefined };
   }
 
@@ -85,11 +89,9 @@ export class QueueView {
     else if (key === keys.turn) {
       this.turn = { key, modRevision: kv?.modRevision ?? 0n, content: kv && turnIn(kv) };
       this.turnAt = now;
-    } else if (key.startsWith(keys.workers))
-      this.#update(key.slice(keys.workers.length), (member) => {
-        member.entry = kv && workerIn(kv);
-        member.registeredAt = kv?.createRevision ?? 0n;
-      });
+    } else if (key.startsWith(keys.workers)) this.#setWorker(key.slice(keys.workers.length), kv, now);
+    else if (key.startsWith(keys.starts)) this.limits.setStarts(key, kv, now);
+    else if (keys.isLimit(key)) this.limits.setLimit(key, kv, now);
     else this.setWaiting(key, kv);
   }
 
@@ -124,14 +126,37 @@ export class QueueView {
     const list = kv && waitingIn(this.keys, key, kv);
     const old = this.#waiting.get(key);
     const group = key.startsWith(this.keys.grouped) ? (list ?? old)?.content.group : undefined;
-    const oldHead = group === undefined ? undefined : this.listsOf(group).next().value;
+    this.#changeGroup(group, () => {
+      if (old) for (const index of this.#indexesOf(old)) index.delete(old);
+      if (list) for (const index of this.#indexesOf(list)) index.add(list);
+      if (list) this.#waiting.set(key, list);
+      else this.#waiting.delete(key);
+    });
+  }
+
+  /** Makes a change, and updates the group's entry in `heads`. */
+  #changeGroup(group: string | undefined, change?: () => void): void {
+    if (group === undefined) return change?.();
+    const oldHead = this.listsOf(group).next().value;
     if (oldHead) this.heads.delete(oldHead);
-    if (old) for (const index of this.#indexesOf(old)) index.delete(old);
-    if (list) for (const index of this.#indexesOf(list)) index.add(list);
-    if (list) this.#waiting.set(key, list);
-    else this.#waiting.delete(key);
-    const head = group === undefined ? undefined : this.listsOf(group).next().value;
-    if (head && head.content.dueAt === undefined) this.heads.add(head);
+    change?.();
+    const head = this.listsOf(group).next().value;
+    if (head && head.content.dueAt === undefined && !this.limits.holdsBack(group)) this.heads.add(head);
+  }
+
+  #setWorker(name: string, kv: KeyValue | undefined, now: number): void {
+    const old = this.members.get(name)?.entry;
+    const entry = kv && workerIn(kv);
+    this.#update(name, (member) => {
+      member.entry = entry;
+      member.registeredAt = kv?.createRevision ?? 0n;
+    });
+    if (old && entry) return; // the limits of a worker never change
+    const entries = [...this.members.values()].flatMap((member) => member.entry ?? []);
+    this.limits.setGroupRates(
+      entries.map(({ limits }) => limits?.groupRate),
+      now,
+    );
   }
 
   #indexesOf({ key, content }: Waiting): readonly SortedList<Waiting>[] {
@@ -145,7 +170,10 @@ export class QueueView {
     const stretches = content?.stretches ?? [];
     this.#update(worker, (member) => {
       const lists = isRun ? member.runs : member.offers;
-      const old = lists.get(key)?.content.stretches ?? [];
+      const before = lists.get(key)?.content;
+      const old = before?.stretches ?? [];
+      if (before && !isRun) this.limits.reserve(before, -1);
+      if (content && !isRun) this.limits.reserve(content, 1);
       const added = countOf(stretches) - countOf(old);
       this.#countGroups(old, -1);
       this.#countGroups(stretches, 1);

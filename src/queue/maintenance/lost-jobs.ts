@@ -3,7 +3,7 @@ import { get } from '../../store/model/operations.js';
 import { readInBatches } from '../../store/read/read-together.js';
 import { backoffMs } from '../../store/request/retry.js';
 import type { QueueContext } from '../model/context.js';
-import { afterLoss, crashCount, crashLimit, lostSessions } from '../model/crashes.js';
+import { afterLoss, crashCount, crashesIn, crashLimit, lostSessions } from '../model/crashes.js';
 import { reportDeadLetter, reportFailedAttempt } from '../model/job-failures.js';
 import type { RunningLocation } from '../model/location.js';
 import { attemptOf, type JobBody, type JobRun, type WorkerLosses } from '../model/records.js';
@@ -43,7 +43,7 @@ export async function planRecoveries(
     const isExempt = interrupted.has(session) && lostSessions(record).includes(session);
     const count = isExempt ? 0 : crashCount({ ...record, crashes: record.crashes + 1, losses });
     if (mayBeEarly && count > 0 && count >= maxCrashes - 1) continue;
-    const isDead = count >= crashLimit(record, maxCrashes, now);
+    const isDead = count >= crashLimit(crashesIn(record), maxCrashes, now);
     const doublings = Math.max(count - 2, losses.streak - firstDelayedLoss);
     recoveries.set(id, {
       losses,

@@ -11,7 +11,7 @@ import { checkOptions, checkSignal } from '../../base/wait.js';
 import { commitExactlyOnceAcrossSessions, removeAllExactlyOnce } from '../../core/commit/exactly-once.js';
 import { writeInOrder } from '../../core/commit/write-in-order.js';
 import { checkRate, type Rate } from '../../core/rate-tokens/rate.js';
-import { compare, type Compare, get, prefix, put, remove } from '../../store/model/operations.js';
+import { compare, type Compare, get, type Op, prefix, put, remove } from '../../store/model/operations.js';
 import type { KeyValue } from '../../store/model/results.js';
 import { readTogether } from '../../store/read/read-together.js';
 import { scan } from '../../store/read/scan.js';
@@ -23,13 +23,13 @@ import {
   pauseInfoIn,
   pauseOps,
   type PauseRequest,
+  preparePause,
 } from '../limits/pause.js';
 import type { QueueContext } from '../model/context.js';
 import { checkScope, type GroupFilter } from '../model/group-filter.js';
 import { checkTime, groupToChange } from '../model/options.js';
 import { decode, encode } from '../model/records.js';
 import { expectedVersion, removeKey } from '../model/version.js';
-import { announceLimits } from '../worker/idle/wake-up.js';
 
 /** Selects one group of a queue. */
 export interface GroupScope extends AbortOptions {
@@ -90,7 +90,8 @@ export class LimitControl {
     await writeInOrder(client, { key, what, signal }, async (wait) => {
       const commit = async (): Promise<unknown> => {
         const guards = version === undefined ? [] : [await this.#pauseGuard(key, version, wait.signal)];
-        const then = await wait.race(pauseOps(this.#context, { group, ...end }));
+        const pause = await wait.race(preparePause(this.#context, { group, ...end }));
+        const then = [...pauseOps(layout, [pause]), ...this.#limitOps];
         // This runs even if the pause has ended by now, so that an outage is not reported as success.
         const { isDone } = await commitExactlyOnceAcrossSessions(client, { if: guards, then }, wait.signal);
         return isDone || commit();
@@ -101,7 +102,7 @@ export class LimitControl {
         shouldRetry: (error) => isConclaveError(error, 'NOT_FOUND'),
       });
     });
-    if (group !== undefined || end.until < Infinity) announceLimits(this.#context);
+    if (group !== undefined || end.until < Infinity) this.#context.form.announceLimits?.(this.#context);
     this.#onGroup(group);
   }
 
@@ -119,7 +120,7 @@ export class LimitControl {
     const key = layout.pauseOf(scope.group);
     const version = expectedVersion(options);
     await writeInOrder(client, { key, what, signal: scope.signal }, ({ signal }) =>
-      removeKey(client, { key, version, check: checkPauseVersion }, signal),
+      removeKey(client, { key, version, check: checkPauseVersion, also: this.#limitOps }, signal),
     );
     this.#onGroup(scope.group);
   }
@@ -133,8 +134,12 @@ export class LimitControl {
     await writeInOrder(client, call, async (wait) => {
       while (!(await this.#tryToSet(group, checked, wait.signal))) wait.conflicts++;
     });
-    announceLimits(this.#context);
+    this.#context.form.announceLimits?.(this.#context);
     this.#onGroup(group);
+  }
+
+  get #limitOps(): readonly Op[] {
+    return this.#context.form.limitOps?.(this.#context.layout) ?? [];
   }
 
   /** Keeps the fields that a newer version has added. @returns false after a concurrent change */
@@ -149,8 +154,16 @@ export class LimitControl {
 
     const isUnchanged = [compare.modRevision(key, '=', kv?.modRevision ?? 0n)];
     if (group !== undefined && fields.length === 0)
-      return removeAllExactlyOnce(client, { if: isUnchanged, then: [remove(key)] }, signal);
-    const then = [put(key, encode(after)), ...(group === undefined ? [] : [enableLimits(layout)])];
+      return removeAllExactlyOnce(
+        client,
+        { if: isUnchanged, then: [remove(key)], also: this.#limitOps },
+        signal,
+      );
+    const then = [
+      put(key, encode(after)),
+      ...(group === undefined ? [] : [enableLimits(layout)]),
+      ...this.#limitOps,
+    ];
     return (await commitExactlyOnceAcrossSessions(client, { if: isUnchanged, then }, signal)).isDone;
   }
 

@@ -1,7 +1,9 @@
 import type { Wait } from '../../base/wait.js';
 import type { ClientContext } from '../../core/context/client-context.js';
+import type { Rate } from '../../core/rate-tokens/rate.js';
+import type { TokenSupply } from '../../core/rate-tokens/token-supply.js';
 import type { ReleaseMessage } from '../../core/session/release-message.js';
-import type { GetOp } from '../../store/model/operations.js';
+import type { GetOp, KeyRange, Op } from '../../store/model/operations.js';
 import type { KeyValue } from '../../store/model/results.js';
 import type { Move } from './batch.js';
 import type { IntakePlan, RoutedJob } from './intake.js';
@@ -39,8 +41,6 @@ export interface QueueContext {
 
 /** The reads and edits that depend on how jobs are stored. A location must come from the same form's `locate`. */
 export interface StoredForm {
-  /** Set while a format lacks features. @throws UnsupportedError if one of these options is set */
-  rejectOptions?(what: string, options: Readonly<Record<string, unknown>>): void;
   /**
    * Gives new jobs their final ids, unless the format keeps those that they have.
    *
@@ -78,6 +78,13 @@ export interface StoredForm {
     found: AtRevision<RunningLocation>,
     nextRun: NonNullable<Transition['nextRun']>,
   ): Move;
+  /** Returns the operations that accompany every change of a limit or pause. */
+  limitOps?(layout: QueueLayout): readonly Op[];
+  /** Called after a limit was stored. */
+  announceLimits?(context: QueueContext): void;
+  /** Set if workers apply the rate of the queue themselves. */
+  queueTokens?(context: QueueContext, rate: Rate): TokenSupply;
+  lanesOf(layout: QueueLayout): ReadyLanes;
   afterCancel?(context: QueueContext, from: WaitingLocation): void;
   /** Marks a running job as canceled, and notifies its worker. @returns false if the job has changed */
   requestStop(context: QueueContext, found: AtRevision<RunningLocation>, wait: Wait): Promise<boolean>;
@@ -101,6 +108,13 @@ export interface StoredForm {
     from: AtRevision<JobLocation>,
     signal: AbortSignal,
   ): AsyncGenerator<KeyValue | AtRevision<MovedTo>, void, undefined>;
+}
+
+/** The keys that are written when ungrouped jobs become ready. */
+interface ReadyLanes {
+  /** Returns undefined for the highest priority. */
+  above(priority: number): KeyRange | undefined;
+  priorityIn(key: string): number;
 }
 
 /** A `replace` or `change` of a waiting job. */

@@ -14,19 +14,26 @@ export function crashCount({ crashes, losses }: JobRecord): number {
   return Math.max(0, crashes - (losses?.exempt ?? 0));
 }
 
-/** Returns the time since a job's latest crash. A stored record may have it only in `errors`, or not at all. */
-export function sinceCrashMs({ losses, errors }: JobRecord, now: number): number {
-  return now - (losses?.at ?? errors?.at(-1)?.at ?? 0);
+/** The crashes of a job that count toward `maxCrashes`, and the wall-clock time of the latest. */
+export interface Crashes {
+  readonly count: number;
+  readonly at: number;
+}
+
+/** Returns undefined if no crash counts. A stored record may have the time only in `errors`, or not at all. */
+export function crashesIn(record: JobRecord): Crashes | undefined {
+  const count = crashCount(record);
+  return count > 0 ? { count, at: record.losses?.at ?? record.errors?.at(-1)?.at ?? 0 } : undefined;
 }
 
 /** Checks whether a job has to run alone, because it has crashed and its next crash would dead-letter it. */
-export function isSuspect(record: JobRecord, maxCrashes: number, now: number): boolean {
-  return crashCount(record) >= Math.max(1, crashLimit(record, maxCrashes, now) - 1);
+export function isSuspect(crashes: Crashes | undefined, maxCrashes: number, now: number): boolean {
+  return crashes !== undefined && crashes.count >= crashLimit(crashes, maxCrashes, now) - 1;
 }
 
 /** Returns the count that dead-letters a job. A suspect that has run out of time is allowed one more crash. */
-export function crashLimit(record: JobRecord, maxCrashes: number, now: number): number {
-  return crashCount(record) > 0 && sinceCrashMs(record, now) >= suspectMs ? maxCrashes + 1 : maxCrashes;
+export function crashLimit(crashes: Crashes | undefined, maxCrashes: number, now: number): number {
+  return crashes && now - crashes.at >= suspectMs ? maxCrashes + 1 : maxCrashes;
 }
 
 /** Resets the count, because the job has run without a crash. */

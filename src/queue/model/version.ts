@@ -4,9 +4,9 @@
  * its transaction compares the revisions of those keys.
  */
 import { ConflictError } from '../../base/errors.js';
-import { removeAllExactlyOnce, removeExactlyOnce } from '../../core/commit/exactly-once.js';
+import { removeAllExactlyOnce } from '../../core/commit/exactly-once.js';
 import type { ClientContext } from '../../core/context/client-context.js';
-import { compare, remove } from '../../store/model/operations.js';
+import { compare, type Op, remove } from '../../store/model/operations.js';
 import type { KeyValue } from '../../store/model/results.js';
 import { isUnfinished, type JobLocation, type NextRun } from './location.js';
 import { attemptOf } from './records.js';
@@ -70,20 +70,25 @@ interface KeyToRemove {
   readonly version: string | undefined;
   /** Throws unless the key, or its absence, has this version. */
   readonly check: (version: string, kv: KeyValue | undefined) => void;
+  /** See `Removal.also`. */
+  readonly also?: readonly Op[];
 }
 
 /** Deletes a key exactly once, and only at `version` if there is one. @returns false if it does not exist */
 export async function removeKey(
   client: ClientContext,
-  { key, version, check }: KeyToRemove,
+  { key, version, check, also = [] }: KeyToRemove,
   signal: AbortSignal,
 ): Promise<boolean> {
   for (;;) {
     const [kv] = (await client.store.get(key, { signal })).kvs;
     if (version !== undefined) check(version, kv);
     if (!kv) return false;
-    if (version === undefined) return removeExactlyOnce(client, kv, signal);
-    const removal = { if: [compare.modRevision(key, '=', kv.modRevision)], then: [remove(key)] };
-    if (await removeAllExactlyOnce(client, removal, signal)) return true;
+    const isSame =
+      version === undefined
+        ? compare.createRevision(key, '=', kv.createRevision)
+        : compare.modRevision(key, '=', kv.modRevision);
+    const isRemoved = await removeAllExactlyOnce(client, { if: [isSame], then: [remove(key)], also }, signal);
+    if (isRemoved || version === undefined) return isRemoved;
   }
 }

@@ -1,15 +1,8 @@
 import { weakMemo } from '../../base/collections.js';
 import { invariant } from '../../base/invariant.js';
-import { get, txn } from '../../store/model/operations.js';
-import { kvsOf } from '../../store/model/results.js';
 import type { Store } from '../../store/store.js';
 import type { QueueContext } from '../model/context.js';
-import { isSuspect, sinceCrashMs, suspectMs } from '../model/crashes.js';
-import { waitingAt, withBody } from '../model/location.js';
-import type { CheckedQueueOptions } from '../model/options.js';
-import { locationIn, type WaitingJob } from '../model/search.js';
-import type { DelayedTarget } from '../model/target.js';
-import { transition } from '../model/transition.js';
+import { type Crashes, isSuspect, suspectMs } from '../model/crashes.js';
 
 /** How long a running job keeps others from starting. It may be waiting for one of them. */
 export const exclusiveMs = 60_000;
@@ -20,10 +13,23 @@ const deferMs = 10_000;
 /** Long enough to wait for the running jobs, and then claim. */
 const makeRoomMs = exclusiveMs + deferMs;
 
+/** How often to check whether an isolation has ended by time, or by a job of another `Queue` object. */
+export const isolationPollMs = 1_000;
 /** How long suspects start back to back, so that short ones do not each wait for the running jobs. */
 const turnMs = 5_000;
 
-type IsolationOptions = Pick<CheckedQueueOptions, 'maxCrashes' | 'groupConcurrency'>;
+interface IsolationOptions<Job> {
+  readonly maxCrashes: number;
+  readonly crashesOf: (job: Job) => Crashes | undefined;
+}
+
+/** When a suspect that cannot start is due again. */
+export interface Deferral {
+  readonly runAt: number;
+  readonly delayMs?: number;
+  /** The process should `reserve` the job. */
+  readonly makesRoom: boolean;
+}
 
 /** A job that is running, or a claim that is in flight. */
 interface Run {
@@ -36,7 +42,7 @@ interface Run {
 interface Process {
   readonly runs: Set<Run>;
   /** A suspect that this process has deferred until its running jobs have finished. */
-  next?: { readonly queue: string; readonly job: WaitingJob; readonly since: number } | undefined;
+  next?: { readonly queue: string; readonly job: unknown; readonly since: number } | undefined;
 }
 
 const processOf = weakMemo<Store, Process>(() => ({ runs: new Set() }));
@@ -45,71 +51,82 @@ const processOf = weakMemo<Store, Process>(() => ({ runs: new Set() }));
  * A crash counts against every job of its process, so a suspect runs without other jobs of its queue and
  * without other suspects. One that cannot start is deferred, so that later jobs pass it.
  */
-export class Isolation {
+export class Isolation<Job> {
   readonly #context: QueueContext;
-  readonly #options: IsolationOptions;
+  readonly #options: IsolationOptions<Job>;
   readonly #process: Process;
   /** Between these times, only other jobs start. They get as much time as suspects have taken from them. */
   #yieldsFrom = -Infinity;
   #yieldsUntil = -Infinity;
 
-  constructor(context: QueueContext, options: IsolationOptions) {
+  constructor(context: QueueContext, options: IsolationOptions<Job>) {
     this.#context = context;
     this.#options = options;
     this.#process = processOf(context.client.store);
   }
 
   /** The suspect to claim before any other job of this queue. */
-  get nextSuspect(): WaitingJob | undefined {
+  get nextSuspect(): Job | undefined {
     const next = this.#nextOfProcess();
-    return next?.queue === this.#context.layout.prefix ? next.job : undefined;
+    return next?.queue === this.#context.layout.prefix ? (next.job as Job) : undefined;
   }
 
-  isSuspect({ record }: Pick<WaitingJob, 'record'>): boolean {
-    const { runtime } = this.#context.client;
-    return record.crashes > 0 && isSuspect(record, this.#options.maxCrashes, runtime.wallNow());
+  /** Whether jobs of this queue are running, beside which no suspect may start. */
+  get isBusy(): boolean {
+    return this.#hasRun((run) => this.#excludes(run));
+  }
+
+  isSuspect(job: Job): boolean {
+    const crashes = this.#options.crashesOf(job);
+    return (
+      crashes !== undefined &&
+      isSuspect(crashes, this.#options.maxCrashes, this.#context.client.runtime.wallNow())
+    );
   }
 
   /** Returns the leading jobs that may start now, or what to do if the first one may not. */
-  startable(jobs: readonly WaitingJob[]): readonly WaitingJob[] | 'wait' | 'defer' {
+  startable(jobs: readonly Job[]): readonly Job[] | 'wait' | 'defer' {
     const { nextSuspect } = this;
-    if (nextSuspect) return jobs[0] === nextSuspect && !this.#isBusy() ? [nextSuspect] : 'wait';
+    if (nextSuspect) return jobs[0] === nextSuspect && !this.isBusy ? [nextSuspect] : 'wait';
     if (this.#hasRun((run) => run.isSuspect && this.#excludes(run))) return 'wait';
     const firstSuspect = jobs.findIndex((job) => this.isSuspect(job));
     if (firstSuspect < 0) return jobs;
     if (firstSuspect > 0) return jobs.slice(0, firstSuspect);
-    return this.#acceptsSuspect() && !this.#isBusy() ? jobs.slice(0, 1) : 'defer';
+    return this.#acceptsSuspect() && !this.isBusy ? jobs.slice(0, 1) : 'defer';
   }
 
-  /** Defers the suspects among these jobs, and makes room for the first if it has waited long enough. */
-  async defer(jobs: readonly WaitingJob[]): Promise<void> {
-    const { client, layout } = this.#context;
-    const { runtime } = client;
-    const { groupConcurrency } = this.#options;
+  /** @param isFirst only the first of several suspects can make room, if it has waited long enough */
+  deferralOf(job: Job, isFirst: boolean): Deferral {
+    const { runtime } = this.#context.client;
     const now = runtime.wallNow();
-    const deferOne = async (ready: WaitingJob, index: number): Promise<void> => {
-      const waitedMs = Math.min(sinceCrashMs(ready.record, now), suspectMs);
-      const makesRoom = index === 0 && waitedMs >= makeRoomAfterMs && this.#acceptsSuspect();
-      const delayMs = Math.ceil(runtime.random() * Math.max(deferMs, waitedMs / 10));
-      // A correction for clock skew would move the job, so the next suspect has a fixed time.
-      const due = makesRoom ? { runAt: now + makeRoomMs } : { runAt: now + delayMs, delayMs };
-      const job = await deferSuspect(this.#context, ready, { ...due, groupConcurrency });
-      if (job && makesRoom && this.#acceptsSuspect())
-        this.#process.next = { queue: layout.prefix, job, since: runtime.now() };
-    };
-    await Promise.all(jobs.filter((job) => this.isSuspect(job)).map(deferOne));
+    const waitedMs = Math.min(now - (this.#options.crashesOf(job)?.at ?? 0), suspectMs);
+    const makesRoom = isFirst && waitedMs >= makeRoomAfterMs && this.#acceptsSuspect();
+    const delayMs = Math.ceil(runtime.random() * Math.max(deferMs, waitedMs / 10));
+    // A correction for clock skew would move the job, so the next suspect has a fixed time.
+    return makesRoom ? { runAt: now + makeRoomMs, makesRoom } : { runAt: now + delayMs, delayMs, makesRoom };
+  }
+
+  /** Makes a deferred job the next suspect, unless the process has another by now. */
+  reserve(job: Job): void {
+    if (this.#acceptsSuspect())
+      this.#process.next = { queue: this.#context.layout.prefix, job, since: this.#now() };
+  }
+
+  /** Ends the wait for the next suspect, which is about to start. */
+  endReservation(): void {
+    const { next } = this.#process;
+    this.#process.next = undefined;
+    this.#startTurn();
+    if (next) this.#yieldAfter(next.since);
   }
 
   /** Counts a job as running until the returned function is called. */
-  track(job: Pick<WaitingJob, 'record'>): () => void {
+  track(job: Job): () => void {
     const { runs, next } = this.#process;
     const run = { queue: this.#context.layout.prefix, isSuspect: this.isSuspect(job), since: this.#now() };
     runs.add(run);
-    if (run.isSuspect && run.since >= this.#yieldsUntil) this.#yieldsFrom = run.since + turnMs;
-    if (job === next?.job) {
-      this.#process.next = undefined;
-      this.#yieldAfter(next.since);
-    }
+    if (run.isSuspect) this.#startTurn();
+    if (job === next?.job) this.endReservation();
     return () => {
       invariant?.(runs.has(run), 'a job stops counting as running only once');
       runs.delete(run);
@@ -125,6 +142,10 @@ export class Isolation {
   /** Records that no job is waiting. */
   caughtUp(): void {
     this.#yieldsUntil = -Infinity;
+  }
+
+  #startTurn(): void {
+    if (this.#now() >= this.#yieldsUntil) this.#yieldsFrom = this.#now() + turnMs;
   }
 
   #yieldAfter(since: number): void {
@@ -143,10 +164,6 @@ export class Isolation {
     return next && this.#now() < next.since + makeRoomMs ? next : undefined;
   }
 
-  #isBusy(): boolean {
-    return this.#hasRun((run) => this.#excludes(run));
-  }
-
   #excludes({ queue, since }: Run): boolean {
     return queue === this.#context.layout.prefix && this.#now() < since + exclusiveMs;
   }
@@ -159,26 +176,4 @@ export class Isolation {
   #now(): number {
     return this.#context.client.runtime.now();
   }
-}
-
-/**
- * Delays a ready job without claiming it, because a crash would count against a claimed job.
- *
- * @returns the job at its new location, or undefined if it was no longer ready
- */
-async function deferSuspect(
-  { client: { store }, layout }: QueueContext,
-  job: WaitingJob,
-  due: Pick<DelayedTarget, 'runAt' | 'delayMs' | 'groupConcurrency'>,
-): Promise<WaitingJob | undefined> {
-  const { id, record } = job;
-  let from = locationIn(job);
-  // Only the body names the group of a ready job.
-  if (record.slot !== undefined) from = withBody(from, (await store.get(layout.job(id))).kvs[0]);
-  const to = { kind: 'delayed', ...due, keepsSlot: true } as const;
-  const move = transition(layout, { cause: 'deferSuspect', from, to });
-  const key = layout.delayedAt(due.runAt, id);
-  const { responses } = await store.commit(txn({ if: move.if, then: [...move.then, get(key)] }));
-  const [kv] = kvsOf(responses.slice(-1));
-  return kv && { ...job, deferredTo: waitingAt(layout, key, kv) };
 }

@@ -4,6 +4,7 @@ import { invariant } from '../../base/invariant.js';
 import { type Link, LinkedList } from '../../base/linked-list.js';
 import { Wait } from '../../base/wait.js';
 import type { Hold } from '../../core/hold/hold.js';
+import type { Rate } from '../../core/rate-tokens/rate.js';
 import type { ReservedToken } from '../../core/rate-tokens/token-block.js';
 import type { TokenSupply } from '../../core/rate-tokens/token-supply.js';
 import { isSpaceExceeded } from '../../store/request/outcome.js';
@@ -32,6 +33,8 @@ export interface ReceiveCall {
 export interface Runner {
   /** The token that the runner spends when its handler starts. @default a token that the call itself spends */
   readonly token: StartToken | undefined;
+  /** The `rate` of its worker. */
+  readonly rate: Rate | undefined;
   /** Makes the call return undefined instead of starting over under new limits. @default false */
   readonly isPrefetch?: boolean;
   /** Called with errors after which the call keeps waiting. */

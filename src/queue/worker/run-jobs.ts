@@ -14,6 +14,8 @@ import type { WorkerSupervisor } from './supervisor.js';
 
 /** Claims jobs for the runners and the `receive` calls of one `Queue` object. */
 export interface JobSource {
+  /** Whether the queue is known to have overrides, a paused group or a timed pause. */
+  readonly hasStoredLimits: boolean;
   /** Returns undefined for a prefetch if the queue's limits change, because they may rule out prefetching. */
   receive(
     options: WaitOptions,
@@ -47,7 +49,13 @@ export async function runJobs(worker: Worker, markBusy: () => void): Promise<voi
   // The consumer is shared, so it runs in the async context of whichever call started it.
   const onError = AsyncResource.bind((error: unknown) => supervisor.reportWhileWaiting(error));
   // A spare runner must replace this one before the next claim, however long this job takes to read and validate.
-  const runner: Runner = { token, onError, stop: signal, listener: { claimed: markBusy } };
+  const runner: Runner = {
+    token,
+    rate: supervisor.rate,
+    onError,
+    stop: signal,
+    listener: { claimed: markBusy },
+  };
   /** The next job, requested while the previous one is being settled, so that one request does both. */
   let next: Promise<Delivery> | undefined;
   const outsideJobs = outsideCallbacks(() => new AsyncResource('conclave:runner'));

@@ -15,7 +15,6 @@ import { defaultDrainTimeoutMs } from '../../core/session/stop-sequence.js';
 import { isSpaceExceeded } from '../../store/request/outcome.js';
 import { isAwaitingCredentials } from '../../store/request/rejections.js';
 import { isUnreachableOrUnknown, retry } from '../../store/request/retry.js';
-import { queueTokens } from '../limits/queue-limits.js';
 import { ResultSweeper } from '../maintenance/kept-results.js';
 import type { QueueMaintenance } from '../maintenance/maintenance.js';
 import { resolveDependencies } from '../maintenance/resolve-dependencies.js';
@@ -54,7 +53,8 @@ export class WorkerSupervisor {
   readonly drain: CallbackDrain;
   readonly drainTimeoutMs: number;
   readonly title: string;
-  /** Undefined if the worker has no `rate`. */
+  readonly rate: Rate | undefined;
+  /** Undefined if the worker has no `rate`, or the dispatcher applies it. */
   readonly tokens: TokenSupply | undefined;
   /** Aborts with the caller's signal, on shutdown or close, or with an error that stops all loops. */
   readonly #draining = new AbortController();
@@ -63,7 +63,6 @@ export class WorkerSupervisor {
   readonly #onError: SupervisorOptions['onError'];
   /** The latest warning for each result of `hasLogged`, so that logged errors cannot hide the others. */
   readonly #warnings = new Map<string, { readonly at: number; omitted: number }>();
-  readonly #rate: Rate | undefined;
   #monitor: CallMonitor | undefined;
   #quotaReportedAt = -Infinity;
   /** Whether the worker has had a job since `#untilIdle` last checked. */
@@ -87,8 +86,8 @@ export class WorkerSupervisor {
     if (onError !== undefined && typeof onError !== 'function')
       throw new TypeError('onError must be a function');
     this.#onError = errorListener(client, title, options);
-    this.#rate = rate === undefined ? undefined : checkRate(rate, `${layout.title}: rate`);
-    if (this.#rate) this.tokens = queueTokens(context, this.#rate);
+    this.rate = rate === undefined ? undefined : checkRate(rate, `${layout.title}: rate`);
+    if (this.rate) this.tokens = context.form.queueTokens?.(context, this.rate);
   }
 
   /**
@@ -115,7 +114,7 @@ export class WorkerSupervisor {
     const keepAlive = keepProcessAlive(runtime);
     lifetime.abortOn(client.stopping);
     abortOn(this.#draining, [lifetime.signal]);
-    const removeWorker = WorkerStats.addWorker(this.#context, { concurrency, rate: this.#rate });
+    const removeWorker = WorkerStats.addWorker(this.#context, { concurrency, rate: this.rate });
     const loops = untilEmpty ? [...start(), this.#stopWhenEmpty()] : start();
     try {
       await raceSignal(Promise.all(loops), this.#draining.signal);

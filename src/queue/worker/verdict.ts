@@ -28,6 +28,8 @@ import { copyResult } from './result-copy.js';
 export interface JobClaim {
   /** Sorts the jobs of one priority in queue order. */
   readonly position: string;
+  /** Set once the attempt has started. Any other job uses up no rate. */
+  hasStarted?: boolean;
   /** Called if the claim turns out to be lost, unless the session reports that. */
   onLost?: (() => void) | undefined;
   /**

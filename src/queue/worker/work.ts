@@ -94,7 +94,6 @@ export async function work(
     throw new TypeError(
       `${title}: prefetch cannot be combined with rate, which leaves jobs in the queue until they may start. Remove one of them.`,
     );
-  context.form.rejectOptions?.(title, { prefetch, rate: options.rate });
   const supervisor = new WorkerSupervisor(context, options, title);
   const { signal } = supervisor.stop;
   const prefetcher =

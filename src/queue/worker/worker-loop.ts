@@ -47,6 +47,7 @@ import { groupLimitsOf } from '../limits/limits.js';
 import { QueueLimits } from '../limits/queue-limits.js';
 import type { QueueMaintenance } from '../maintenance/maintenance.js';
 import type { QueueContext } from '../model/context.js';
+import { crashesIn } from '../model/crashes.js';
 import { Search, type SearchResult, type WaitingJob } from '../model/search.js';
 import {
   type Candidates,
@@ -56,11 +57,12 @@ import {
   type PlannedClaim,
   type ReadAhead,
 } from './claimer.js';
+import { deferSuspect } from './defer-suspect.js';
 import { Delivery } from './delivery.js';
 import { IdleWorker } from './idle/idle-worker.js';
 import { wakeSuccessors } from './idle/wake-up.js';
 import { markIfInterrupted } from './interruption-marker.js';
-import { Isolation } from './isolation.js';
+import { Isolation, isolationPollMs } from './isolation.js';
 import { Permits } from './permits.js';
 import { BodyReader, type ReadContext, type ReadJob, readJob } from './read-job.js';
 import {
@@ -89,9 +91,6 @@ const joining: State = { name: 'joining' };
 const idle: State = { name: 'idle' };
 /** The abort reason that cancels a state's requests and waits. It is shared, to save a stack trace per abort. */
 const interrupted = new Error('the pending receives have changed');
-
-/** How often to check whether an isolation has ended by time, or by a job of another `Queue` object. */
-const isolationPollMs = 1_000;
 
 type ConsumerContext = ClaimerContext &
   ReadContext &
@@ -145,7 +144,7 @@ export class Consumer implements JobSource {
   readonly #permits: Permits;
   readonly #search: Search;
   readonly #idleWorker: IdleWorker;
-  readonly #isolation: Isolation;
+  readonly #isolation: Isolation<Pick<WaitingJob, 'record'>>;
   readonly #claimer: Claimer;
   /** The number of jobs that are claimed and not yet settled. */
   #unsettled = 0;
@@ -163,8 +162,15 @@ export class Consumer implements JobSource {
     // Other workers wait for the permit, the tokens or the idle position that this one holds while it searches.
     this.#search = new Search(backgroundStore(context.client.store), context.layout.ready);
     this.#idleWorker = new IdleWorker(context, this.#search, queue.options);
-    this.#isolation = new Isolation(context, queue.options);
+    this.#isolation = new Isolation(context, {
+      ...queue.options,
+      crashesOf: ({ record }) => crashesIn(record),
+    });
     this.#claimer = new Claimer(this.#context, this.#search);
+  }
+
+  get hasStoredLimits(): boolean {
+    return QueueLimits.of(this.#context).key !== undefined;
   }
 
   // 1. Wait: a call becomes pending
@@ -392,7 +398,7 @@ export class Consumer implements JobSource {
   /** Goes idle if the queue is empty or paused. The `immediate` calls, which have `timeoutMs: 0`, then time out. */
   #onFound(found: SearchResult, session: Session, immediate: readonly PendingReceive[]): State {
     this.#pending.clearFailure();
-    const suspect = this.#isolation.nextSuspect; // this process has made room for it, so it goes first
+    const suspect = this.#isolation.nextSuspect as WaitingJob | undefined; // this process has made room for it, so it goes first
     const jobs = suspect ? [suspect] : found.jobs;
     const pause = QueueLimits.of(this.#context).observe(found.revision, found.others[0]?.kvs);
     if (jobs.length > 0 && !pause) return { name: 'claiming', session, jobs };
@@ -431,7 +437,7 @@ export class Consumer implements JobSource {
     // Isolation never delays `Queue.receive`, whose caller decides what runs concurrently.
     const startable = pending.runner ? this.#isolation.startable(screened) : screened;
     const areRunnersBlocked = startable === 'wait' || startable === 'defer';
-    const jobs = areRunnersBlocked ? screened : startable;
+    const jobs = areRunnersBlocked ? screened : screened.slice(0, startable.length);
     const count = Math.min(jobs.length, pending.size, this.#claimer.shareOf(found, this.#unsettled));
     if (position && !(this.#claimer.isCongested && position.joinedBacklog))
       wakeSuccessors(this.#context, position, count);
@@ -612,6 +618,8 @@ export class Consumer implements JobSource {
       timeoutMs: job.body.timeoutMs ?? options.timeoutMs,
       profile: this.#claimer.profileFor(permit),
       permit,
+      // A limit that was stored after the claim also counts the job, although it has no permit.
+      isLimited: () => (permit ?? QueueLimits.of(this.#context).overrides.concurrency) !== undefined,
       onEnd: ({ groupToFill, newGroup }) => {
         if (permit) this.#permits.release(permit);
         onGroup(groupToFill);
@@ -681,7 +689,14 @@ export class Consumer implements JobSource {
   /** Delays suspects that cannot start, and goes to the back of the wait queues, so that another process sees them. */
   async #defer(jobs: readonly WaitingJob[]): Promise<State> {
     this.#idleWorker.leave();
-    await this.#isolation.defer(jobs);
+    const isolation = this.#isolation;
+    const { groupConcurrency } = this.#context.options;
+    const deferOne = async (ready: WaitingJob, index: number): Promise<void> => {
+      const { makesRoom, ...due } = isolation.deferralOf(ready, index === 0);
+      const job = await deferSuspect(this.#context, ready, { ...due, groupConcurrency });
+      if (job && makesRoom) isolation.reserve(job);
+    };
+    await Promise.all(jobs.filter((job) => isolation.isSuspect(job)).map(deferOne));
     this.#pending.releasePermits();
     return searching;
   }

@@ -1,7 +1,6 @@
 import { beforeAll, expect, it } from 'vitest';
 import { mentioning } from '../../support/mentioning.js';
 import { commandLine } from '../fixture.js';
-import { notInFormat2Yet } from '../../support/queue-format.js';
 
 const cli = commandLine();
 
@@ -24,7 +23,6 @@ it.each([
   ['barrier open mails', ''],
   ['config delete mails', ''],
 ])('conclave %s succeeds in the wrong namespace, with a warning', async (command, stdout) => {
-  if (/pause|resume|limits/.test(command)) notInFormat2Yet('pauses and stored limits');
   expect(await cli.run(...command.split(' '), '--namespace', 'elsewhere')).toEqual({
     status: 0,
     stdout,
@@ -39,7 +37,6 @@ it.each([
   ['release --path /raw --force', '/raw', 0],
   ['kv del missing', 'no key', 0],
 ])('conclave %s reports what is unknown', async (command, text, status) => {
-  if (command.includes('pause')) notInFormat2Yet('pauses');
   expect(await cli.run(...command.split(' '))).toMatchObject({
     status,
     stderr: expect.stringContaining(text) as string,
@@ -47,7 +44,6 @@ it.each([
 });
 
 it('a queue can be paused before its first job', async () => {
-  notInFormat2Yet('pauses');
   expect((await cli.run('queue', 'pause', cli.name)).status).toBe(0);
   expect(await cli.other.queue(cli.name).inspect()).toMatchObject({ isPaused: true });
 });

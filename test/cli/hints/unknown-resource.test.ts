@@ -3,7 +3,6 @@ import { notFoundInQueue, type Resource, warnIfUnknown } from '../../../src/cli/
 import { type Conclave, put } from '../../../src/index.js';
 import { World } from '../../../src/testing/index.js';
 import { mentioning } from '../../support/mentioning.js';
-import { isFormat2 } from '../../support/queue-format.js';
 
 afterEach(() => vi.restoreAllMocks());
 
@@ -44,8 +43,7 @@ it('a queue is not known by its pauses and limits, but by a worker or a finished
   await using world = await World.open();
   const client = await world.client();
   const queue = client.queue('q');
-  // notInFormat2Yet: pauses and limits
-  for (const scope of isFormat2() ? [] : [{}, { group: 'g' }]) {
+  for (const scope of [{}, { group: 'g' }]) {
     await queue.pause(scope);
     await queue.setLimits({ ...scope, concurrency: 1 });
   }
@@ -115,7 +113,7 @@ it('a group to pause is reported if it has no jobs, even if it had jobs or was p
   const warning = (group: string): Promise<string> =>
     warningFor(client, { kind: 'queue', name: 'q', group, needsJobs: true });
   await queue.enqueue(1, { id: 'a', group: 'acme' });
-  if (!isFormat2()) await queue.pause({ group: 'acme \u200b' }); // notInFormat2Yet: pauses
+  await queue.pause({ group: 'acme \u200b' });
   expect(await warning('acme')).toBe('');
   expect(await warning('acme \u200b')).toContain('"acme \\u200b" and "acme" look identical');
   await world.run(queue.cancel('a'));

@@ -16,7 +16,6 @@ import {
 } from '../../../src/index.js';
 import { packError, unpackError } from '../../../src/queue/worker/processes/packed-error.js';
 import { World } from '../../../src/testing/index.js';
-import { notInFormat2Yet } from '../../support/queue-format.js';
 import { RecordingLogger } from './recording-logger.js';
 import { deleteClaim } from '../../queue/stored.js';
 
@@ -193,7 +192,6 @@ describe('the lines of a job', () => {
 });
 
 describe.each(['work', 'prefetch', 'workBatches'])('the one warning per minute of %s', (method) => {
-  if (method !== 'work') notInFormat2Yet(method);
   it.each<[string, number, (job: Delivery) => unknown]>([
     ['an error', 1, throwing(new Error('no'))],
     ['a string', 1, throwing('no')],
@@ -298,7 +296,6 @@ describe('a queue that exceeds the limit of lines', () => {
 });
 
 it('logs a lost lock, however many jobs and holds of queues are lost with it', async () => {
-  notInFormat2Yet('maxRunning');
   await using world = await World.open();
   const { transport, runtime } = world.peer();
   const log = new RecordingLogger();

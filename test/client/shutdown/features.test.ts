@@ -5,7 +5,7 @@ import { describe, expect, it, vi } from 'vitest';
 import type { Conclave, Delivery, Hold } from '../../../src/index.js';
 import { relayOutbox } from '../../../src/integrations/outbox/index.js';
 import { World } from '../../../src/testing/index.js';
-import { byFormat, notInFormat2Yet } from '../../support/queue-format.js';
+import { byFormat } from '../../support/queue-format.js';
 import { collectWarnings } from '../../support/warnings.js';
 
 const outcomeOf = (call: Promise<unknown>): Promise<string> => call.then(() => 'resolved', String);
@@ -25,8 +25,7 @@ const workers: Record<string, (client: Conclave, handler: Handler, options?: Opt
 };
 
 // shutdown.md: drain
-describe.each(Object.entries(workers))('a worker (%s)', (way, start) => {
-  if (way !== 'work') notInFormat2Yet(way);
+describe.each(Object.entries(workers))('a worker (%s)', (_, start) => {
   it('runs every job once, whenever the shutdown starts', async () => {
     const warnings = collectWarnings();
     for (let delayMs = 0; delayMs < 150; delayMs += 13) {

@@ -5,7 +5,6 @@ import type { Conclave, Hold } from '../../../src/index.js';
 import { World } from '../../../src/testing/index.js';
 import { outcome } from '../../lock/observe.js';
 import { countSurvivors } from '../../support/garbage.js';
-import { notInFormat2Yet } from '../../support/queue-format.js';
 import { collectWarnings } from '../../support/warnings.js';
 
 type Hang = (hold: Pick<Hold, 'signal'>) => Promise<never>;
@@ -39,8 +38,7 @@ const calls: Record<string, (client: Conclave, hang: Hang) => Promise<unknown>> 
   ),
 };
 
-it.each(Object.entries(calls))('the client frees the lost and hung callback of %s', async (name, call) => {
-  if (name === 'workBatches') notInFormat2Yet('workBatches');
+it.each(Object.entries(calls))('the client frees the lost and hung callback of %s', async (_, call) => {
   await using world = await World.open({ trace: false });
   world.allowKeys('conclave/');
   collectWarnings();

@@ -4,7 +4,6 @@ import { describe, expect, it } from 'vitest';
 import type { Conclave, Hold } from '../../../src/index.js';
 import { World } from '../../../src/testing/index.js';
 import { outcome, ticketsOf } from '../../lock/observe.js';
-import { notInFormat2Yet } from '../../support/queue-format.js';
 import { collectWarnings } from '../../support/warnings.js';
 
 type Callback = () => Promise<unknown>;
@@ -224,7 +223,6 @@ describe('a handler that outlasts the stop of its worker', () => {
 });
 
 it('a batch that only lost one job, and then returned, gives up nothing that it started', async () => {
-  notInFormat2Yet('workBatches');
   await using world = await open();
   const client = await world.client();
   const queue = client.queue('q', { attempts: 1 });

@@ -3,7 +3,6 @@ import { ClosedError, type Conclave, type Hold } from '../../../src/index.js';
 import { World } from '../../../src/testing/index.js';
 import { outcome, ticketsOf } from '../../lock/observe.js';
 import { leasedKeyOf } from '../../queue/stored.js';
-import { notInFormat2Yet } from '../../support/queue-format.js';
 
 type Work = () => Promise<void>;
 
@@ -49,8 +48,7 @@ async function open() {
 
 // guarantees.md: close-keeps-holds
 describe.each(Object.entries(holds))('a %s acquired', (_, acquire) => {
-  describe.each(Object.entries(callbacks))('in the callback of %s', (name, run) => {
-    if (name === 'workBatches') notInFormat2Yet('workBatches');
+  describe.each(Object.entries(callbacks))('in the callback of %s', (_, run) => {
     async function start(world: World, rest: (client: Conclave) => Promise<void>) {
       const client = await world.client();
       let hold: Pick<Hold, 'key' | 'signal'> | undefined;
@@ -175,7 +173,6 @@ describe('close', () => {
   });
 
   it('keeps the maxRunning permit of a handler that is still running', async () => {
-    notInFormat2Yet('maxRunning');
     await using world = await open();
     const [client, other] = [await world.client(), await world.client()];
     const queue = await withJob(client, { maxRunning: 1 });
@@ -207,7 +204,6 @@ describe('close', () => {
   it.each(['work', 'workBatches'] as const)(
     'keeps the lock of a handler that %s has given up on',
     async (method) => {
-      if (method === 'workBatches') notInFormat2Yet('workBatches');
       await using world = await open();
       const client = await world.client();
       const queue = await withJob(client, { timeoutMs: 100, attempts: 1 });

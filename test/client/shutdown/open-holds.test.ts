@@ -5,7 +5,7 @@ import { describe, expect, it } from 'vitest';
 import type { Conclave } from '../../../src/index.js';
 import { World } from '../../../src/testing/index.js';
 import { outcome, ticketsOf } from '../../lock/observe.js';
-import { byFormat, notInFormat2Yet } from '../../support/queue-format.js';
+import { byFormat } from '../../support/queue-format.js';
 import { collectWarnings } from '../../support/warnings.js';
 
 async function open() {
@@ -65,8 +65,7 @@ describe('a shutdown', () => {
       'the permit of an idle worker',
       async (client) => void client.queue('q', { maxRunning: 1 }).work(() => {}),
     ],
-  ])('does not wait for %s', async (what, prepare) => {
-    if (what.includes('permit')) notInFormat2Yet('maxRunning');
+  ])('does not wait for %s', async (_, prepare) => {
     await using world = await open();
     const warnings = collectWarnings();
     const client = await world.client();

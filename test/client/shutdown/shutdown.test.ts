@@ -1,7 +1,6 @@
 import { describe, expect, it, vi } from 'vitest';
 import type { Conclave, Hold } from '../../../src/index.js';
 import { World } from '../../../src/testing/index.js';
-import { notInFormat2Yet } from '../../support/queue-format.js';
 import { collectWarnings } from '../../support/warnings.js';
 
 /** A request that takes `ms`, and that fails like Node's own APIs if the signal aborts. */
@@ -67,7 +66,6 @@ const captureWarnings = () => vi.spyOn(process, 'emitWarning').mockReturnValue()
 
 // shutdown.md: drain
 describe.each(Object.entries(loops))('%s', (name, start) => {
-  if (/prefetch|Batches/.test(name)) notInFormat2Yet(name);
   const isJob = name.startsWith('work');
 
   it(isJob ? 'finishes its job in a shutdown' : 'is aborted when a shutdown starts', async () => {

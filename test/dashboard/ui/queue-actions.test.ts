@@ -3,7 +3,6 @@ import type { JobView, QueueRequest } from '../../../src/dashboard/overview/view
 import { createUi, type Ui } from '../../../src/dashboard/ui/index.js';
 import type { Conclave, Queue } from '../../../src/index.js';
 import { fixtureForEach, mails } from '../overview/fixture.js';
-import { isFormat2, notInFormat2Yet } from '../../support/queue-format.js';
 
 // Each test reads a view, lets something happen, and then sends the action that the page would send for that view.
 
@@ -162,13 +161,11 @@ const cases: readonly Case[] = [
 
 /** Returns everything that an action could change. */
 async function snapshot(): Promise<unknown> {
-  const limits = isFormat2() ? [] : [queue.limits(), queue.groupLimits()]; // notInFormat2Yet: limits
+  const limits = [queue.limits(), queue.groupLimits()];
   return Promise.all([queue.get('a'), ...limits, queue.schedules()]);
 }
 
-describe.for(cases)('the $name', ({ name, setUp, show, meanwhile, done, rejected }) => {
-  if (name.includes('pause')) notInFormat2Yet('pauses');
-
+describe.for(cases)('the $name', ({ setUp, show, meanwhile, done, rejected }) => {
   it('applies to what was shown', async () => {
     await run(setUp());
     expect(await run(send(await show()))).toMatch(new RegExp(`^200 ${done}`));
@@ -249,14 +246,12 @@ it('deletes a schedule that has fired since it was shown', async () => {
 });
 
 it('replaces a timed pause that was shown', async () => {
-  notInFormat2Yet('pauses');
   await run(queue.pause({ forMs: 600_000 }));
   expect(await run(send(await onPause('pause')()))).toMatch(/^200/);
   expect((await run(queue.limits())).paused).toMatchObject({ until: undefined });
 });
 
 it('says if the queue of a resumed group is still paused', async () => {
-  notInFormat2Yet('pauses');
   await run(queue.pause({ group: 'acme' }));
   await run(queue.pause());
   expect(await run(send(await onPause('resume', 'acme')()))).toContain('The whole queue is still paused');

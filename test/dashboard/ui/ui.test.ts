@@ -8,7 +8,7 @@ import { readSchedules } from '../../../src/queue/read/index.js';
 import { World } from '../../../src/testing/index.js';
 import { createUi, type Ui, type UiOptions } from '../../../src/dashboard/ui/index.js';
 import { mentioning } from '../../support/mentioning.js';
-import { byFormat, notInFormat2Yet } from '../../support/queue-format.js';
+import { byFormat } from '../../support/queue-format.js';
 
 const mount = 'http://shop.example/admin/conclave';
 const orders = { namespace: 'shop', kind: 'mutex', name: 'orders/42' };
@@ -150,7 +150,6 @@ describe('a stream of views', () => {
   });
 
   it('closes when the client starts to shut down, and cannot be reopened during the drain', async () => {
-    notInFormat2Yet('pauses');
     const seen = collect(await live());
     await world.advance(1_000);
     let endDrain = (): void => {};
@@ -198,7 +197,6 @@ describe('a change', () => {
   });
 
   it('is rejected when sent as a form would send it, and applied when sent as the dashboard does', async () => {
-    notInFormat2Yet('pauses');
     expect((await send('/do', { method: 'POST', body: JSON.stringify(pause) })).status).toBe(403);
     expect(await change(pause, { origin: 'http://shop.example' })).toEqual({
       status: 200,
@@ -227,7 +225,6 @@ describe('a change', () => {
   });
 
   it("is limited to the client's namespace by default, as are reads", async () => {
-    notInFormat2Yet('pauses');
     const billing = await world.client({ namespace: 'billing' });
     await world.run(shop.queue('mails').enqueue(1));
     await world.run(billing.queue('invoices').enqueue(1));
@@ -440,7 +437,6 @@ describe('an action on a job group', () => {
   });
 
   it('reaches the hook with its group, and leaves other groups unchanged', async () => {
-    notInFormat2Yet('pauses');
     const queue = shop.queue('mails');
     const fail = async (group: string): Promise<void> => {
       await queue.enqueue(1, { group, priority: 9 });

@@ -5,13 +5,11 @@ import { type Delivery, FailJob, type Queue, toText } from '../../../src/index.j
 import { contextOf } from '../../../src/integrations/otel/index.js';
 import { relayOutbox } from '../../../src/integrations/outbox/index.js';
 import { deleteClaim } from '../../queue/stored.js';
-import { notInFormat2Yet } from '../../support/queue-format.js';
 import { inSpan, Observed } from './observed.js';
 
 class Bounced extends Error {}
 
 it("each job continues its producer's trace, not its worker's", async () => {
-  notInFormat2Yet('maxRunning');
   await using seen = await Observed.open();
   const senders = ['a', 'b', 'c'];
   await Promise.all(senders.map((id) => inSpan(id, () => seen.queue.enqueue(1, { id }))));
@@ -25,7 +23,6 @@ it("each job continues its producer's trace, not its worker's", async () => {
 });
 
 it('each job of a batch has its own span and is counted, and the handler runs in none of the spans', async () => {
-  notInFormat2Yet('workBatches');
   await using seen = await Observed.open();
   for (const id of ['a', 'b']) await inSpan(id, () => seen.queue.enqueue(1, { id }));
   const stop = new AbortController();

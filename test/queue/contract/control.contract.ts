@@ -2,7 +2,6 @@ import { expect, it } from 'vitest';
 import { until } from '../../lock/harness.js';
 import type { Harness } from '../../lock/harness.js';
 import { outcome } from '../../lock/observe.js';
-import { byFormat, isFormat2, notInFormat2Yet } from '../../support/queue-format.js';
 import {
   expectNothing,
   mark,
@@ -24,7 +23,6 @@ const hourMs = 3_600_000;
  */
 export function controlContract(harness: Harness): void {
   it('holds back a group until its pause has ended and its rate has a token', async () => {
-    notInFormat2Yet('pauses, rates');
     const { one, other } = pairOn(harness);
     await one.setLimits({ group: 'a', concurrency: 3, rate: { max: 2, perMs: hourMs } });
     await one.enqueueAll([1, 2, 3].map((value) => ({ value, group: 'a' })));
@@ -40,7 +38,6 @@ export function controlContract(harness: Harness): void {
   });
 
   it('delivers no jobs from when any process pauses it until any process resumes it', async () => {
-    notInFormat2Yet('pauses');
     const { one, other } = pairOn(harness);
     await one.enqueue('x');
     const running = await one.receive();
@@ -134,7 +131,6 @@ export function controlContract(harness: Harness): void {
   });
 
   it('runs at most maxRunning jobs concurrently across all processes', async () => {
-    notInFormat2Yet('maxRunning');
     const { one, other } = pairOn(harness, { maxRunning: 2 });
     await one.enqueueAll([1, 2, 3, 4].map((value) => ({ value })));
     const first = await one.receive();
@@ -182,7 +178,7 @@ export function controlContract(harness: Harness): void {
 
   it('emits the lifecycle events of a job in order, and events for pause and resume', async () => {
     const { one, other } = pairOn(harness);
-    const collected = await collectEventsUntil(one, isFormat2() ? 'completed' : 'resumed');
+    const collected = await collectEventsUntil(one, 'resumed');
     const { id } = await other.enqueue('x', { priority: 3, group: 'g' });
     const first = await other.receive();
     await first.progress('half');
@@ -190,7 +186,7 @@ export function controlContract(harness: Harness): void {
     await (await one.receive()).release();
     const last = await other.receive();
     await last.ack('result');
-    if (!isFormat2()) await other.pause().then(() => other.resume());
+    await other.pause().then(() => other.resume());
 
     const events = await collected();
     expect(events).toMatchObject([
@@ -202,7 +198,8 @@ export function controlContract(harness: Harness): void {
       { kind: 'returned', id },
       { kind: 'started', id, attempt: 2, fencingToken: last.fencingToken },
       { kind: 'completed', id, result: 'result' },
-      ...byFormat([{ kind: 'paused' }, { kind: 'resumed' }], []),
+      { kind: 'paused' },
+      { kind: 'resumed' },
     ]);
     const revisions = events.map(({ revision }) => revision);
     expect(revisions).toEqual([...revisions].sort((a, b) => (a < b ? -1 : 1)));

@@ -2,7 +2,6 @@ import { expect, it } from 'vitest';
 import { FailJob } from '../../../src/index.js';
 import { outcome } from '../../lock/observe.js';
 import type { Harness } from '../../lock/harness.js';
-import { notInFormat2Yet } from '../../support/queue-format.js';
 import { expectNothing, mark, pairOn, untilAborted, untilState } from '../pair.js';
 
 /** Tests the guarantees of `work`. */
@@ -33,7 +32,6 @@ export function workContract(harness: Harness): void {
   });
 
   it('prefetches jobs, and returns them in order when the queue is paused', async () => {
-    notInFormat2Yet('prefetch');
     const { one, other } = pairOn(harness);
     const values = Array.from({ length: 40 }, (_, value) => value);
     const jobs = await one.enqueueAll(values.map((value) => ({ value, id: String(99 - value) })));
@@ -62,7 +60,6 @@ export function workContract(harness: Harness): void {
   });
 
   it('passes a batch in queue order, and acknowledges the jobs that its handler did not settle', async () => {
-    notInFormat2Yet('workBatches');
     const { one, other } = pairOn(harness);
     const ids = [
       'ack',

@@ -545,28 +545,6 @@ it('maxSize counts waiting and running jobs under both names', async () => {
   expect(await queue.enqueue('more')).toMatchObject({ created: true });
 });
 
-it('features that format 2 lacks fail before any request', async () => {
-  await using world = await World.open();
-  const [client, queue] = await open(world);
-  await queue.enqueue('x');
-  const delivery = await queue.receive();
-  await world.settle();
-  const before = world.calls(client).length;
-  const calls = [
-    () => queue.pause(),
-    () => queue.setLimits({ concurrency: 1 }),
-    () => queue.workBatches(() => {}),
-    () => queue.work(() => {}, { prefetch: 1 }),
-    () => queue.work(() => {}, { rate: { max: 1, perMs: 1_000 } }),
-    () => delivery.postpone({ delayMs: 1, pause: 'queue' }),
-  ];
-  for (const call of calls) await expect(call()).rejects.toMatchObject({ code: 'UNSUPPORTED' });
-  for (const options of [{ maxRunning: 1 }, { groupRate: { max: 1, perMs: 1_000 } }])
-    expect(() => client.queue('q', options)).toThrow('is not supported');
-  expect(world.calls(client)).toHaveLength(before);
-  await delivery.ack();
-});
-
 it('edits of grouped jobs write no key of format 1', async () => {
   await using world = await World.open();
   const [, queue] = await open(world);

@@ -2,6 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { toText } from '../../../src/base/bytes.js';
 import type { Conclave } from '../../../src/index.js';
 import { ListKeys } from '../../../src/queue/lists/keys.js';
+import { RevisionClock } from '../../../src/queue/limits/revision-clock.js';
 import { Mirror } from '../../../src/queue/lists/mirror.js';
 import { blockOf, positionIn, type Stretch } from '../../../src/queue/lists/stretch.js';
 import { encodeValue } from '../../../src/queue/lists/values.js';
@@ -106,7 +107,7 @@ class Rig implements AsyncDisposable {
 
   /** Returns a view of all keys at a revision. */
   stored(revision = 0n): QueueView {
-    const view = new QueueView(keys);
+    const view = new QueueView(keys, new RevisionClock({ now: () => 0, wallNow: () => 0 }));
     for (const kv of this.world.engine.execute('get', get(prefix(keys.live), { revision })).kvs)
       view.set(toText(kv.key), kv, 0);
     return view;

@@ -247,8 +247,8 @@ describe('a plan', () => {
     state.enqueue({ group: 'a' });
     const view = state.view();
 
-    expect(plan(view, state.situation(view)).own).toHaveLength(0);
-    expect(plan(view, { ...state.situation(view), finishing: ['a'] }).own).toHaveLength(1);
+    expect(plan(view, state.situation(view)).own.stretches).toHaveLength(0);
+    expect(plan(view, { ...state.situation(view), finishing: ['a'] }).own.stretches).toHaveLength(1);
   });
 
   it('refuses the second of two plans that start different jobs of a group', () => {

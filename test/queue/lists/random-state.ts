@@ -2,6 +2,7 @@ import { toText } from '../../../src/base/bytes.js';
 import type { Holder } from '../../../src/core/session/holder.js';
 import { ListChange } from '../../../src/queue/lists/change.js';
 import { firstUnused, ListKeys } from '../../../src/queue/lists/keys.js';
+import { RevisionClock } from '../../../src/queue/limits/revision-clock.js';
 import type { Plan, Situation } from '../../../src/queue/lists/planner.js';
 import { blockOf, positionIn, slice, type Stretch } from '../../../src/queue/lists/stretch.js';
 import { encodeValue, listIn, type WorkerEntry, workerIn } from '../../../src/queue/lists/values.js';
@@ -154,7 +155,7 @@ export class State {
   /** @param share the share of the keys before which the windows end. @default the view has all keys */
   view(share = 1): QueueView {
     const { kvs } = this;
-    const view = new QueueView(keys);
+    const view = new QueueView(keys, new RevisionClock({ now: () => now, wallNow: () => now }));
     const windows = windowsOf(view);
     for (const window of windows) {
       const inside = kvs.filter(({ key }) => toText(key).startsWith(window.prefix));
@@ -178,7 +179,9 @@ export class State {
       worker: own,
       jobs: Math.max(0, (entry?.capacity ?? 0) - running - offered),
       bytes: 512 * 1024,
+      leaving: 0,
       finishing: [],
+      offered,
       isClaiming: false,
       maxCompares: this.maxCompares,
       now,
@@ -190,7 +193,7 @@ export class State {
   }
 
   /** Commits a plan as a worker does. @returns whether it was applied */
-  apply({ change: planned, own: stretches }: Plan): boolean {
+  apply({ change: planned, own: { stretches } }: Plan): boolean {
     const change = new ListChange(keys);
     const used = new Set(this.kvs.map(({ key }) => toText(key)));
     if (planned) change.include(planned);

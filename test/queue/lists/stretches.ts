@@ -31,5 +31,5 @@ export async function sizesOf(world: World, start: string): Promise<number[]> {
 export function mirrorLoads(world: World, client: Conclave): number {
   return world
     .calls(client)
-    .filter((call) => call.method === 'get' && toText(call.request.range.key).endsWith('/live/')).length;
+    .filter((call) => call.method === 'get' && toText(call.request.range.key).endsWith('/limits/')).length;
 }

@@ -3,7 +3,6 @@ import { describe, expect, it } from 'vitest';
 import type { Delivery, Queue } from '../../../src/index.js';
 import { World } from '../../../src/testing/index.js';
 import { RecordingLogger } from '../../client/logging/recording-logger.js';
-import { notInFormat2Yet } from '../../support/queue-format.js';
 
 const minute = 60_000;
 const skip = { overlap: 'skip' } as const;
@@ -66,8 +65,7 @@ describe('the log of a schedule that skips occurrences', () => {
     ['in a paused queue', (queue) => queue.pause().then(() => work(queue, () => {}))],
     ['in a paused group', (queue) => queue.pause({ group: 'g' }).then(() => work(queue, () => {}))],
     ['waiting for a retry', (queue) => work(queue, () => Promise.reject(new Error('down')))],
-  ])('has one line for a job that is %s', async (state, prepare) => {
-    if (state.includes('paused')) notInFormat2Yet('pauses');
+  ])('has one line for a job that is %s', async (_, prepare) => {
     await using world = await World.open({ trace: false });
     const log = new RecordingLogger();
     const { queue } = await open(world, log);

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { type Conclave, type Queue, type QueueOptions, WaitTimeoutError } from '../../../src/index.js';
 import { World } from '../../../src/testing/index.js';
-import { assertsFormat1, byFormat, isFormat2, notInFormat2Yet } from '../../support/queue-format.js';
+import { assertsFormat1, byFormat, isFormat2 } from '../../support/queue-format.js';
 import { expectNothing } from '../pair.js';
 import { isPermitRelease, isPromotion } from '../requests.js';
 
@@ -103,7 +103,6 @@ describe.each<[string, Omit<QueueOptions, 'schema'>, typeof slowKeeperIn?]>([
   ['with maxRunning', { maxRunning: 1 }],
   ['while another process is starting the maintenance', {}, slowKeeperIn],
 ])('a script that polls %s', (_, options, startOther) => {
-  if (options.maxRunning) notInFormat2Yet('maxRunning');
   it.each(backlogs)('finds %s', async (_, fill, values) => {
     await using world = await World.open({ trace: false });
     const producer = await scriptIn(world);
@@ -191,7 +190,6 @@ it.each([
 );
 
 it('a first poll claims a job as soon as it has ended a pause', async () => {
-  notInFormat2Yet('pauses');
   await using world = await World.open({ trace: false });
   const producer = await scriptIn(world);
   await world.run(producer.queue('q').enqueueAll([...manyGroups, { value: 1 }]));
@@ -330,7 +328,6 @@ it('a poll does not wait for its process to stop enqueuing jobs of a full group'
 
 // guarantees.md: no-false-empty
 describe('a poll does not time out because of a permit that its own process is releasing', () => {
-  notInFormat2Yet('maxRunning');
   async function withSlowRelease(world: World): Promise<Conclave> {
     const script = await scriptIn(world);
     world.delayRequest(script, { method: 'txn', where: isPermitRelease, isSilent: true, ms: 100 });

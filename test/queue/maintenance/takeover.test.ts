@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { Conclave, prefix, type Queue } from '../../../src/index.js';
 import { type ClientOptions, World } from '../../../src/testing/index.js';
-import { assertsFormat1, byFormat, notInFormat2Yet } from '../../support/queue-format.js';
+import { assertsFormat1, byFormat } from '../../support/queue-format.js';
 
 const sessionTtlMs = 3_000;
 const takeoverMs = sessionTtlMs + 500;
@@ -46,8 +46,7 @@ const duties: [string, (queue: Queue) => Promise<unknown>][] = [
 
 // guarantees.md: queue-progress
 describe('a process that stalls with the keep-alive thread', () => {
-  it.each(duties)('hands over %s, keeps its holds, and reports no loss', async (duty, add) => {
-    if (/rate|token|pause/.test(duty)) notInFormat2Yet('rates');
+  it.each(duties)('hands over %s, keeps its holds, and reports no loss', async (_, add) => {
     await using world = await World.open({ trace: false });
     const fleet = new Fleet(world);
     const logged: unknown[] = [];
@@ -103,7 +102,6 @@ describe('a process that stalls with the keep-alive thread', () => {
     { when: 'that arrived during its stall', stalls: 1, awakeMs: 0, hasDeploys: true },
     { when: 'that changes in each of its rare stalls', stalls: 3, awakeMs: takeoverMs, hasDeploys: true },
   ])('leaves timing to a healthy holder $when', async ({ stalls, awakeMs, hasDeploys }) => {
-    notInFormat2Yet('rates');
     await using world = await World.open({ trace: false });
     const fleet = new Fleet(world);
     const hourMs = 3_600_000;
@@ -141,7 +139,6 @@ describe('a process that stalls with the keep-alive thread', () => {
   });
 
   it('keeps to its group rate although the limit keeper has lost its ticket', async () => {
-    notInFormat2Yet('rates');
     await using world = await World.open({ trace: false });
     const fleet = new Fleet(world);
     const busy = await fleet.client({ keepAlive: 'thread' });
@@ -162,7 +159,6 @@ describe('a process that stalls with the keep-alive thread', () => {
   });
 
   it('remains the limit keeper although it has a ticket for each of two group rates', async () => {
-    notInFormat2Yet('rates');
     await using world = await World.open({ trace: false });
     const fleet = new Fleet(world);
     const busy = await fleet.client({ keepAlive: 'thread' });
@@ -184,7 +180,6 @@ describe('a process that stalls with the keep-alive thread', () => {
   });
 
   it('gives up the rate tokens that it was waiting for', async () => {
-    notInFormat2Yet('rates');
     await using world = await World.open({ trace: false });
     const fleet = new Fleet(world);
     const [busy, free] = [await fleet.client({ keepAlive: 'thread' }), await fleet.client()];
@@ -240,7 +235,6 @@ describe('a process that stalls in every job of another queue', () => {
     { what: 'jobs under a group rate', queue: { groupRate: { max: 2, perMs: 10_000 } }, job: { group: 'g' } },
     { what: 'jobs under maxRunning', queue: { maxRunning: 1 } },
   ])('starts $what after the last free worker has left', async ({ queue, work, job }) => {
-    if (queue ?? work) notInFormat2Yet('rates, maxRunning');
     await using world = await World.open({ trace: false, seed: 1 });
     const fleet = new Fleet(world);
     const [free, busy] = [await fleet.client(), await fleet.client({ keepAlive: 'thread' })];
@@ -284,8 +278,7 @@ describe('a process that etcd rejects', () => {
   ];
 
   describe.each(rejections)('%s', (_, reject) => {
-    it.each(duties)('hands over %s, keeps its lock, and returns once it is allowed', async (duty, add) => {
-      if (/rate|token|pause/.test(duty)) notInFormat2Yet('rates');
+    it.each(duties)('hands over %s, keeps its lock, and returns once it is allowed', async (_, add) => {
       await using world = await World.open({ trace: false });
       const fleet = new Fleet(world);
       const [rejected, healthy] = [await fleet.client(), await fleet.client()];

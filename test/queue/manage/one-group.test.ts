@@ -3,7 +3,7 @@ import { describe, expect, it, vi } from 'vitest';
 import type { JobsByState, Queue } from '../../../src/index.js';
 import { World } from '../../../src/testing/index.js';
 import { mentioning } from '../../support/mentioning.js';
-import { assertsFormat1, byFormat, notInFormat2Yet } from '../../support/queue-format.js';
+import { assertsFormat1, byFormat } from '../../support/queue-format.js';
 
 const hourMs = 3_600_000;
 
@@ -93,7 +93,6 @@ describe('reading one group', () => {
   });
 
   it('reports the pause of the group or of its queue', async () => {
-    notInFormat2Yet('pauses');
     await using world = await World.open();
     const queue = (await world.client()).queue('q');
     const paused = (): Promise<boolean[]> =>

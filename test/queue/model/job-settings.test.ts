@@ -3,7 +3,6 @@ import { z } from 'zod';
 import { jobType, prefix, type Queue, type QueueOptions } from '../../../src/index.js';
 import { QueueLayout } from '../../../src/queue/model/keys.js';
 import { World } from '../../../src/testing/index.js';
-import { notInFormat2Yet } from '../../support/queue-format.js';
 
 const minuteMs = 60_000;
 const hourMs = 60 * minuteMs;
@@ -57,8 +56,7 @@ describe('attempts and backoff', () => {
     expect(await countAttempts(world, worker)).toBe(count);
   });
 
-  it.each(Object.entries(writers))('of the worker apply to a job from %s', async (writer, write) => {
-    if (!/^enqueue(All)?$/.test(writer)) notInFormat2Yet(writer);
+  it.each(Object.entries(writers))('of the worker apply to a job from %s', async (_, write) => {
     await using world = await World.open();
     const [producer, worker] = await open(world, {}, { attempts: 1 });
     await world.run(write(producer, 'x'));
@@ -134,8 +132,7 @@ describe('keepMs', () => {
     expect((await producer.enqueue('x', { id: 'j' })).created).toBe(ms === 0);
   });
 
-  it.each(Object.entries(writers))('of the producer applies to a job from %s', async (writer, write) => {
-    if (!/^enqueue(All)?$/.test(writer)) notInFormat2Yet(writer);
+  it.each(Object.entries(writers))('of the producer applies to a job from %s', async (_, write) => {
     await using world = await World.open();
     const [producer, worker] = await open(world, { keepMs: minuteMs }, {});
     await world.run(write(producer, 'x'));
@@ -187,8 +184,7 @@ describe('a value that the schema of the worker rejects', () => {
     return (await worker.inspect()).dead;
   }
 
-  it.each(Object.entries(writers))('waits for a newer worker if %s validated it', async (writer, write) => {
-    if (!/^enqueue(All)?$/.test(writer)) notInFormat2Yet(writer);
+  it.each(Object.entries(writers))('waits for a newer worker if %s validated it', async (_, write) => {
     await using world = await World.open();
     const [producer, worker] = await open(world, current, { ...old, attempts: 1 });
     await world.run(write(producer, 'de'));

@@ -1,7 +1,6 @@
 import { describe, expect, it, vi } from 'vitest';
 import type { Conclave, QueueEvent } from '../../../src/index.js';
 import { World } from '../../../src/testing/world.js';
-import { notInFormat2Yet } from '../../support/queue-format.js';
 
 /** Collects the events of the queue `q` as they arrive. */
 class Reader implements AsyncDisposable {
@@ -69,7 +68,6 @@ describe('queue events', () => {
   });
 
   it('report a cancellation that shares its revision with a step', async () => {
-    notInFormat2Yet('pauses');
     await using harness = await Harness.open();
     const { world, client, events } = harness;
     const queue = client.queue('q');
@@ -196,7 +194,6 @@ describe('queue events', () => {
   });
 
   it('report a delayed job and a grouped job once each, and report a pause', async () => {
-    notInFormat2Yet('pauses');
     await using harness = await Harness.open();
     const { world, client, events } = harness;
     const queue = client.queue('q');

@@ -5,7 +5,7 @@ import { positionOf } from '../../../src/queue/model/recent-list.js';
 import { TransportError } from '../../../src/store/transport.js';
 import { type RequestTo, World } from '../../../src/testing/index.js';
 import { fullAfter } from '../../lock/wait-queues.js';
-import { assertsFormat1, notInFormat2Yet } from '../../support/queue-format.js';
+import { assertsFormat1 } from '../../support/queue-format.js';
 import { largestVisit, visitsDuring } from '../../support/visits.js';
 import { completeNext, mark } from '../pair.js';
 import { isSettlement } from '../requests.js';
@@ -198,7 +198,6 @@ describe('a record', () => {
     ['a low --max-txn-ops', { concurrency: 120 }, 16],
     ['prefetching', { prefetch: 20 }, 128],
   ])('is written for every job with %s', async (_, options, maxTxnOps) => {
-    if ('prefetch' in options) notInFormat2Yet('prefetch');
     await using world = await World.open({ trace: false });
     const queue = (await world.client()).queue('q', { keepRecent: 1_000 });
     await world.run(queue.enqueueAll(numbers(240).map((value) => ({ value, id: value }))));
@@ -210,7 +209,6 @@ describe('a record', () => {
   });
 
   it('is written for the jobs of a batch, and beside follow-up jobs', async () => {
-    notInFormat2Yet('workBatches');
     await using world = await World.open();
     const queue = (await world.client()).queue('q', { keepRecent: 100 });
     await queue.enqueue('first');

@@ -4,7 +4,7 @@ import type { JobStreamOptions } from '../../../src/queue/read/events.js';
 import type { JobStreamEvent } from '../../../src/queue/read/watch-job.js';
 import { World } from '../../../src/testing/world.js';
 import { mentioning } from '../../support/mentioning.js';
-import { byFormat, notInFormat2Yet } from '../../support/queue-format.js';
+import { byFormat } from '../../support/queue-format.js';
 
 type Stream = AsyncGenerator<JobStreamEvent, void, undefined>;
 
@@ -28,8 +28,6 @@ function kindsOf(events: readonly (JobStreamEvent | QueueEvent)[]): string {
 /** The life of the job `x`. The streams open between `before` and `after`. */
 interface Scenario {
   readonly options?: { readonly keepMs: number };
-  /** A feature that format 2 lacks. */
-  readonly needs?: string;
   readonly before: (queue: Queue, world: World) => Promise<unknown>;
   readonly after: (queue: Queue, world: World) => Promise<unknown>;
   readonly state: string;
@@ -105,14 +103,12 @@ const scenarios: Record<string, Scenario> = {
   'completes without retention': { ...basic['reports progress'], options: { keepMs: 0 } },
   'is canceled without retention': { ...basic['is canceled while running'], options: { keepMs: 0 } },
   'is cleared': {
-    needs: 'clear',
     before: enqueue,
     after: (queue) => queue.clear(),
     state: 'ready',
     kinds: 'cancelled',
   },
   'waits for a dependency': {
-    needs: 'flows',
     before: (queue) =>
       queue.enqueueFlow([
         { id: 'first', value: 'v' },
@@ -123,7 +119,6 @@ const scenarios: Record<string, Scenario> = {
     kinds: 'started completed',
   },
   'is changed and replaced while waiting': {
-    needs: 'replace',
     before: (queue) => queue.enqueue('v', { id: 'x', delayMs: 60_000 }),
     async after(queue) {
       await queue.change('x', { priority: 3 });
@@ -134,7 +129,6 @@ const scenarios: Record<string, Scenario> = {
     kinds: 'started completed',
   },
   'has a next run': {
-    needs: 'replace',
     before: enqueue,
     async after(queue) {
       await (await replaceWhileRunning(queue)).fail('no');
@@ -186,7 +180,6 @@ async function check(world: World, queue: Queue, { before, after, state, kinds }
 describe('the events of one job', () => {
   // guarantees.md: event-order
   it.each(Object.entries(scenarios))('match those of the queue if it %s', async (_, scenario) => {
-    if (scenario.needs) notInFormat2Yet(scenario.needs);
     await using world = await World.open();
     await check(world, (await world.client()).queue('q', scenario.options), scenario);
   });

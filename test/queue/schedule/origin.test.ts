@@ -1,7 +1,6 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { Conclave, Queue } from '../../../src/index.js';
 import { World } from '../../../src/testing/index.js';
-import { notInFormat2Yet } from '../../support/queue-format.js';
 
 /** A name that resembles an id itself. */
 const name = 'a/b\n@2020-01-01T00:00:00.000Z';
@@ -52,7 +51,6 @@ describe.each([undefined, 'g'])('a scheduled job in the group %s', (group) => {
   });
 
   it('has them in a handler and in a batch handler', async () => {
-    notInFormat2Yet('workBatches');
     const seen: object[] = [];
 
     await world.run(queue.work((job) => void seen.push(job), { untilEmpty: true }));

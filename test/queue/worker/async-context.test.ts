@@ -2,7 +2,6 @@ import { AsyncLocalStorage } from 'node:async_hooks';
 import { expect, it } from 'vitest';
 import type { Conclave } from '../../../src/index.js';
 import { World } from '../../../src/testing/index.js';
-import { notInFormat2Yet } from '../../support/queue-format.js';
 
 type Loop = (client: Conclave, callback: () => void, onError: () => void) => Promise<void>;
 
@@ -36,7 +35,6 @@ it('each job handler starts in the context of the work call', async () => {
 });
 
 it('each batch handler starts in the context of the workBatches call', async () => {
-  notInFormat2Yet('workBatches');
   const loop: Loop = (client, handler, onError) =>
     client.queue('q').workBatches(handler, { maxBatchSize: 1, onError });
   expect(await contextsIn(loop)).toEqual(clean);

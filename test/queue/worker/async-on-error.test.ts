@@ -1,10 +1,8 @@
 import { describe, expect, it, vi } from 'vitest';
 import type { Conclave, WorkOptions } from '../../../src/index.js';
 import { World } from '../../../src/testing/index.js';
-import { notInFormat2Yet } from '../../support/queue-format.js';
 
 describe.each(['work', 'prefetch', 'workBatches'])('an async onError of %s', (way) => {
-  if (way !== 'work') notInFormat2Yet(way);
   /** Starts a worker on two jobs, each of which fails after 100 ms. */
   async function start(world: World, onError: (client: Conclave) => unknown, others: WorkOptions = {}) {
     const client = await world.client();

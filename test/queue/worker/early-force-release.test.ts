@@ -1,6 +1,5 @@
 import { expect, it } from 'vitest';
 import { World } from '../../../src/testing/index.js';
-import { notInFormat2Yet } from '../../support/queue-format.js';
 import { resendWrites } from '../../support/resending-proxy.js';
 import { isClaim } from '../requests.js';
 
@@ -11,7 +10,6 @@ it.each([
 ])(
   'a job that is force-released before its claim is confirmed runs once, without an error: %j %j',
   async (queueOptions, jobOptions) => {
-    if ('maxRunning' in queueOptions) notInFormat2Yet('maxRunning');
     await using world = await World.open();
     const operator = (await world.client()).queue('q', queueOptions);
     await operator.enqueue('x', { id: 'j', ...jobOptions });

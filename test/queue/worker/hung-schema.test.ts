@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import type { Conclave, Queue, QueueOptions } from '../../../src/index.js';
 import { World } from '../../../src/testing/index.js';
 import { outcome } from '../../lock/observe.js';
-import { byFormat, isFormat2, notInFormat2Yet } from '../../support/queue-format.js';
+import { byFormat, isFormat2 } from '../../support/queue-format.js';
 
 type Consume = (queue: Queue, run: (id: string) => void, signal: AbortSignal) => Promise<void>;
 
@@ -39,8 +39,7 @@ async function open(world: World, options: QueueOptions = {}): Promise<Fixture> 
   return { client, producer, queue: client.queue('q', { ...options, schema }) };
 }
 
-describe.each(Object.entries(consumers))('a validation that hangs in %s', (way, consume) => {
-  if (way === 'prefetch' || way === 'workBatches') notInFormat2Yet(way);
+describe.each(Object.entries(consumers))('a validation that hangs in %s', (_, consume) => {
   type Interrupt = (fixture: Fixture & { world: World; stop: AbortController }) => unknown;
   it.each<[string, Interrupt, object, string]>([
     ['timeoutMs', ({ world }) => world.advance(5_000), { state: 'dead', reason: 'failed' }, 'b'],
@@ -81,7 +80,6 @@ describe('a validation that outlasts its call', () => {
   });
 
   it('does not keep the permits of other calls', async () => {
-    notInFormat2Yet('maxRunning');
     await using world = await World.open();
     const { queue, producer } = await open(world, { maxRunning: 2 });
     await producer.cancel('b');
@@ -94,7 +92,6 @@ describe('a validation that outlasts its call', () => {
   });
 
   it('still times out while its batch worker is busy', async () => {
-    notInFormat2Yet('workBatches');
     await using world = await World.open();
     const { client, queue, producer } = await open(world, { timeoutMs: 3_000 });
     void queue.workBatches(() => world.sleep(client, 500), { onError, maxBatchSize: 2 });

@@ -1,7 +1,6 @@
 import { beforeEach, expect, it, vi } from 'vitest';
 import type { Delivery, Queue } from '../../../src/index.js';
 import { World } from '../../../src/testing/index.js';
-import { notInFormat2Yet } from '../../support/queue-format.js';
 import { collectEventsUntil } from '../pair.js';
 
 beforeEach(() => {
@@ -17,7 +16,6 @@ it.each<[string, unknown, unknown, true | undefined]>([
   ['NaN', NaN, null, true],
   ['a Date and a function', { at: new Date(0), format() {} }, { at: '1970-01-01T00:00:00.000Z' }, undefined],
 ])('every reader knows whether a result with %s is incomplete', async (_, returned, result, flag) => {
-  notInFormat2Yet('jobs');
   await using world = await World.open({ trace: false });
   const queue = (await world.client()).queue('q', { keepRecent: 10 });
   const events = await collectEventsUntil(queue, 'completed');
@@ -41,8 +39,7 @@ it.each<[string, (queue: Queue) => Promise<unknown>]>([
   ['receive', async (queue) => (await queue.receive()).ack(new Map([[1, 2]]))],
   ['a next job', async (queue) => (await queue.receive()).ack(new Set([1]), { next: queue.nextJob(2) })],
   ['a batch', (queue) => queue.workBatches(([job]) => job!.ack(new Set([1])), { untilEmpty: true })],
-])('ack with %s completes the job and flags a result that JSON erases', async (way, complete) => {
-  if (way !== 'receive') notInFormat2Yet(way);
+])('ack with %s completes the job and flags a result that JSON erases', async (_, complete) => {
   await using world = await World.open();
   const queue = (await world.client()).queue('q');
   await queue.enqueue(1, { id: 'a' });
@@ -79,7 +76,6 @@ it.each<[string, (job: Delivery, queue: Queue) => Promise<unknown>, string]>([
 );
 
 it('the error of an ack that escapes from a batch completes only that job', async () => {
-  notInFormat2Yet('workBatches');
   await using world = await World.open();
   const queue = (await world.client()).queue('q', { attempts: 1 });
   await queue.enqueueAll(['a', 'b'].map((id) => ({ id, value: 1 })));

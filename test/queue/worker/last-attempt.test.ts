@@ -3,10 +3,9 @@ import { inspect } from 'node:util';
 import { describe, expect, expectTypeOf, it } from 'vitest';
 import type { BatchContext, Conclave, Delivery, ProcessDelivery } from '../../../src/index.js';
 import { World } from '../../../src/testing/index.js';
-import { byFormat, notInFormat2Yet } from '../../support/queue-format.js';
+import { byFormat } from '../../support/queue-format.js';
 
 it.each(['work', 'workBatches', 'onError'])('%s sees one last attempt after a lost worker', async (where) => {
-  if (where === 'workBatches') notInFormat2Yet('workBatches');
   await using world = await World.open();
   const client = await world.client();
   const queue = client.queue('q', { attempts: 9 });
@@ -90,7 +89,6 @@ describe('a final-failure hook', () => {
   it.each(['work', 'workBatches'])(
     'in a handler of %s runs for a timeout, not for a stop',
     async (method) => {
-      if (method === 'workBatches') notInFormat2Yet('workBatches');
       await using world = await World.open();
       const queue = (await world.client()).queue('q', { attempts: 1, timeoutMs: 1_000 });
       await queue.enqueue(1);
@@ -112,7 +110,6 @@ describe('a final-failure hook', () => {
 });
 
 describe.each(['work', 'workBatches', 'receive'])('a last attempt under %s during a shutdown', (method) => {
-  if (method === 'workBatches') notInFormat2Yet('workBatches');
   const declined = new Error('declined');
   const fail = (): never => {
     throw declined;
@@ -227,7 +224,6 @@ it.each<[string, (first: Delivery, batch: BatchContext) => AbortSignal, boolean]
   ["another job's stopping", (first) => first.stopping, false],
   ['the cancel of another job', (first) => first.stopping, true],
 ])('after %s has interrupted a batch', async (_, signalOf, isLast) => {
-  notInFormat2Yet('workBatches');
   await using world = await World.open();
   const client = await world.client();
   const queue = client.queue('q', { attempts: 1 });

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import type { Delivery, EnqueueOptions, Queue } from '../../../src/index.js';
 import { World } from '../../../src/testing/index.js';
-import { byFormat, notInFormat2Yet } from '../../support/queue-format.js';
+import { byFormat } from '../../support/queue-format.js';
 
 const id = 'doc';
 const latest = { id, replace: true };
@@ -69,7 +69,6 @@ describe('a pending next run', () => {
     ['group', false],
     ['group', true],
   ] as const)('waits for the pause of the %s (strict order: %s)', async (pause, strictGroupOrder) => {
-    notInFormat2Yet('pauses');
     await using world = await World.open();
     const queue = (await world.client()).queue('q', { strictGroupOrder });
     const delivery = await replaceRunning(world, queue, { group: 'g' });

@@ -1,7 +1,6 @@
 import { expect, it } from 'vitest';
 import type { Delivery } from '../../../src/index.js';
 import { World } from '../../../src/testing/index.js';
-import { notInFormat2Yet } from '../../support/queue-format.js';
 import { collectEventsUntil } from '../pair.js';
 
 function report(job: Delivery): void {
@@ -21,7 +20,6 @@ async function open() {
 it.each(['work', 'prefetch', 'batch', 'next', 'fail'])(
   'the last report precedes the outcome: %s',
   async (way) => {
-    if (way !== 'work' && way !== 'fail') notInFormat2Yet(way);
     await using setup = await open();
     const { world, producer, queue } = setup;
     const events = await collectEventsUntil(producer, way === 'fail' ? 'dead' : 'completed');

@@ -13,7 +13,7 @@ import {
 import { Random, World } from '../../../src/testing/index.js';
 import { Frontend } from '../../evidence/simulation/frontend.js';
 import { outcome } from '../../lock/observe.js';
-import { assertsFormat1, byFormat, isFormat2, notInFormat2Yet } from '../../support/queue-format.js';
+import { assertsFormat1, byFormat, isFormat2 } from '../../support/queue-format.js';
 import { isClaim, isRead } from '../requests.js';
 
 /** Creates clients that each simulate a separate process. */
@@ -132,7 +132,6 @@ describe('a receive', () => {
   });
 
   it('in each of many processes gets a job when a queue resumes with more jobs than one search returns', async () => {
-    notInFormat2Yet('pauses');
     await using world = await World.open({ trace: false });
     const [producer, ...workers] = await clients(world, 25);
     const queue = producer!.queue('q');
@@ -244,7 +243,6 @@ describe('a receive', () => {
 
   // guarantees.md: worker-outage
   it('on a paused queue gets the remaining jobs that were enqueued while it was partitioned, even across a compaction', async () => {
-    notInFormat2Yet('pauses');
     await using world = await World.open({ trace: false });
     const [waiting, other] = (await clients(world, 2)) as [Conclave, Conclave];
     const queue = other.queue('q');
@@ -422,7 +420,6 @@ describe('jobs that are enqueued in a burst', () => {
     ['', {}],
     [', even with maxRunning', { maxRunning: 20 }],
   ])('are spread across idle processes%s', async (_, options) => {
-    if ('maxRunning' in options) notInFormat2Yet('maxRunning');
     await using world = await World.open({ trace: false });
     const { got } = await startWorkers(world, 5, options);
     const producer = await world.client();
@@ -440,7 +437,6 @@ describe('jobs that are enqueued in a burst', () => {
   it.each([0, 1, 2, 5])(
     'leave permits for other processes, because an idle worker keeps only one (%i ms latency)',
     async (replyMs) => {
-      notInFormat2Yet('maxRunning');
       await using world = await World.open({ trace: false });
       const client = await world.client();
       const queue = client.queue('q', { maxRunning: 20 });

@@ -3,7 +3,7 @@ import { expect, it } from 'vitest';
 import { z } from 'zod';
 import type { Queue, QueueOptions, WorkOptions } from '../../../src/index.js';
 import { World } from '../../../src/testing/index.js';
-import { byFormat, notInFormat2Yet } from '../../support/queue-format.js';
+import { byFormat } from '../../support/queue-format.js';
 
 function enqueue(world: World, queue: Pick<Queue<number>, 'enqueueAll'>, count: number): Promise<unknown> {
   return world.run(queue.enqueueAll(Array.from({ length: count }, (_, value) => ({ value }))));
@@ -16,8 +16,7 @@ it.each<[string, WorkOptions, Pick<QueueOptions, 'maxRunning'>]>([
   ['maxRunning', {}, { maxRunning: 1_000 }],
 ])(
   'a worker with %s reaches a large concurrency, never exceeds it, and drains all jobs',
-  async (way, options, limits) => {
-    if (way !== 'no other option') notInFormat2Yet(way);
+  async (_, options, limits) => {
     await using world = await World.open({ trace: false });
     const client = await world.client();
     const queue = client.queue<number>('q', limits);
@@ -41,7 +40,6 @@ it.each<[string, WorkOptions, Pick<QueueOptions, 'maxRunning'>]>([
 );
 
 it.each([0, 10])('claims stay full and do not wait for validation, with prefetch %i', async (prefetch) => {
-  if (prefetch > 0) notInFormat2Yet('prefetch');
   await using world = await World.open({ trace: false });
   const client = await world.client();
   await enqueue(world, client.queue<number>('q'), 300);

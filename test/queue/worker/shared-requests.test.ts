@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { type Conclave, type Delivery, prefix, type Queue } from '../../../src/index.js';
 import { type RequestTo, World } from '../../../src/testing/index.js';
 import { outcome } from '../../lock/observe.js';
-import { assertsFormat1, isFormat2, notInFormat2Yet } from '../../support/queue-format.js';
+import { assertsFormat1, isFormat2 } from '../../support/queue-format.js';
 import { isClaim, isEnqueue, isSettlement } from '../requests.js';
 
 const ids = (count: number): string[] => Array.from({ length: count }, (_, i) => `job-${i}`);
@@ -112,7 +112,6 @@ describe('a claim', () => {
   });
 
   it('stops trying while the queue is paused', async () => {
-    notInFormat2Yet('pauses');
     await using world = await World.open();
     const client = await world.client({ sessionTtlMs: 60_000 });
     const queue = client.queue('q');

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { Conclave, type Delivery, prefix, type Queue } from '../../../src/index.js';
 import { TransportError } from '../../../src/store/transport.js';
 import { World } from '../../../src/testing/index.js';
-import { assertsFormat1, byFormat, notInFormat2Yet } from '../../support/queue-format.js';
+import { assertsFormat1, byFormat } from '../../support/queue-format.js';
 
 /** One value takes 0.8 s, and all of them take longer than any timeout. */
 const large = 'x'.repeat(200_000);
@@ -93,7 +93,6 @@ describe('large values on a slow link', () => {
   });
 
   it('can be listed, cleared, and listed as dead letters', async () => {
-    notInFormat2Yet('jobs');
     await using world = await World.open({ trace: false });
     const queue = await filledQueue(world, large);
     await using slow = slowClient(world);

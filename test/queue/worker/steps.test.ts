@@ -2,7 +2,6 @@ import { describe, expect, it, vi } from 'vitest';
 import { type Delivery, UnstorableResultError } from '../../../src/index.js';
 import { World } from '../../../src/testing/index.js';
 import { outcome } from '../../lock/observe.js';
-import { notInFormat2Yet } from '../../support/queue-format.js';
 import { deleteClaim } from '../stored.js';
 
 describe('a step of a job', () => {
@@ -55,7 +54,6 @@ describe('a step of a job', () => {
   it.each(['work', 'workBatches'])(
     'whose name is repeated in a loop fails the job under %s',
     async (method) => {
-      if (method === 'workBatches') notInFormat2Yet('workBatches');
       await using world = await World.open();
       const queue = (await world.client()).queue('q', { attempts: 2 });
       await queue.enqueue('x', { id: 'job' });

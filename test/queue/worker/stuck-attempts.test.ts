@@ -4,7 +4,6 @@ import { type Delivery, prefix, type Queue, type QueueOptions } from '../../../s
 import { World } from '../../../src/testing/index.js';
 import { RecordingLogger } from '../../client/logging/recording-logger.js';
 import { mentioning } from '../../support/mentioning.js';
-import { notInFormat2Yet } from '../../support/queue-format.js';
 import { collectWarnings } from '../../support/warnings.js';
 
 const minute = 60_000;
@@ -38,7 +37,6 @@ describe('a job that awaits its own group', () => {
   it.each(['work', 'workBatches'])(
     'causes one warning in %s, and has a ticket until it stops',
     async (method) => {
-      if (method === 'workBatches') notInFormat2Yet('workBatches');
       const warnings = collectWarnings();
       await using world = await World.open({ trace: false });
       const { client, queue } = await open(world);
@@ -58,7 +56,6 @@ describe('a job that awaits its own group', () => {
   );
 
   it('is a deadlock only once such jobs of any process have all slots', async () => {
-    notInFormat2Yet('stored limits');
     const warnings = collectWarnings();
     await using world = await World.open({ trace: false });
     const [a, b] = [await open(world), await open(world)];

@@ -2,7 +2,6 @@ import { inspect } from 'node:util';
 import { describe, expect, it } from 'vitest';
 import type { Delivery, Queue, ScheduleOptions, WorkOptions } from '../../../src/index.js';
 import { World } from '../../../src/testing/index.js';
-import { isFormat2, notInFormat2Yet } from '../../support/queue-format.js';
 import { mark } from '../pair.js';
 
 type Start = (queue: Queue, handler: (job: Delivery) => Promise<void>, options: WorkOptions) => Promise<void>;
@@ -20,7 +19,6 @@ describe.each<[string, Start]>([
     (queue, handler, options) => queue.workBatches((jobs) => Promise.all(jobs.map(handler)), options),
   ],
 ])('%s with untilEmpty', (way, start) => {
-  if (way !== 'work') notInFormat2Yet('prefetch, workBatches');
   it('runs retries, groups, flows and next runs, and ignores dead letters and schedules', async () => {
     await using world = await World.open();
     const queue = (await world.client()).queue('q');
@@ -147,7 +145,7 @@ describe.each<[string, Start]>([
     await queue.enqueue(1);
     let runs = 0;
     const handler = (job: Delivery) => job.ack(null, ++runs < 4 ? { next: queue.nextJob(1) } : {});
-    const rate = way === 'a prefetching worker' || isFormat2() ? undefined : { max: 1, perMs: 5_000 };
+    const rate = way === 'a prefetching worker' ? undefined : { max: 1, perMs: 5_000 };
 
     await world.run(start(queue, handler, { ...untilEmpty, rate }));
 

@@ -4,7 +4,6 @@ import { TransportError } from '../../../src/store/transport.js';
 import { type RequestTo, World } from '../../../src/testing/index.js';
 import { outcome } from '../../lock/observe.js';
 import { errorMatching } from '../../support/error-matching.js';
-import { notInFormat2Yet } from '../../support/queue-format.js';
 import { isSettlement } from '../requests.js';
 import { deleteClaim } from '../stored.js';
 
@@ -17,7 +16,6 @@ describe('while etcd is over quota', () => {
   ];
 
   it.each(cases)('a worker that cannot store %s reports it once, and resumes', async (_, setup) => {
-    if (setup.queue ?? setup.work) notInFormat2Yet('maxRunning, rates');
     await using world = await World.open({ trace: false });
     await (await world.client()).queue('q').enqueue('x');
     const client = await world.client();

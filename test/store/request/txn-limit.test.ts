@@ -16,7 +16,7 @@ import {
 import { etcdError } from '../../../src/transport/memory/etcd-error.js';
 import { depthOf, regroup } from '../../../src/store/request/txn-limit.js';
 import { World } from '../../../src/testing/index.js';
-import { assertsFormat1, notInFormat2Yet } from '../../support/queue-format.js';
+import { assertsFormat1 } from '../../support/queue-format.js';
 
 const times = <T>(length: number, make: (i: number) => T): T[] => Array.from({ length }, (_, i) => make(i));
 
@@ -261,7 +261,6 @@ describe.each([
     { name: 'jobs of several groups', job: (i: number) => ({ group: `g${i % 6}` }), options: {} },
     { name: 'jobs under maxRunning', job: () => ({}), options: { maxRunning: 60 } },
   ])('$name run once each on competing workers', async ({ job, options }) => {
-    if ('maxRunning' in options) notInFormat2Yet('maxRunning');
     await using world = await worldWith(limit);
     const queue = async () => (await clientOf(world)).queue<number>('q', options);
     const values = times(120, (i) => i);

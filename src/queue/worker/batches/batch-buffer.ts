@@ -53,7 +53,7 @@ export class BatchBuffer {
     this.#supervisor = supervisor;
     this.#onChange = onChange;
     this.expected = new ExpectedJobs(context.client.runtime, onChange);
-    this.#preemption = new Preemption(context, 'pause', () => this.#releasePaused());
+    this.#preemption = new Preemption(context, { consumer, by: 'pause' }, () => this.#releasePaused());
     // The consumer is shared, so it runs in the async context of whichever call started it.
     this.#onError = AsyncResource.bind((error: unknown) => supervisor.reportWhileWaiting(error));
   }
@@ -148,7 +148,13 @@ export class BatchBuffer {
     const supervisor = this.#supervisor;
     const { signal } = this.#unneeded;
     const token = new StartToken(this.#context, supervisor.tokens);
-    const runner = { token, onError: this.#onError, stop: supervisor.stop.signal, listener: this.expected };
+    const runner = {
+      token,
+      rate: supervisor.rate,
+      onError: this.#onError,
+      stop: supervisor.stop.signal,
+      listener: this.expected,
+    };
     try {
       const delivery = await this.#consumer.receive({ signal }, runner);
       this.expected.arrived(runner, delivery);

@@ -2,10 +2,10 @@ import { toText } from '../../../base/bytes.js';
 import { prefix } from '../../../store/model/operations.js';
 import type { StoreEvent } from '../../../store/model/results.js';
 import type { Watch, WatchListener } from '../../../store/watch/watch.js';
-import { QueueLimits } from '../../limits/queue-limits.js';
 import type { QueueContext } from '../../model/context.js';
 import { priorities } from '../../model/keys.js';
 import type { Delivery } from '../delivery.js';
+import type { JobSource } from '../run-jobs.js';
 
 type Preemptors = 'pause' | 'pause or priority';
 
@@ -19,6 +19,7 @@ const pauseRank = Infinity;
 export class Preemption {
   readonly #context: QueueContext;
   readonly #onChange: () => void;
+  readonly #consumer: JobSource;
   readonly #by: Preemptors;
   #watches: Watch[] = [];
   #groupWatch: Watch | undefined;
@@ -30,8 +31,13 @@ export class Preemption {
   #pausedGroups: Map<string, bigint> | undefined;
 
   /** @param onChange called when `affects` may have a new result */
-  constructor(context: QueueContext, by: Preemptors, onChange: () => void) {
+  constructor(
+    context: QueueContext,
+    { consumer, by }: { consumer: JobSource; by: Preemptors },
+    onChange: () => void,
+  ) {
     this.#context = context;
+    this.#consumer = consumer;
     this.#by = by;
     this.#onChange = onChange;
   }
@@ -39,7 +45,7 @@ export class Preemption {
   /** Makes sure that the watches cover this job, and every job claimed since `oldest`. */
   cover(delivery: Delivery, oldest: Delivery = delivery): void {
     const priority = this.#priorityOf(delivery);
-    const needsGroups = delivery.group !== undefined && QueueLimits.of(this.#context).key !== undefined;
+    const needsGroups = delivery.group !== undefined && this.#consumer.hasStoredLimits;
     if (needsGroups && !this.#pausedGroups) this.#watchGroups(oldest);
     const isCovered = priority >= this.#watchedAbove;
     if (!isCovered) this.#watchAbove(priority, oldest);
@@ -48,10 +54,10 @@ export class Preemption {
   #watchAbove(priority: number, oldest: Delivery): void {
     this.#cancelWatches();
     this.#watchedAbove = priority;
-    const { client, layout } = this.#context;
+    const { client, layout, form } = this.#context;
     const options = { startRevision: oldest.fencingToken + 1n, exclude: ['delete'] } as const;
     const listener = this.#listener((revision, events) => this.#record(revision, events));
-    const lanes = layout.ready.above(priority);
+    const lanes = form.lanesOf(layout).above(priority);
     const targets = lanes ? [layout.controls, lanes] : [layout.controls];
     this.#watches = targets.map((target) => client.store.listen(target, options, listener));
   }
@@ -108,11 +114,11 @@ export class Preemption {
   }
 
   #record(revision: bigint, events: readonly StoreEvent[]): void {
-    const { layout } = this.#context;
+    const { layout, form } = this.#context;
     for (const { kv } of events) {
       const key = toText(kv.key);
-      const isControl = key.startsWith(layout.workers); // the queue's pause or its limits
-      const rank = isControl ? pauseRank : layout.laneIn(key).priority;
+      const isControl = key === layout.paused || key === layout.limits;
+      const rank = isControl ? pauseRank : form.lanesOf(layout).priorityIn(key);
       this.#revisionByRank.set(rank, revision);
     }
     this.#onChange();

@@ -1,7 +1,6 @@
 import { whenAborted } from '../../../base/cancellation.js';
 import { invariant } from '../../../base/invariant.js';
 import type { Timer } from '../../../base/runtime.js';
-import { QueueLimits } from '../../limits/queue-limits.js';
 import type { QueueContext } from '../../model/context.js';
 import type { Delivery } from '../delivery.js';
 import type { ClaimListener, Runner } from '../receive-call.js';
@@ -59,11 +58,11 @@ export class Prefetcher {
   #timer: Timer | undefined;
 
   constructor(context: QueueContext, options: PrefetcherOptions) {
-    const { prefetch, concurrency, signal } = options;
+    const { prefetch, concurrency, signal, consumer } = options;
     this.#context = context;
     this.#options = options;
     this.#depth = new Depth(prefetch, concurrency);
-    this.#preemption = new Preemption(context, 'pause or priority', () => {
+    this.#preemption = new Preemption(context, { consumer, by: 'pause or priority' }, () => {
       if (this.#buffer.some(({ delivery }) => this.#preemption.affects(delivery))) this.#reset();
     });
     whenAborted(signal, () => {
@@ -172,10 +171,13 @@ export class Prefetcher {
       this.#start(waiter, delivery);
       return;
     }
+    // No watch shows a job of a group, which would wait behind the others.
+    const isUrgent =
+      delivery.job.body.priority > (this.#buffer.at(-1)?.delivery.job.body.priority ?? Infinity);
     this.#buffer.push({ delivery, deadline: this.#now() + maxWaitMs });
     this.#setTimer(maxWaitMs);
     this.#preemption.cover(delivery, this.#buffer[0]?.delivery);
-    if (this.#preemption.affects(delivery)) this.#reset();
+    if (isUrgent || this.#preemption.affects(delivery)) this.#reset();
   }
 
   /** Passes on the error of a claim. A permanent error recurs when a runner needs its next job. */
@@ -223,7 +225,7 @@ export class Prefetcher {
   }
 
   #hasStoredLimits(): boolean {
-    return QueueLimits.of(this.#context).key !== undefined;
+    return this.#options.consumer.hasStoredLimits;
   }
 
   #now(): number {

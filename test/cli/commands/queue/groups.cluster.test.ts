@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { commandLine, jsonLines } from '../../fixture.js';
-import { byFormat, notInFormat2Yet } from '../../../support/queue-format.js';
+import { byFormat } from '../../../support/queue-format.js';
 
 const cli = commandLine();
 
@@ -34,7 +34,6 @@ it('shows, retries, drops and clears the jobs of one group, whose name is not tr
 });
 
 it('sets, lists and removes limits and pauses', async () => {
-  notInFormat2Yet('pauses and stored limits');
   const { name } = cli;
   const until = new Date(Date.now() + 3_600_000).toISOString();
   await run('set-limits', '--rate', '10/s');
@@ -63,7 +62,6 @@ it('sets, lists and removes limits and pauses', async () => {
 });
 
 it('works with the defaults for groups, and passes the group to the command', async () => {
-  notInFormat2Yet('rates');
   const queue = cli.other.queue(cli.name);
   await queue.enqueueAll(['first', 'second'].map((id) => ({ id, value: 0, group: 'a' })));
   const worker = cli

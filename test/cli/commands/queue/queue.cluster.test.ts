@@ -7,7 +7,7 @@ import { pollOptions } from '../../../support/rig/timeouts.js';
 import { mentioning } from '../../../support/mentioning.js';
 import { type ConclaveProgram, type ExitResult, until } from '../../conclave-program.js';
 import { commandLine } from '../../fixture.js';
-import { byFormat, notInFormat2Yet } from '../../../support/queue-format.js';
+import { byFormat } from '../../../support/queue-format.js';
 
 const cli = commandLine();
 let queue: Queue;
@@ -475,7 +475,6 @@ describe('the queue management commands', () => {
   });
 
   it('pause, drain and resume a queue', async () => {
-    notInFormat2Yet('pauses');
     await queue.enqueueAll([{ value: 1 }, { value: 2 }]);
     expect(await run('pause')).toEqual({ status: 0, stdout: 'paused\n', stderr: '' });
     expect(await queue.inspect()).toMatchObject({ isPaused: true });

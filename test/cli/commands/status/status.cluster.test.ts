@@ -3,7 +3,6 @@ import { mentioning } from '../../../support/mentioning.js';
 import { conclave, until } from '../../conclave-program.js';
 import { commandLine, jsonLines } from '../../fixture.js';
 import { Terminal } from '../../terminal.js';
-import { notInFormat2Yet } from '../../../support/queue-format.js';
 
 const cli = commandLine();
 
@@ -15,7 +14,6 @@ it('reports no problems for an empty etcd', async () => {
 });
 
 it('shows all or selected namespaces, and exits with 1 if they have a critical problem', async () => {
-  notInFormat2Yet('pauses');
   await using billing = cli.other.inNamespace('billing');
   await cli.other.mutex('orders/42').acquire();
   await billing.queue('mails').enqueue('hello');

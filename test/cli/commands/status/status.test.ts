@@ -2,7 +2,6 @@ import { expect, it } from 'vitest';
 import { reportOf, type Viewport } from '../../../../src/cli/commands/status/report.js';
 import { fixtureForEach, times } from '../../../dashboard/overview/fixture.js';
 import { mentioning } from '../../../support/mentioning.js';
-import { notInFormat2Yet } from '../../../support/queue-format.js';
 
 const fixture = fixtureForEach();
 const pipe: Viewport = { width: Infinity, height: Infinity };
@@ -14,7 +13,6 @@ async function report(viewport: Viewport): Promise<readonly string[]> {
 }
 
 it('shows problems first, then the holders and their ages', async () => {
-  notInFormat2Yet('pauses');
   await fixture.api.mutex('backup').acquire();
   await fixture.api.mutex('orders/42').acquire();
   await fixture.wait(fixture.worker.mutex('orders/42').acquire());

@@ -1,7 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import type { Delivery, ScheduleOptions } from '../../../../src/index.js';
 import { fixtureForEach, hang, problem } from '../fixture.js';
-import { notInFormat2Yet } from '../../../support/queue-format.js';
 
 const fixture = fixtureForEach();
 
@@ -121,7 +120,6 @@ describe('a schedule with overlap: skip', () => {
     ['paused', () => fixture.api.queue('mails').pause()],
     ['group-paused', () => fixture.api.queue('mails').pause({ group: 'g' })],
   ])('whose job cannot start is reported as %s', async (cause, prepare) => {
-    if (cause !== 'no-worker') notInFormat2Yet('pauses');
     await schedule({ group: 'g' });
     await prepare();
     if (cause !== 'no-worker') await work(() => {});

@@ -6,7 +6,7 @@ import type { Finding } from '../../../../src/dashboard/overview/diagnosis/findi
 import { groupFindings, problemOf } from '../../../../src/dashboard/overview/diagnosis/root-causes.js';
 import { mentioning } from '../../../support/mentioning.js';
 import { hang, mails, problem, fixtureForEach, times } from '../fixture.js';
-import { byFormat, notInFormat2Yet } from '../../../support/queue-format.js';
+import { byFormat } from '../../../support/queue-format.js';
 
 const fixture = fixtureForEach();
 
@@ -37,7 +37,6 @@ describe('a backlog of five minutes', () => {
   });
 
   it('is attributed to the rate limit, with the time that the backlog takes', async () => {
-    notInFormat2Yet('rates');
     await fixture.enqueue('mails', 40);
     await fixture.work(fixture.worker.queue('mails'), () => {}, { rate: { max: 2, perMs: 3_600_000 } });
     expect(await causesAfter(301)).toEqual(['rate-limited mails']);
@@ -48,7 +47,6 @@ describe('a backlog of five minutes', () => {
     ['max-running', { max: 1_000, perMs: 1_000 }],
     ['rate-limited', { max: 1, perMs: 100_000 }],
   ])('with both maxRunning and a rate is attributed to the limit that applies: %s', async (cause, rate) => {
-    notInFormat2Yet('maxRunning and rates');
     await fixture.enqueue('mails', 40);
     for (const client of [fixture.worker, fixture.api])
       await fixture.work(client.queue('mails', { maxRunning: 2 }), () => sleep(20), { concurrency: 3, rate });
@@ -58,7 +56,6 @@ describe('a backlog of five minutes', () => {
   });
 
   it('stays attributed to busy workers if their rate is far higher than their throughput', async () => {
-    notInFormat2Yet('rates');
     fixture.world.latency(fixture.worker, { replyMs: 43 });
     await fixture.enqueue('mails', 200);
     await fixture.work(fixture.worker.queue('mails'), () => sleep(4.3), {
@@ -89,7 +86,6 @@ describe('a backlog of five minutes', () => {
   );
 
   it('is attributed to the pause alone', async () => {
-    notInFormat2Yet('pauses');
     await fixture.enqueue('mails', 2);
     await fixture.api.queue('mails').pause();
     expect(await causesAfter(400)).toEqual(['paused mails']);
@@ -143,7 +139,6 @@ it('names every holder of a semaphore, but no hold time, which differs among the
 });
 
 it('lists every cause of a queue in its row', async () => {
-  notInFormat2Yet('pauses');
   await fixture.enqueue('mails', 2);
   await (await fixture.worker.queue('mails').receive()).fail('declined');
   await fixture.api.queue('mails').pause();
@@ -432,7 +427,6 @@ describe('failures', () => {
   });
 
   it('of one batch are no problem', async () => {
-    notInFormat2Yet('workBatches');
     await fixture.enqueue('mails', 20, { backoff: { minMs: 20_000 } });
     let calls = 0;
     const options = { maxBatchSize: 20, onError: () => {} };
@@ -505,7 +499,6 @@ describe('missing parties', () => {
 });
 
 it('a healthy busy system raises nothing at any time', async () => {
-  notInFormat2Yet('maxRunning and rates');
   const { api, worker, world } = fixture;
   const queue = api.queue<number>('mails', { attempts: 5, backoff: { minMs: 2_000 } });
   const limiter = worker.rateLimiter('partner', { max: 10, perMs: 10_000 });

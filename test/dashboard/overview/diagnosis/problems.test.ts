@@ -7,7 +7,6 @@ import { checkEtcd } from '../../../../src/dashboard/overview/diagnosis/etcd.js'
 import type { StoreView } from '../../../../src/dashboard/overview/views.js';
 import { mentioning } from '../../../support/mentioning.js';
 import { mails, problem, fixtureForEach, times } from '../fixture.js';
-import { notInFormat2Yet } from '../../../support/queue-format.js';
 
 const fixture = fixtureForEach();
 
@@ -124,7 +123,6 @@ describe('a wait cycle', () => {
 
 describe('a queue', () => {
   it('that is paused is a problem once a job is waiting', async () => {
-    notInFormat2Yet('pauses');
     await fixture.api.queue('mails').pause();
     expect(await problemsAfter(180)).toEqual([]);
     await fixture.api.queue('mails').enqueue(1);
@@ -160,7 +158,6 @@ describe('a queue', () => {
   });
 
   it('is not a problem while its worker waits for the rate limit', async () => {
-    notInFormat2Yet('rates');
     await fixture.api.queue('mails').enqueueAll(times(5, (value) => ({ value })));
     await fixture.wait(fixture.worker.queue('mails').work(() => {}, { rate: { max: 1, perMs: 60_000 } }));
     expect(await problemsAfter(1)).toEqual([]);

@@ -1,6 +1,5 @@
 import { expect, it } from 'vitest';
 import { fixtureForEach, hang, times } from '../fixture.js';
-import { isFormat2 } from '../../../support/queue-format.js';
 
 const fixture = fixtureForEach();
 
@@ -26,7 +25,7 @@ async function useEverything(): Promise<void> {
   await api.group('group').join('', { id: 'member-1' });
   await fixture.wait(worker.group('group').join('', { id: 'member-1' }));
   await fixture.work(worker.queue('queue'), hang);
-  if (!isFormat2()) await api.queue('queue').pause({ group: 'acme' }); // notInFormat2Yet: pauses
+  await api.queue('queue').pause({ group: 'acme' });
   await fixture.world.advance(5_000);
 }
 
@@ -39,7 +38,7 @@ it('finds a process, and all that it takes part in, as the tables print it', asy
   for (const search of [`${pid}`, host, `${host}:${pid}`])
     expect(await find(search)).toEqual(expect.arrayContaining(all));
   expect(await find(`${host}:${pid}0`)).toEqual([]);
-  if (!isFormat2()) expect(await find('acme')).toEqual(['queue']);
+  expect(await find('acme')).toEqual(['queue']);
   expect(await find('party-1')).toEqual(['double']);
   expect(await find('eu-west')).toEqual(['election']);
 });

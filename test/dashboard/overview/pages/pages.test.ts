@@ -5,7 +5,6 @@ import type { ViewRequest } from '../../../../src/dashboard/overview/views.js';
 import type { Op, TxnOp } from '../../../../src/store/model/operations.js';
 import type { GetResult } from '../../../../src/store/model/results.js';
 import { hang, mails, fixtureForEach, times } from '../fixture.js';
-import { isFormat2 } from '../../../support/queue-format.js';
 
 const fixture = fixtureForEach();
 const queuePage = { view: 'queue', thing: mails } as const;
@@ -246,7 +245,7 @@ describe('the page of a queue', () => {
   it('lists busy and idle workers with their limits', async () => {
     await fixture.enqueue('mails', 2);
     await fixture.work(fixture.worker.queue('mails'), hang, { concurrency: 2 });
-    const limits = isFormat2() ? {} : { rate: { max: 9, perMs: 1_000 } }; // notInFormat2Yet: rates
+    const limits = { rate: { max: 9, perMs: 1_000 } };
     await fixture.work(fixture.api.queue('mails'), hang, { concurrency: 5, ...limits });
     expect((await fixture.read(queuePage)).workers).toMatchObject([
       { holder: { name: 'api' }, running: 0, concurrency: 5, ...limits },

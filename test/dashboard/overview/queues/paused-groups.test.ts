@@ -2,9 +2,6 @@ import { expect, it } from 'vitest';
 import { reportOf } from '../../../../src/cli/commands/status/report.js';
 import { visitsDuring } from '../../../support/visits.js';
 import { fixtureForEach, mails, times } from '../fixture.js';
-import { notInFormat2Yet } from '../../../support/queue-format.js';
-
-notInFormat2Yet('pauses');
 
 const fixture = fixtureForEach();
 

@@ -3,7 +3,7 @@ import { toText } from '../../../../src/base/bytes.js';
 import { Metrics } from '../../../../src/dashboard/ui/metrics.js';
 import { QueueLayout } from '../../../../src/queue/model/keys.js';
 import { fixtureForEach, mails, problem, times } from '../fixture.js';
-import { assertsFormat1, byFormat, notInFormat2Yet } from '../../../support/queue-format.js';
+import { assertsFormat1, byFormat } from '../../../support/queue-format.js';
 
 const fixture = fixtureForEach();
 const hourly = { max: 2, perMs: 3_600_000 };
@@ -42,7 +42,6 @@ describe('a grouped job that has waited five minutes', () => {
     ['group-rate', '2 per hour (default)', { groupRate: hourly }, undefined],
     ['group-rate', '1 per minute (override)', { groupRate: hourly }, { rate: { max: 1, perMs: 60_000 } }],
   ])('is attributed to %s of %s', async (cause, limit, defaults, overrides) => {
-    if (overrides ?? 'groupRate' in defaults) notInFormat2Yet('stored limits and rates');
     if (overrides) await queue().setLimits({ ...acme, ...overrides });
     await fixture.enqueue('mails', 60, acme);
     await fixture.work(fixture.worker.queue('mails', defaults), slow, { concurrency: 5 });
@@ -55,7 +54,6 @@ describe('a grouped job that has waited five minutes', () => {
   it.each(['before', 'after'])(
     'is attributed to a pause from %s its enqueue, and has no age metric',
     async (when) => {
-      notInFormat2Yet('pauses');
       if (when === 'before') await queue().pause(acme);
       await fixture.enqueue('mails', 3, acme);
       await queue().pause(acme);
@@ -69,7 +67,6 @@ describe('a grouped job that has waited five minutes', () => {
   );
 
   it('has an age metric without a group label, and reports the loss of its workers', async () => {
-    notInFormat2Yet('rates');
     await fixture.enqueue('mails', 5, acme);
     await fixture.work(fixture.worker.queue('mails', { groupRate: hourly }), () => {});
     await fixture.world.advance(400_000);
@@ -91,7 +88,6 @@ it.each([
   ['rate-limited', { rate: hourly }, '2 per hour'],
   ['max-running', { concurrency: 2 }, '2 running jobs'],
 ])('%s names the override of the queue instead of the default', async (cause, overrides, limit) => {
-  notInFormat2Yet('stored limits');
   await queue().setLimits(overrides);
   await fixture.enqueue('mails', 60);
   const options = { concurrency: 5, rate: { max: 100, perMs: 1_000 } };
@@ -106,7 +102,6 @@ it.each([
 ] as const)(
   'a pause of the %s for Retry-After is a warning only if it keeps recurring',
   async (pause, cause) => {
-    notInFormat2Yet('pauses');
     await fixture.enqueue('mails', 9, acme);
     await fixture.work(fixture.worker.queue('mails'), (job) => job.postpone({ delayMs: 100_000, pause }));
     expect(await causesAfter(250)).toEqual([]);
@@ -160,7 +155,6 @@ it.each([
 });
 
 it('the keys of limits count as no worker, pause, namespace or rate limiter', async () => {
-  notInFormat2Yet('stored limits');
   await queue().setLimits({ concurrency: 3 });
   await queue().pause({ group: 'rate', forMs: 60_000 });
   await fixture.work(fixture.worker.queue('mails'), () => {});
@@ -244,7 +238,6 @@ it('the group filter restricts the counts and lists, and a finished job keeps it
 });
 
 it('notes a pause immediately, without reporting a problem', async () => {
-  notInFormat2Yet('pauses');
   const note = async (): Promise<string | undefined> => {
     expect(await causesAfter(4)).toEqual([]);
     return (await fixture.queues())[0]?.note;
