@@ -6,11 +6,10 @@ import type { Terms } from './terms.js';
 import type { Offer, WorkerEntry } from './values.js';
 import type { QueueView } from './view.js';
 
-/** What the transaction of a plan also takes out of the runs. */
-export interface Leaving {
-  /** The number of those jobs. */
-  readonly leaving: number;
-  /** The groups of those that it finishes, once for each job. */
+/** The jobs that the transaction of a plan also finishes. One that it returns still counts, or others would pass it. */
+export interface Finishing {
+  readonly finished: number;
+  /** Their groups, once for each job. */
   readonly finishing: readonly string[];
 }
 
@@ -20,14 +19,14 @@ export class Allowance {
   freeAt: number;
   readonly #view: QueueView;
   readonly #now: number;
-  readonly #leaving: number;
+  readonly #finished: number;
   readonly #finishing: ReadonlyMap<string, readonly string[]>;
 
-  constructor(view: QueueView, { now, leaving, finishing }: Leaving & { readonly now: number }) {
+  constructor(view: QueueView, { now, finished, finishing }: Finishing & { readonly now: number }) {
     this.freeAt = view.limits.parkedUntil;
     this.#view = view;
     this.#now = now;
-    this.#leaving = leaving;
+    this.#finished = finished;
     this.#finishing = Map.groupBy(finishing, (group) => group);
   }
 
@@ -36,7 +35,7 @@ export class Allowance {
     const { limits, members } = this.#view;
     const { concurrency, rate } = this.#queueLimits(entry);
     if (limits.queue.pause) return 0;
-    let room = concurrency + this.#leaving;
+    let room = concurrency + this.#finished;
     if (concurrency < Infinity)
       for (const { offered, running } of members.values()) room -= offered + running;
     return Math.min(room, this.#freeStarts(limits.queue, rate));
@@ -57,7 +56,7 @@ export class Allowance {
     const { concurrency, rate } = this.#queueLimits(entry);
     const running = members.values().reduce((sum, member) => sum + member.running, 0);
     if (limits.queue.pause) return 'pause';
-    if (running - this.#leaving >= concurrency) return concurrency;
+    if (running - this.#finished >= concurrency) return concurrency;
     return rate && limits.queue.usage(rate, this.#now).count >= rate.max ? 'rate' : undefined;
   }
 

@@ -22,7 +22,7 @@
  */
 import { put, remove } from '../../store/model/operations.js';
 import { dueTimeOf } from '../model/keys.js';
-import { Allowance, type Leaving, limitsKeyOf } from './allowance.js';
+import { Allowance, type Finishing, limitsKeyOf } from './allowance.js';
 import { ListChange } from './change.js';
 import { firstUnused } from './keys.js';
 import { dropUnusedOverrides, endPauses, logStarts, sweepAt, type Upkeep } from './limit-upkeep.js';
@@ -44,7 +44,7 @@ const idleShare = 0.1;
 const quietShare = 0.4;
 
 /** What the dispatcher's own worker can take in the same transaction. */
-export interface Demand extends Leaving {
+export interface Demand extends Finishing {
   readonly jobs: number;
   /** The bytes that the bodies may have. The first job is exempt, unless this is 0. */
   readonly bytes: number;

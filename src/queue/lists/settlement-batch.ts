@@ -3,7 +3,7 @@ import { remove } from '../../store/model/operations.js';
 import { type PreparedNextJob, requestBytes } from '../enqueue/next-job.js';
 import type { PauseWrite } from '../limits/pause.js';
 import type { PreparedJob } from '../model/prepared-job.js';
-import type { Leaving } from './allowance.js';
+import type { Finishing } from './allowance.js';
 import { forgetOps, ListChange } from './change.js';
 import type { RunClaim } from './claim.js';
 import { ListIntake } from './intake.js';
@@ -20,8 +20,10 @@ const maxSettledBytes = 256 * 1024;
 const maxOps = 4 * maxWrittenJobs;
 
 /** The part of a transaction that rewrites runs. */
-export interface Settling extends Leaving {
+export interface Settling extends Finishing {
   readonly settlements: readonly RunSettlement[];
+  /** The number of jobs that leave the runs. */
+  readonly leaving: number;
   /** The starts that the jobs leave unused. */
   readonly refunds: readonly Refund[];
   /** The pauses that postponed jobs request. No job may be claimed beside them. */
@@ -37,6 +39,7 @@ export class SettlementBatch implements Settling {
   readonly refunds: Refund[] = [];
   readonly pauses: PauseWrite[] = [];
   leaving = 0;
+  finished = 0;
   isAlone = false;
   #isFull = false;
   readonly #change: ListChange;
@@ -80,7 +83,9 @@ export class SettlementBatch implements Settling {
 
   #onLeaving({ stretch: { group }, state, settlement, hasStarted, run }: RunClaim): void {
     this.leaving++;
-    if (group !== undefined && (state === 'gone' || settlement?.finishes)) this.finishing.push(group);
+    const finishes = state === 'gone' || settlement?.finishes;
+    if (finishes) this.finished++;
+    if (finishes && group !== undefined) this.finishing.push(group);
     if (settlement?.pause) this.pauses.push(settlement.pause);
     if (hasStarted) return;
     for (const scope of scopesOf(group))

@@ -308,7 +308,7 @@ export class Worker implements Assignee {
       : dispatcher?.decide({
           jobs: Math.max(0, servable - claimed),
           bytes: claimed > 0 ? 0 : maxClaimBytes,
-          leaving: settling.leaving,
+          finished: settling.finished,
           finishing: settling.finishing,
           isClaiming: change.size > before,
           offered: countOf(offered),

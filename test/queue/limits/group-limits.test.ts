@@ -1,6 +1,9 @@
 import { describe, expect, it } from 'vitest';
+import { assertsFormat1, byFormat, isFormat2 } from '../../support/queue-format.js';
 import { isClaim, isFill, isRead, isWakeUp, isYield } from '../requests.js';
 import { perHour, perSecond, Tenants, upTo } from './tenants.js';
+
+const permanentKeys = ['live/arrivals', 'live/moves', 'live/turn'];
 
 // guarantees.md: limits-at-claim
 describe("a group's rate", () => {
@@ -17,7 +20,9 @@ describe("a group's rate", () => {
     await t.world.advance(4_700);
 
     expect(t.peak(1_000)).toBe(max);
-    expect(t.values).toEqual(upTo(5 * max));
+    // With several workers, format 2 orders the offers.
+    const isOrdered = !isFormat2() || groupConcurrency === 1;
+    expect(isOrdered ? t.values : t.values.toSorted((a, b) => Number(a) - Number(b))).toEqual(upTo(5 * max));
   });
 
   it('holds back jobs without occupying a worker or polling', async () => {
@@ -125,7 +130,9 @@ describe("a group's rate", () => {
     await t.worker(options);
     expect(t.values).toEqual(upTo(5));
     await t.world.advance(180_000);
-    expect(await t.storedKeys()).toEqual(['floor/ready/0', ...(options.groupRate ? ['workers/limits'] : [])]);
+    expect(await t.storedKeys()).toEqual(
+      byFormat(['floor/ready/0', ...(options.groupRate ? ['workers/limits'] : [])], permanentKeys),
+    );
   });
 
   it('applies to a job that keeps its slot for another attempt', async () => {
@@ -179,7 +186,7 @@ describe("a group's rate", () => {
     await t.world.advance(240_000);
 
     expect(t.starts).toHaveLength(600);
-    expect(await t.storedKeys()).toEqual(['floor/ready/0', 'workers/limits']);
+    expect(await t.storedKeys()).toEqual(byFormat(['floor/ready/0', 'workers/limits'], permanentKeys));
     expect(t.world.watches(worker)).toHaveLength(watches);
   });
 });
@@ -206,7 +213,7 @@ describe("a group's concurrency", () => {
     for (const concurrency of [40, 3, 20, 1, 5, 1]) {
       await t.queue.setLimits({ group: 'a', concurrency });
       await t.world.settle();
-      expect(await t.queue.inspect()).toMatchObject({ ready: concurrency });
+      expect(await t.queue.inspect()).toMatchObject({ ready: byFormat(concurrency, 0) });
     }
     await t.worker();
     await t.world.advance(1_000);
@@ -269,6 +276,7 @@ it('the first pause ends on time if its process closes after a failed wake-up of
 });
 
 it('a close in an outage stops retrying that wake-up after one more request timeout', async () => {
+  assertsFormat1('the wake-up of idle workers');
   await using t = await Tenants.open();
   const command = await t.world.client();
   await command.queue('q').pause({ group: 'a', forMs: 500 });
@@ -331,7 +339,7 @@ describe('a job of higher priority', () => {
   it('does not overtake a job that has started', async () => {
     await using t = await Tenants.open();
     await t.enqueue(1, 'a');
-    await (await t.queue.receive()).retry({ delayMs: 0 });
+    await (await t.operator.queue('q', { strictGroupOrder: isFormat2() }).receive()).retry({ delayMs: 0 });
     await t.queue.enqueue('urgent', { group: 'a', priority: 9 });
     await t.worker({ strictGroupOrder: true });
     expect(t.values).toEqual([0, 'urgent']);
@@ -375,6 +383,10 @@ it.each([
   'limits/a/starts',
   'limits/a/overrides',
   'workers/limits',
+  'live/controls/limits',
+  'live/starts/log/a',
+  'live/starts/log/%',
+  'live/starts/note/x',
 ])('the queue continues if another application overwrites %s', async (key) => {
   await using t = await Tenants.open();
   await t.queue.setLimits({ group: 'a', rate: perHour(5) });

@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import type { Conclave } from '../../../src/index.js';
+import { byFormat } from '../../support/queue-format.js';
 import { perHour, Tenants, upTo } from './tenants.js';
 
 const groups = upTo(600).map((i) => `tenant-${i}`);
@@ -66,6 +67,6 @@ describe('hundreds of groups', () => {
     await world.run(Promise.all(groups.map((id) => script.queue('q').cancel(id))));
     await world.run(script.close(), { limitMs: 2_000 });
 
-    expect(await queue.inspect()).toMatchObject({ ready });
+    expect(await queue.inspect()).toMatchObject(byFormat<object>({ ready }, { grouped: groups.length }));
   });
 });

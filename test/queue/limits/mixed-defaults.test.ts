@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import type { Rate } from '../../../src/index.js';
 import { remove } from '../../../src/store/model/operations.js';
+import { assertsFormat1, byFormat, isFormat2 } from '../../support/queue-format.js';
 import { perHour, perSecond, Tenants, upTo } from './tenants.js';
 
 const yearly = { everyMs: 365 * 86_400_000 };
@@ -213,7 +214,9 @@ it('starts count while their workers are offline, and are deleted after their wi
 
   await t.world.run(worker.close());
   await t.world.advance(300_000);
-  expect((await t.storedKeys()).filter((key) => key.startsWith('limits/a/'))).toEqual([]);
+  if (isFormat2()) await t.worker({}, { concurrency: 1 }); // only a dispatcher deletes them
+  await t.world.advance(byFormat(0, 10_000));
+  expect((await t.storedKeys()).filter((key) => /^(limits\/a|live\/starts)\//.test(key))).toEqual([]);
 });
 
 it.each([
@@ -224,6 +227,7 @@ it.each([
   { overrides: 1 },
   { rate: 1 },
 ])('a job runs although its admission has %j', async (damage) => {
+  assertsFormat1('admissions');
   await using t = await Tenants.open();
   await t.enqueue(1, 'a');
   const key = `conclave/queue/q/${(await t.storedKeys()).find((each) => each.startsWith('ready/'))!}`;
@@ -239,6 +243,7 @@ it.each([
 it.each(['stops waiting', 'closes'])(
   'a job gets a slot again if the worker that took it from a surplus slot %s',
   async (fate) => {
+    assertsFormat1('slots');
     for (const afterMs of upTo(30)) {
       await using t = await Tenants.open();
       const { world } = t;
@@ -288,6 +293,7 @@ describe('a job that starts without a rate keeps no token', () => {
   }
 
   it.each(['with', 'without'])('that its producer reserved, %s stored limits', async (limits) => {
+    assertsFormat1('tokens');
     await using t = await Tenants.open();
     if (limits === 'with') await t.world.run(t.queue.setLimits({ group: 'a', concurrency: 1 }));
     await reserveAsProducer(t);
@@ -295,6 +301,7 @@ describe('a job that starts without a rate keeps no token', () => {
   });
 
   it('and starts even if its reserved token was deleted', async () => {
+    assertsFormat1('tokens');
     await using t = await Tenants.open();
     await reserveAsProducer(t);
     await t.operator.store.txn({ then: [remove('conclave/queue/q/limits/a/token-0')] });

@@ -179,7 +179,7 @@ export class State {
       worker: own,
       jobs: Math.max(0, (entry?.capacity ?? 0) - running - offered),
       bytes: 512 * 1024,
-      leaving: 0,
+      finished: 0,
       finishing: [],
       offered,
       isClaiming: false,

@@ -2,6 +2,7 @@ import { expect, it } from 'vitest';
 import { Conclave, prefix } from '../../../src/index.js';
 import { World } from '../../../src/testing/index.js';
 import { resendWrites } from '../../support/resending-proxy.js';
+import { assertsFormat1, isFormat2 } from '../../support/queue-format.js';
 import { isClaim } from '../requests.js';
 
 const sessionTtlMs = 3_000;
@@ -10,19 +11,24 @@ const takeoverMs = sessionTtlMs + 500;
 async function setUp(world: World, maxRunning = 1) {
   const busy = await world.client({ sessionTtlMs, keepAlive: 'thread' });
   const free = await world.client({ sessionTtlMs });
+  const producer = await world.client();
+  const stopFree = new AbortController();
   const [started, errors]: [unknown[], unknown[]] = [[], []];
   const onError = (error: unknown): void => void errors.push(error);
   const queueOf = (client: Conclave) => client.queue('q', { maxRunning });
   const work = async (client: Conclave): Promise<void> => {
     queueOf(client)
-      .work(() => void started.push(client === busy ? 'busy' : 'free'), { onError })
+      .work(() => void started.push(client === busy ? 'busy' : 'free'), {
+        onError,
+        signal: client === free ? stopFree.signal : undefined,
+      })
       .catch(onError);
     await world.advance(sessionTtlMs / 2);
   };
   const enqueue = (length: number) =>
-    free.queue('q').enqueueAll(Array.from({ length }, (_, value) => ({ value })));
+    producer.queue('q').enqueueAll(Array.from({ length }, (_, value) => ({ value })));
   const permits = async () => (await free.store.get(prefix('conclave/queue/q/permits/'))).kvs;
-  return { busy, free, started, errors, queueOf, work, enqueue, permits };
+  return { busy, free, stopFree, started, errors, queueOf, work, enqueue, permits };
 }
 
 // guarantees.md: queue-progress
@@ -30,7 +36,7 @@ it.each(['holds', 'waits for'])(
   'a stalled worker gives up the permit that it %s, and returns',
   async (how) => {
     await using world = await World.open({ trace: false });
-    const { busy, free, started, errors, work, enqueue } = await setUp(world);
+    const { busy, free, stopFree, started, errors, work, enqueue } = await setUp(world);
     for (const client of how === 'holds' ? [busy, free] : [free, busy]) await work(client);
 
     world.stall(busy);
@@ -38,6 +44,7 @@ it.each(['holds', 'waits for'])(
     await world.advance(takeoverMs);
     expect(started).toEqual(['free', 'free']);
     world.resume(busy);
+    if (isFormat2()) stopFree.abort(); // an idle dispatcher takes every job itself
     for (let i = 0; i < 3; i++) {
       await world.advance(300);
       await enqueue(1);
@@ -84,6 +91,7 @@ it.each(['arrives', 'is lost'])(
 );
 
 it('a stalled worker gives up the permit of a claim that was force-released before its response was lost', async () => {
+  assertsFormat1('permits');
   await using world = await World.open({ trace: false });
   const { busy, free, queueOf, permits } = await setUp(world, 2);
   const queue = queueOf(free);
@@ -107,6 +115,7 @@ it('a stalled worker gives up the permit of a claim that was force-released befo
 });
 
 it('a stalled worker gives up the permit of a claim that was force-released before a proxy resent it', async () => {
+  assertsFormat1('permits');
   await using world = await World.open({ trace: false });
   const { busy, free, queueOf, permits } = await setUp(world, 2);
   const queue = queueOf(free);
@@ -131,6 +140,7 @@ it('a stalled worker gives up the permit of a claim that was force-released befo
 });
 
 it('the job of an aborted call takes its permit along to the next call', async () => {
+  assertsFormat1('permits');
   await using world = await World.open({ trace: false });
   const { busy, enqueue, permits } = await setUp(world);
   const validate = async (value: unknown) => world.sleep(busy, 500).then(() => ({ value }));
@@ -152,7 +162,26 @@ it('the job of an aborted call takes its permit along to the next call', async (
   expect(await permits()).toEqual([]);
 });
 
+it('the job of an aborted call counts once while the next call runs it', async () => {
+  await using world = await World.open({ trace: false });
+  const { busy, free, queueOf, enqueue } = await setUp(world, 2);
+  const validate = async (value: unknown) => world.sleep(busy, 500).then(() => ({ value }));
+  const schema = { '~standard': { version: 1, vendor: 'test', validate } } as const;
+  const queue = busy.queue('q', { maxRunning: 2, schema });
+  await enqueue(1);
+  queue.receive({ timeoutMs: 100 }).catch(() => {});
+  await using _inherited = await world.run(queue.receive());
+  await enqueue(2);
+
+  await using _second = await world.run(queueOf(free).receive({ timeoutMs: 1_000 }));
+
+  await expect(world.run(queueOf(free).receive({ timeoutMs: 0 }))).rejects.toThrow(
+    '2 jobs are already running',
+  );
+});
+
 it('the job of an aborted call counts against the limit if the next call has lost its own permit', async () => {
+  assertsFormat1('permits');
   await using world = await World.open({ trace: false });
   const { free, enqueue, permits } = await setUp(world);
   const { transport, runtime } = world.peer();
@@ -179,6 +208,7 @@ it('the job of an aborted call counts against the limit if the next call has los
 });
 
 it('workers that have competed for jobs keep no permit on their sessions', async () => {
+  assertsFormat1('permits');
   await using world = await World.open({ trace: false, seed: 1 });
   const { queueOf, enqueue, permits } = await setUp(world, 20);
   for (let i = 0; i < 4; i++) {

@@ -9,16 +9,19 @@ const atMaxRunning = errorMatching(WaitTimeoutError, /\b1 (running )?jobs?\b/);
 describe('with maxRunning', () => {
   it('a job whose settlement is waiting for space still counts as running', async () => {
     await using world = await World.open();
-    const queue = (await world.client()).queue('q', { maxRunning: 1 });
+    const client = await world.client();
+    const queue = client.queue('q', { maxRunning: 1 });
     await queue.enqueueAll([{ value: 1 }, { value: 2 }]);
     const delivery = await queue.receive();
     world.engine.noSpace = true;
     await expect(world.run(delivery.retry({ delayMs: 0 }))).rejects.toMatchObject({
       code: 'RESOURCE_EXHAUSTED',
     });
+    const other = (await world.client()).queue('q', { maxRunning: 1 });
     world.engine.noSpace = false;
-    await expect(queue.receive({ timeoutMs: 0 })).rejects.toThrow(atMaxRunning);
-    await world.advance(1_000);
+    world.delayRequest(client, { method: 'txn', where: isSettlement, ms: 500, isSilent: true });
+    await expect(world.run(other.receive({ timeoutMs: 0 }))).rejects.toThrow(atMaxRunning);
+    await world.advance(2_000);
     const next = await queue.receive({ timeoutMs: 0 });
     expect(next.value).toBe(2);
     await next.ack();
@@ -37,7 +40,9 @@ describe('with maxRunning', () => {
     await expect(waiting).rejects.toThrow('enough');
     await world.settle();
     expect(await other.queue('q').inspect()).toMatchObject({ running: [{}] });
-    await expect(other.queue('q', { maxRunning: 1 }).receive({ timeoutMs: 0 })).rejects.toThrow(atMaxRunning);
+    await expect(world.run(other.queue('q', { maxRunning: 1 }).receive({ timeoutMs: 0 }))).rejects.toThrow(
+      atMaxRunning,
+    );
     const next = await world.run(other.queue('q', { maxRunning: 1 }).receive());
     expect(await other.queue('q').inspect()).toMatchObject({ running: [{ id: next.id }] });
     await next.ack();

@@ -2,6 +2,7 @@ import { describe, expect, it } from 'vitest';
 import type { Delivery, JobInfo, Queue } from '../../../src/index.js';
 import { prefix } from '../../../src/store/model/operations.js';
 import { World } from '../../../src/testing/index.js';
+import { assertsFormat1 } from '../../support/queue-format.js';
 import { crashWith, jobsOf, named, recorder } from '../crashes.js';
 
 const minute = 60_000;
@@ -186,6 +187,7 @@ describe('a suspect', () => {
   });
 
   it('runs alone in time if its stored record lacks the losses', async () => {
+    assertsFormat1('records of older releases');
     await using world = await World.open({ trace: false });
     const { queue, seen } = await busyProcess(world);
     await queue.pause();
@@ -201,6 +203,7 @@ describe('a suspect', () => {
   });
 
   it('does not start if its group slot belongs to another job', async () => {
+    assertsFormat1('slots');
     await using world = await World.open({ trace: false });
     await crashWith(world, ['suspect'], { group: 'g' });
     const { queue, seen } = await busyProcess(world);

@@ -2,6 +2,7 @@ import { describe, expect, it, vi } from 'vitest';
 import { prefix, type Queue, type StandardSchema } from '../../../src/index.js';
 import { World } from '../../../src/testing/index.js';
 import { errorMatching } from '../../support/error-matching.js';
+import { assertsFormat1, byFormat } from '../../support/queue-format.js';
 import { isClaim, isSettlement } from '../requests.js';
 
 it('workers across processes start no more jobs than the rate allows, and leave rate-limited jobs in the queue', async () => {
@@ -121,7 +122,10 @@ it('a receive that rejects after its claim returns its token', async () => {
   await expect(world.run(queue.receive())).rejects.toMatchObject({ code: 'CONFLICT' });
   await world.advance(1_000);
 
-  expect((await world.store.get(prefix('conclave/queue/q/rate/'))).kvs).toEqual([]);
+  await queue.cancel('new').catch(() => world.store.remove('conclave/queue/q/job/new'));
+  await queue.enqueue(1);
+  await using next = await world.run(queue.receive({ timeoutMs: 1_000 }));
+  expect(next.value).toBe(1);
 });
 
 const perMinute = { max: 1, perMs: 60_000 };
@@ -225,9 +229,9 @@ it('a single job uses a single token, however many runners and processes are idl
   await clients[0]!.queue('q').enqueue(0);
   await world.advance(1_000);
 
-  const { kvs } = await world.store.get(prefix('conclave/queue/q/rate/'));
+  const { kvs } = await world.store.get(prefix(`conclave/queue/q/${byFormat('rate', 'live/starts')}/`));
   expect(kvs.map(({ value }) => JSON.parse(Buffer.from(value).toString()) as unknown)).toMatchObject([
-    { weight: 1 },
+    byFormat<object>({ weight: 1 }, { starts: [['', 1, 60_000]] }),
   ]);
 });
 
@@ -239,12 +243,14 @@ it('a worker returns its token if the job is gone when the token arrives', async
   await world.advance(1_000);
   await queue.cancel('b');
 
-  await world.advance(60_000);
-
-  expect((await world.store.get(prefix('conclave/queue/q/rate/'))).kvs).toEqual([]);
+  await world.advance(byFormat(60_000, 70_000)); // expired logs are deleted every 10 s
+  expect((await world.store.get(prefix(`conclave/queue/q/${byFormat('rate', 'live/starts')}/`))).kvs).toEqual(
+    [],
+  );
 });
 
 it('the window of a token starts with the handler, even if the claim is slow', async () => {
+  assertsFormat1('the rate counts the starts of handlers');
   await using world = await World.open();
   const client = await world.client();
   const queue = client.queue('q');
@@ -259,6 +265,7 @@ it('the window of a token starts with the handler, even if the claim is slow', a
 });
 
 it('jobs start, and at the rate, even if validation outlasts every token', async () => {
+  assertsFormat1('the rate counts the starts of handlers');
   await using world = await World.open();
   const client = await world.client();
   await client.queue('q').enqueueAll([{ value: 1 }, { value: 2 }, { value: 3 }]);
@@ -284,6 +291,7 @@ it('jobs start, and at the rate, even if validation outlasts every token', async
 it.each(['receive', 'work'])(
   '%s starts no job that expires while its token is being replaced',
   async (method) => {
+    assertsFormat1('the rate counts the starts of handlers');
     await using world = await World.open({ trace: false });
     const client = await world.client();
     const expiresAt = world.wallNow() + 50_000;
@@ -309,6 +317,7 @@ it.each(['receive', 'work'])(
 );
 
 describe('if the session comes into doubt while a receive replaces its token', () => {
+  assertsFormat1('tokens');
   async function setUp(world: World) {
     const client = await world.client();
     const validatedAt: number[] = [];

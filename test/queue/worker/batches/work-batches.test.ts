@@ -12,6 +12,7 @@ import {
 } from '../../../../src/index.js';
 import { World } from '../../../../src/testing/index.js';
 import { outcome } from '../../../lock/observe.js';
+import { assertsFormat1, isFormat2 } from '../../../support/queue-format.js';
 
 const hang = (): Promise<never> => new Promise(() => {});
 
@@ -276,6 +277,7 @@ describe('a batch without maxWaitMs', () => {
     const schema = z.number().refine(() => rig.sleep(40).then(() => true));
     await using rig: Rig = await Rig.open({ schema });
     const sizes = sizesOf(rig, {}, 0);
+    await rig.world.advance(100);
     for (let value = 0; value < 40; value++) {
       await rig.queue.enqueue(value);
       await rig.world.advance(5);
@@ -482,7 +484,8 @@ describe('a batch worker', () => {
     ['a long maxWaitMs', () => 0, 5_000],
     ['validation that outlasts its tokens', () => 5_000, 35_000],
     ['validations that all finish together', (elapsedMs: number) => Math.max(0, 10_000 - elapsedMs), 20_000],
-  ])('starts jobs at its rate, despite %s', async (_, validationMs, limitMs) => {
+  ])('starts jobs at its rate, despite %s', async (cause, validationMs, limitMs) => {
+    if (cause.endsWith('together')) assertsFormat1('the rate counts the starts of handlers');
     const schema = z
       .string()
       .refine(() => rig.sleep(validationMs(rig.world.now() - startedAt)).then(() => true));
@@ -502,7 +505,12 @@ describe('a batch worker', () => {
     await using rig = await Rig.open();
     rig.work({ maxBatchSize: 30, maxWaitMs: 30_000 });
     await rig.world.advance(100);
-    await rig.client.store.remove(prefix('conclave/queue/q/workers/t/'));
+    const { store } = rig.client;
+    if (isFormat2())
+      await store
+        .put('conclave/queue/q/live/turn', '{"v":3}')
+        .then(() => store.remove('conclave/queue/q/live/turn'));
+    else await store.remove(prefix('conclave/queue/q/workers/t/'));
     await rig.world.advance(1_000);
     expect(rig.errors).toMatchObject([{ error: { code: 'CONFLICT' } }]);
     await rig.queue.enqueueAll(Array.from({ length: 30 }, (_, value) => ({ value })));

@@ -9,6 +9,7 @@ import {
 } from '../../../../src/index.js';
 import { World } from '../../../../src/testing/index.js';
 import { isClaim, isSettlement } from '../../requests.js';
+import { byFormat, isFormat2 } from '../../../support/queue-format.js';
 
 const range = (from: number, end: number): number[] => Array.from({ length: end - from }, (_, i) => from + i);
 
@@ -132,10 +133,11 @@ describe('the cost of prefetching', () => {
     const watched = (): string[] =>
       world.watches(worker.client).map(({ range }) => Buffer.from(range.key).toString());
 
-    expect(watched().filter((key) => key.includes('/ready/'))).toEqual(['conclave/queue/q/ready/6/']);
+    const lanes = `conclave/queue/q/${byFormat('ready/6/', 'live/ready/0/')}`;
+    expect(watched().filter((key) => key.includes('/ready/'))).toEqual([lanes]);
 
     await world.advance(1_000);
-    expect(watched()).not.toContain('conclave/queue/q/ready/6/');
+    expect(watched()).not.toContain(lanes);
     await worker.stop();
   });
 });
@@ -174,8 +176,10 @@ describe('prefetched jobs return to the queue', () => {
     const queue = await fill(world, 40, (value) => ({ id: String(99 - value) }));
     const worker = await busyWorker(world, queue, 60_000);
     const [head] = (await world.store.get(prefix('conclave/queue/q/ready/0/'), { limit: 1 })).kvs;
-    const revision = BigInt(`0x${Buffer.from(head!.key).toString().split('/')[5]!.slice(0, 16)}`);
-    await world.store.put('conclave/queue/q/floor/ready/0', (revision - 1n).toString(16).padStart(16, '0'));
+    if (!isFormat2()) {
+      const revision = BigInt(`0x${Buffer.from(head!.key).toString().split('/')[5]!.slice(0, 16)}`);
+      await world.store.put('conclave/queue/q/floor/ready/0', (revision - 1n).toString(16).padStart(16, '0'));
+    }
 
     await world.advance(300);
 
@@ -359,7 +363,7 @@ describe('settling in the background', () => {
 
     await advanceUntil(world, () => worker.started.length >= 100);
 
-    expect(peak).toBe(8);
+    expect(peak).toBe(byFormat(8, 7)); // a claim waits for the settlements in flight
     await worker.stop();
   });
 
@@ -378,12 +382,12 @@ describe('settling in the background', () => {
 
   it('reports failed handlers and failed settlements', async () => {
     await using world = await World.open({ trace: false });
-    await fill(world, 40, () => ({ attempts: 1 }));
-    const onStart = ({ value, key, attempt }: Delivery): void => {
+    const queue = await fill(world, 40, () => ({ attempts: 1 }));
+    const onStart = ({ value, id, attempt }: Delivery): void => {
       if (value === 10) throw new Error('no');
-      if (value === slowJob && attempt === 1) void world.store.remove(key);
+      if (value === slowJob && attempt === 1) void queue.forceRelease(id);
     };
-    const worker = await startWorker(world, { onStart });
+    const worker = await startWorker(world, { onStart, ms: (value) => (value === slowJob ? 50 : 0) });
 
     await world.advance(1_000);
 
