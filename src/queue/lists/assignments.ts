@@ -182,8 +182,13 @@ export class Assignments {
     this.#effects.push(onApplied);
   }
 
-  /** Records that a transaction was refused that had only claims. Unless an offer has changed, its limits have. */
-  onClaimRefused(): void {
+  /**
+   * Records that a transaction was refused that had only claims. Unless an offer has changed, the limits have.
+   *
+   * @param found the worker's keys at that revision
+   */
+  onClaimRefused(found: ReadonlyMap<string, KeyValue>): void {
+    if (this.#touched.some(({ key, modRevision }) => found.get(key)?.modRevision !== modRevision)) return;
     for (const offer of this.#touched) if (offer.content.stretches.length > 0) this.#outdated.add(offer);
   }
 

@@ -46,6 +46,8 @@ export class Calls {
   blocksRunners = false;
   /** The limits under which the latest jobs were claimed. */
   terms: Terms | undefined;
+  /** The latest response to a poll found that no job waits. */
+  wasEmpty = false;
   readonly #context: QueueContext;
   readonly #pending = new LinkedList<Call>();
   /** The pending calls of `Queue.receive`. */
@@ -155,6 +157,7 @@ export class Calls {
 
   /** Drops the `poll` of the previous worker, unless a call needs the response. */
   onNewWorker(): void {
+    this.wasEmpty = false;
     this.#isProbing = false;
   }
 
@@ -163,7 +166,8 @@ export class Calls {
   }
 
   /** Times out the calls that had polled by then, because there is no job for them. */
-  onEmptyResponse(poll: number, reached: Offer['reached']): void {
+  onEmptyResponse({ respondsTo: poll = 0, reached, isLast }: Offer): void {
+    this.wasEmpty = isLast === true;
     for (const call of this.#receives) {
       if ((call.poll ?? Infinity) > poll) continue;
       if (typeof reached === 'number') call.wait?.setReason(`${reached} jobs are already running`);
@@ -195,6 +199,7 @@ export class Calls {
   /** Passes each job to the oldest call. A job for which no call is left goes back to the queue. */
   deliver(jobs: readonly WithBody<RunClaim>[], pace: Pace, last: Offer | undefined): void {
     this.terms = last?.terms;
+    this.wasEmpty = false;
     const claimedAt = this.#context.client.runtime.now();
     const { roundTripMs } = pace;
     const onEnd = (): void => pace.recordJob(this.#context.client.runtime.now() - claimedAt - roundTripMs);

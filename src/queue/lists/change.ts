@@ -65,7 +65,7 @@ export class ListChange {
   bytes = 0;
   /** It settles or recovers jobs, and so must delete no waiting job. See `settlementMark`. */
   isSettlement = false;
-  /** It also writes `arrivals`, so that a mirror that has missed an enqueue notices that, and a backup expects a turn. */
+  /** It also writes `arrivals`, so that a mirror notices a missed enqueue, a backup expects a turn, and a poll finds a job. */
   isArrival = false;
   /** Adds new jobs, also to other queues. The caller passes the operations that it returns to `add`. */
   intake: ListIntake | undefined;
@@ -155,6 +155,7 @@ export class ListChange {
     } as const;
     const key = this.keys.listOf(moved);
     this.wait(moved);
+    this.isArrival ||= to.dueAt === undefined;
     this.add(put(this.keys.pointer(name, born), key));
     if (record) this.add(put(this.keys.record(name, born), record));
     return key;

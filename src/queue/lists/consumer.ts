@@ -5,16 +5,20 @@ import { Wait, type WaitOptions } from '../../base/wait.js';
 import type { ClientContext } from '../../core/context/client-context.js';
 import { limitAttempt } from '../../core/context/with-wait.js';
 import type { Rate } from '../../core/rate-tokens/rate.js';
+import { get } from '../../store/model/operations.js';
+import { readTogether } from '../../store/read/read-together.js';
 import { backoffMs, defaultBackoff } from '../../store/request/retry.js';
 import type { QueueMaintenance } from '../maintenance/maintenance.js';
 import type { QueueContext } from '../model/context.js';
+import { ifReadable } from '../model/if-readable.js';
 import type { CheckedQueueOptions } from '../model/options.js';
 import { jobRunSettings } from '../model/records.js';
 import type { Delivery } from '../worker/delivery.js';
 import type { Runner } from '../worker/receive-call.js';
 import type { JobSource } from '../worker/run-jobs.js';
 import { type CallContext, Calls } from './calls.js';
-import type { WorkerLimits, WorkerSettings } from './values.js';
+import { listKeysOf } from './keys.js';
+import { isStillEmpty, turnIn, type WorkerLimits, type WorkerSettings } from './values.js';
 import { Worker } from './worker.js';
 
 /** The calls that share a worker, and that worker while there is one. */
@@ -77,12 +81,26 @@ export class ListConsumer implements JobSource {
     if (wait.immediate) limitAttempt(client, wait);
     const keepAlive = keepProcessAlive(client.runtime);
     wait.onEnd(() => keepAlive.cancel());
-    const attempt = (): Promise<Delivery> =>
-      this.#calls().add(this.#context, { runner: undefined, wait }, wait.ended);
+    const attempt = async (): Promise<Delivery> => {
+      if (wait.immediate && this.#calls().wasEmpty && (await this.#isStillEmpty(wait))) throw wait.timeout();
+      wait.ended.throwIfAborted();
+      return this.#calls().add(this.#context, { runner: undefined, wait }, wait.ended);
+    };
     if (!wait.immediate) return await attempt();
     // The call must not miss a job that a schedule or a finished dependency is about to add.
     wait.onEnd(this.#maintenance.use());
     return await (this.#maintenance.catchUp?.poll(wait, attempt) ?? attempt());
+  }
+
+  /** Spares a repeated poll its writes. The worker is still registered, so some dispatcher moves due and lost jobs. */
+  async #isStillEmpty(wait: Wait): Promise<boolean> {
+    const { client, layout } = this.#context;
+    const keys = listKeysOf(layout);
+    const reads = [get(keys.turn), get(keys.arrivals, { keysOnly: true })];
+    // After an error, the poll itself finds out what to report.
+    const read = await readTogether(client.store, reads, { signal: wait.signal }).catch(() => undefined);
+    const [turn, arrivals] = read?.results.map(({ kvs }) => kvs[0]) ?? [];
+    return isStillEmpty(turn && ifReadable(() => turnIn(turn)), arrivals);
   }
 
   #calls(rate?: Rate): Calls {

@@ -146,9 +146,12 @@ class Planner {
     const dueAt = delayed.values().find(({ key }) => !this.#moved.has(key))?.content.dueAt;
     const blocked = heads.size + ready.size > 0 ? 'blocked' : undefined;
     const waiting = isDrained ? blocked : 'startable';
+    const emptyAt =
+      isDrained && !view.hasWaiting && view.arrivals ? Number(view.arrivals.modRevision) : undefined;
     const starving = this.#recipients.filter(isStarving).length;
+    change.isArrival = false; // the turn shows its own moves
     change.expect(turn.key, turn.modRevision);
-    change.change(put(turn.key, encodeValue({ worker, clock, dueAt, waiting, starving })));
+    change.change(put(turn.key, encodeValue({ worker, clock, dueAt, waiting, emptyAt, starving })));
     return { change, own, idleMs: this.#idleMs };
   }
 
@@ -380,7 +383,8 @@ class Planner {
     const hasJobs = !this.#view.candidates().next().done;
     const reached = hasJobs && !this.#situation.isRecovering ? this.#allowance.reachedBy(entry) : undefined;
     if (!isDrained && free > 0 && reached === undefined) return;
-    if (this.#spend(1)) this.#offer(member, { stretches: [], respondsTo: poll, reached });
+    const isLast = !this.#view.hasWaiting || undefined;
+    if (this.#spend(1)) this.#offer(member, { stretches: [], respondsTo: poll, reached, isLast });
   }
 
   /** Checks whether a starving worker without a mirror would conclude from `turn` that no dispatcher is left. */

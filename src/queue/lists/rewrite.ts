@@ -63,7 +63,7 @@ export async function rewriteWaiting(
     }
     const keepsTurn = edited.isFirst ?? (edited.dueAt === undefined && stretch.keepsPosition);
     change.move({ name, stretch: edited }, { ...edited, position: keepsTurn ? undefined : nextPosition() });
-    change.isArrival = true;
+    change.isArrival = true; // also for a due time
     return undefined;
   };
   if (from.modRevision > 0n)

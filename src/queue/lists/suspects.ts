@@ -97,7 +97,6 @@ export class Suspects {
     this.#isolation.endReservation();
     change.expect(reserved.key, reserved.modRevision);
     if (change.move(reserved, { isFirst: true }) !== reserved.key) change.change(remove(reserved.key));
-    change.isArrival = true;
     return true;
   }
 }

@@ -18,7 +18,7 @@ export interface Offer extends List {
   /** In such a response: the limit of the queue that holds its jobs back. A number is its concurrency. */
   readonly reached?: 'pause' | 'rate' | number | undefined;
   readonly terms?: Terms | undefined;
-  /** No other job could start. */
+  /** No other job could start. In a response, none waits at all, except for a due time. */
   readonly isLast?: true | undefined;
 }
 
@@ -65,6 +65,8 @@ export interface Turn {
   readonly dueAt?: number | undefined;
   /** What it left behind: jobs that may be due or offered, or else jobs that limits hold back. */
   readonly waiting?: 'startable' | 'blocked' | undefined;
+  /** If no job waited, except for a due time: the mod revision of `arrivals` in its view. */
+  readonly emptyAt?: number | undefined;
   /** The number of workers that it left with a free slot. */
   readonly starving: number;
 }
@@ -129,6 +131,11 @@ export function isPending(
   arrivals: KeyValue | undefined,
 ): boolean {
   return turn.content?.waiting === 'startable' || (arrivals?.modRevision ?? 0n) > turn.modRevision;
+}
+
+/** Checks whether no job can start until a dispatcher has moved or recovered one. */
+export function isStillEmpty(turn: Turn | undefined, arrivals: KeyValue | undefined): boolean {
+  return arrivals !== undefined && turn?.emptyAt === Number(arrivals.modRevision);
 }
 
 export function isStretch(value: unknown): boolean {

@@ -114,6 +114,11 @@ export class QueueView {
     );
   }
 
+  /** Whether a job is ready or grouped, or may be. */
+  get hasWaiting(): boolean {
+    return this.ready.size + this.#grouped.size > 0 || this.readyBound !== undefined;
+  }
+
   /** Whether a run has jobs that no worker holds. */
   get hasOrphans(): boolean {
     return (

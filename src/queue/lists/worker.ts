@@ -4,8 +4,8 @@
  *
  *     settle    if   each run is as last written
  *               then shorten or delete the run, and delete each job or put it in a list
- *     claim     if   each offer is as seen, the limits are as offered (terms.ts), and the new run does not exist
- *               then shorten or delete the offers, put the run and the note of its starts, read the bodies
+ *     claim     if   each offer is as seen, the limits are as offered, and the new run does not exist
+ *               then shorten or delete the offers, put the run and the note of its starts, read the bodies (claimer.ts)
  *     dispatch  the planner's transaction, whose jobs for this worker go straight into that run
  *     announce  put the worker's key on the session's lease, or delete it after a minute without calls or jobs
  *
@@ -41,39 +41,25 @@ import {
 import { maxBatchOps } from '../../store/request/txn-limit.js';
 import { PeriodicResync, type ResyncRead } from '../../store/watch/resync.js';
 import type { Watch } from '../../store/watch/watch.js';
-import { pauseOps } from '../limits/pause.js';
 import { readsIn } from '../model/batch.js';
 import type { QueueContext } from '../model/context.js';
 import { isSimilar, type WorkerProfile } from '../model/worker-profile.js';
 import { markIfInterrupted } from '../worker/interruption-marker.js';
-import { isolationPollMs } from '../worker/isolation.js';
 import { inUploadWindow } from '../worker/upload-window.js';
 import { WorkerStats } from '../worker/worker-stats.js';
 import { type Assignee, Assignments } from './assignments.js';
 import type { Calls } from './calls.js';
 import { ListChange, maxCompares } from './change.js';
-import type { RunClaim } from './claim.js';
-import { bodyReads, byKey, withBodies } from './bodies.js';
+import { byKey, withBodies } from './bodies.js';
+import { Claimer, type Claiming } from './claimer.js';
 import { type ListKeys, listKeysOf } from './keys.js';
 import { Pace } from './pace.js';
-import { maxJobsPerList } from './planner.js';
 import { Role } from './role.js';
 import type { Settling } from './settlement-batch.js';
-import { countOf, type Stretch } from './stretch.js';
-import { Suspects } from './suspects.js';
-import { type Counted, countedIn, guardsOf, queueGuards } from './terms.js';
-import {
-  encodeValue,
-  type Offer,
-  type WorkerEntry,
-  type WorkerLimits,
-  type WorkerSettings,
-} from './values.js';
+import { encodeValue, type WorkerEntry, type WorkerLimits, type WorkerSettings } from './values.js';
 
-/** Every etcd member loads the bodies of a claim while writes wait. */
-const maxClaimBytes = 512 * 1024;
 /** The comparisons that settle one job and dispatch another, whatever the limit of etcd. */
-const minCompares = 11;
+const minCompares = 10;
 /** How long a worker without calls or jobs stays, so that a loop of `receive` calls keeps its key and its mirror. */
 const lingerMs = 60_000;
 
@@ -82,33 +68,15 @@ const resyncOf = weakMemo(
   ({ store, runtime }: ClientContext) => new PeriodicResync(store, runtime, { batchDelayMs: 10_000 }),
 );
 
-/** The part of a transaction that takes jobs. */
-interface Claiming {
-  /** What it takes from each offer, and from its own plan. */
-  readonly parts: readonly Offer[];
-  readonly hasPlan: boolean;
-  /** No other part has a comparison. */
-  readonly hasOnlyClaims: boolean;
-}
-
-const noClaims: Claiming = { parts: [], hasPlan: false, hasOnlyClaims: false };
-
 /** One transaction of the loop. */
-interface Request extends Omit<Claiming, 'parts'> {
+interface Request {
   readonly change: ListChange;
   readonly settling: Settling;
-  /** The reads of the claimed jobs. */
-  readonly reads: readonly GetOp[];
+  readonly claiming: Claiming;
   /** The value of the worker's key after it, or undefined if it deletes the key. */
   readonly entry: string | undefined;
   /** It changes only the worker's key. */
   readonly isAnnouncement: boolean;
-  /** The last of its `parts`. */
-  readonly last: Offer | undefined;
-  /** Stops counting its jobs as running. */
-  untrack?: () => void;
-  /** Set once it is applied. */
-  claims: readonly RunClaim[];
 }
 
 export class Worker implements Assignee {
@@ -121,7 +89,7 @@ export class Worker implements Assignee {
   readonly #settings: WorkerSettings;
   readonly #limits: WorkerLimits | undefined;
   readonly #calls: Calls;
-  readonly #suspects: Suspects;
+  readonly #claimer: Claimer;
   readonly #key: string;
   readonly #assignments = new Assignments(this);
   readonly #pace = new Pace();
@@ -150,10 +118,6 @@ export class Worker implements Assignee {
   /** Set while a settlement waits for the mirror, so that its request can also claim. */
   #lag: { readonly timer: Timer; isOver: boolean } | undefined;
   #linger: { readonly timer: Timer; isOver: boolean } | undefined;
-  /** Set while a suspect keeps the runners from getting jobs. */
-  #isolating: { readonly timer: Timer; isOver: boolean } | undefined;
-  /** The number of its latest note. */
-  #notes = 0;
   #unmark: (() => void) | undefined;
 
   constructor(
@@ -174,7 +138,7 @@ export class Worker implements Assignee {
     this.#settings = settings;
     this.#limits = limits;
     this.#calls = calls;
-    this.#suspects = new Suspects(context, settings);
+    this.#claimer = new Claimer(this, { settings, calls, assignments: this.#assignments });
     this.#key = keys.worker(this.name);
     this.isRegistered = compare.createRevision(this.#key, '=', 0n);
     this.#ownReads = [
@@ -256,85 +220,22 @@ export class Worker implements Assignee {
     const change = new ListChange(keys);
     const budget = Math.max(minCompares, context.client.store.txnLimit.scale(maxCompares));
     const settling = assignments.addSettlements(change, Math.ceil(budget / 2));
-    const { parts, hasPlan, hasOnlyClaims } = settling.isAlone
-      ? noClaims
-      : this.#addClaims(change, settling, budget);
-    const claimed = parts.flatMap(({ stretches }) => stretches);
-    const starts = parts.flatMap(countedIn);
-    this.#addLimits(change, settling, starts);
+    const { dispatcher } = this.#role;
+    const claiming = this.#claimer.addTo(change, settling, {
+      budget,
+      dispatcher,
+      wasRefused: this.#wasRefused,
+    });
+    const claimed = claiming.count;
     const isAnnouncement = change.isEmpty;
     const capacity = this.#calls.wanted + assignments.running - settling.leaving;
-    const request: Request = {
-      change,
-      settling,
-      reads: bodyReads(keys, claimed),
-      entry: settling.isAlone ? this.#entry : this.#announce(change, { capacity, claimed }),
-      hasPlan,
-      hasOnlyClaims,
-      isAnnouncement,
-      last: parts.at(-1),
-      claims: [],
-    };
-    if (claimed.length > 0) this.#addRun(request, claimed, starts);
-    if (!change.isEmpty) return request;
+    const entry = settling.isAlone ? this.#entry : this.#announce(change, { capacity, claimed });
+    if (claimed > 0) this.#unmark ??= markIfInterrupted(context, this.#session);
+    if (!change.isEmpty) return { change, settling, claiming, entry, isAnnouncement };
     if (this.#wasRefused) this.wake();
     this.#wasRefused = false;
     this.#role.onIdle();
     return undefined;
-  }
-
-  /** Takes jobs from the worker's offers, and adds a plan if it dispatches. */
-  #addClaims(change: ListChange, settling: Settling, budget: number): Claiming {
-    const assignments = this.#assignments;
-    const calls = this.#calls;
-    const { layout } = this.context;
-    const isRecall = !this.#wasRefused && this.#suspects.recall(change);
-    const { offered } = assignments;
-    const { count, blocksRunners, isExclusive, mustDefer } = this.#suspects.screen(offered, calls.counts);
-    this.#blockRunners(blocksRunners);
-    if (isRecall || settling.pauses.length > 0 || (this.#wasRefused && settling.leaving > 0)) return noClaims;
-    if (mustDefer) {
-      assignments.addDeferrals(change, this.#suspects);
-      return noClaims;
-    }
-    const before = change.size;
-    const wanted = { jobs: Math.min(count, maxJobsPerList), bytes: maxClaimBytes, maxCompares: budget - 1 };
-    const parts = assignments.addClaims(change, wanted);
-    const claimed = countOf(parts.flatMap(({ stretches }) => stretches));
-    const { dispatcher } = this.#role;
-    const servable = isExclusive ? 0 : calls.countServable(maxJobsPerList, dispatcher?.freeSlots ?? 0);
-    const plan = this.#wasRefused
-      ? undefined
-      : dispatcher?.decide({
-          jobs: Math.max(0, servable - claimed),
-          bytes: claimed > 0 ? 0 : maxClaimBytes,
-          finished: settling.finished,
-          finishing: settling.finishing,
-          isClaiming: change.size > before,
-          offered: countOf(offered),
-          maxCompares: budget - change.if.length - 1 - Math.max(queueGuards, guardsOf(layout, parts).length),
-        });
-    if (plan?.change) change.include(plan.change);
-    if (plan?.own.stretches.length) parts.push(plan.own);
-    change.if.push(...guardsOf(layout, parts));
-    return { parts, hasPlan: plan !== undefined, hasOnlyClaims: !plan && before === 0 };
-  }
-
-  #blockRunners(isBlocked: boolean): void {
-    this.#calls.blocksRunners = isBlocked;
-    if (isBlocked && this.#isolating?.isOver !== false)
-      this.#isolating = this.#startTimer(isolationPollMs, { background: true });
-  }
-
-  /** Adds the pauses of the settlements, and the note that rates need. */
-  #addLimits(change: ListChange, { pauses, refunds }: Settling, starts: readonly Counted[]): void {
-    const { client, layout } = this.context;
-    change.add(...pauseOps(layout, pauses));
-    change.isArrival ||= pauses.length > 0;
-    if (starts.length + refunds.length === 0) return;
-    this.#notes++;
-    const note = { at: client.runtime.wallNow(), starts, refunds };
-    change.change(put(this.keys.note(this.name, this.#notes), encodeValue(note)));
   }
 
   /** A plan needs the event of the previous write, which usually arrives together with its response. */
@@ -352,10 +253,10 @@ export class Worker implements Assignee {
   /** Writes the worker's key if its value has changed, or deletes it. @returns the new value */
   #announce(
     change: ListChange,
-    { capacity, claimed }: { capacity: number; claimed: readonly Stretch[] },
+    { capacity, claimed }: { capacity: number; claimed: number },
   ): string | undefined {
     const session = this.#session;
-    const isUnused = capacity + claimed.length + this.#calls.size === 0;
+    const isUnused = capacity + claimed + this.#calls.size === 0;
     if (isUnused && this.#registeredAt === 0n) {
       this.#stop();
       return undefined;
@@ -370,7 +271,7 @@ export class Worker implements Assignee {
       return undefined;
     }
 
-    const { hasNewCall, poll } = this.#calls.announce(countOf(claimed));
+    const { hasNewCall, poll } = this.#calls.announce(claimed);
     const { isFast, patienceMs } = this.#pace;
     const { groupConcurrency } = this.#settings;
     const { holder } = session.options;
@@ -406,31 +307,12 @@ export class Worker implements Assignee {
     return this.#profile;
   }
 
-  #addRun(request: Request, stretches: readonly Stretch[], starts: readonly Counted[]): void {
-    const session = this.#session;
-    const { holder, runtime } = session.options;
-    const by = { holder, session: session.id, since: runtime.wallNow(), ...this.#settings };
-    const counted = new Set(starts.map(([scope]) => scope));
-    let untrack: (() => void) | undefined = this.#suspects.track(stretches);
-    request.untrack = (): void => {
-      untrack?.();
-      untrack = undefined;
-    };
-    this.#unmark ??= markIfInterrupted(this.context, session);
-    this.#assignments.addRun(
-      request.change,
-      { by, stretches, counted, onEmpty: request.untrack },
-      (claims) => {
-        request.claims = claims;
-      },
-    );
-  }
-
   // Sending
 
   /** Never rejects. @returns how long to wait before the next transaction */
   async #send(request: Request): Promise<number> {
-    const { change, reads, settling } = request;
+    const { change, settling, claiming } = request;
+    const { reads } = claiming;
     const session = this.#session;
     const { runtime } = session.options;
     const { if: compares, then } = change.toMove(reads);
@@ -460,7 +342,7 @@ export class Worker implements Assignee {
         ? this.#onError(request, error)
         : 0;
     } finally {
-      if (request.claims.length === 0) request.untrack?.();
+      if (claiming.claims.length === 0) claiming.untrack();
       this.#readInbox();
       this.wake();
     }
@@ -481,12 +363,12 @@ export class Worker implements Assignee {
     if (!request.settling.isAlone) this.#calls.onAnnounced();
     this.#role.onWritten(revision);
     if (!request.isAnnouncement) this.#role.dispatcher?.awaitRevision(revision);
-    const { claims } = request;
+    const { claims, reads, last } = request.claiming;
     if (claims.length > 0) {
       runtime.probe('queue.claimed');
-      const results = responses ? readsIn(responses) : await this.#readAgain(request.reads);
+      const results = responses ? readsIn(responses) : await this.#readAgain(reads);
       this.#readInbox();
-      this.#calls.deliver(withBodies(this.keys, claims, results), this.#pace, request.last);
+      this.#calls.deliver(withBodies(this.keys, claims, results), this.#pace, last);
     } else if (this.#assignments.running === 0) {
       this.#unmark?.();
       this.#unmark = undefined;
@@ -517,14 +399,14 @@ export class Worker implements Assignee {
   }
 
   #onRefused(
-    { hasPlan, hasOnlyClaims, settling }: Request,
+    { claiming: { hasPlan, hasOnlyClaims }, settling }: Request,
     revision: bigint,
     results: readonly GetResult[],
   ): void {
     const explaining = byKey(results.slice(this.#ownReads.length));
     for (const settlement of settling.settlements) settlement.onRefused(explaining);
     this.#onRead(revision, results);
-    if (hasOnlyClaims) this.#assignments.onClaimRefused();
+    if (hasOnlyClaims) this.#assignments.onClaimRefused(byKey(results));
     if (hasPlan) this.#role.dispatcher?.onRefused();
   }
 
@@ -645,7 +527,7 @@ export class Worker implements Assignee {
     const offer = this.#assignments.observe(key, revision, kv);
     if (!offer) return;
     this.#role.onOffer(offer);
-    if (offer.respondsTo !== undefined) this.#calls.onEmptyResponse(offer.respondsTo, offer.reached);
+    if (offer.respondsTo !== undefined) this.#calls.onEmptyResponse(offer);
     else if (offer.stretches.length === 0) this.#pace.recordStall();
     // Its capacity may include a run whose deletion the watch has dropped.
     else if (this.#calls.size === 0 && !this.#pace.isFast) void this.#refresh();
@@ -679,7 +561,8 @@ export class Worker implements Assignee {
     this.#stopped.abort(undefined);
     this.#watch?.cancel();
     this.#role.stop();
-    for (const each of [this.#lag, this.#linger, this.#isolating]) each?.timer.cancel();
+    this.#claimer.stop();
+    for (const each of [this.#lag, this.#linger]) each?.timer.cancel();
     this.wake();
   }
 }
