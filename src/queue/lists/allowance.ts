@@ -19,26 +19,25 @@ export class Allowance {
   freeAt: number;
   readonly #view: QueueView;
   readonly #now: number;
-  readonly #finished: number;
+  readonly #running: number;
+  readonly #offered: number;
   readonly #finishing: ReadonlyMap<string, readonly string[]>;
 
   constructor(view: QueueView, { now, finished, finishing }: Finishing & { readonly now: number }) {
     this.freeAt = view.limits.parkedUntil;
     this.#view = view;
     this.#now = now;
-    this.#finished = finished;
+    this.#running = view.members.values().reduce((sum, { running }) => sum + running, -finished);
+    this.#offered = view.members.values().reduce((sum, { offered }) => sum + offered, 0);
     this.#finishing = Map.groupBy(finishing, (group) => group);
   }
 
   /** Returns how many jobs the plan may assign in all, if this worker is to get the last. */
   ofQueue(entry: WorkerEntry): number {
-    const { limits, members } = this.#view;
+    const { limits } = this.#view;
     const { concurrency, rate } = this.#queueLimits(entry);
     if (limits.queue.pause) return 0;
-    let room = concurrency + this.#finished;
-    if (concurrency < Infinity)
-      for (const { offered, running } of members.values()) room -= offered + running;
-    return Math.min(room, this.#freeStarts(limits.queue, rate));
+    return Math.min(concurrency - this.#running - this.#offered, this.#freeStarts(limits.queue, rate));
   }
 
   /** Returns the same for the jobs of a group that is not paused. */
@@ -52,11 +51,10 @@ export class Allowance {
 
   /** Returns the limit of the queue that allows this worker no job, even if all offers are taken back. */
   reachedBy(entry: WorkerEntry): Offer['reached'] {
-    const { limits, members } = this.#view;
+    const { limits } = this.#view;
     const { concurrency, rate } = this.#queueLimits(entry);
-    const running = members.values().reduce((sum, member) => sum + member.running, 0);
     if (limits.queue.pause) return 'pause';
-    if (running - this.#finished >= concurrency) return concurrency;
+    if (this.#running >= concurrency) return concurrency;
     return rate && limits.queue.usage(rate, this.#now).count >= rate.max ? 'rate' : undefined;
   }
 
@@ -67,14 +65,10 @@ export class Allowance {
     if (!entry.limits && !limits.hasKeys) return undefined;
     const { concurrency, rate } = this.#queueLimits(entry);
     const groups = [...new Set(stretches.flatMap(({ group }) => group ?? []))]
-      .map(
-        (group) =>
-          [
-            group,
-            limits.scope(group)?.revision ?? 0,
-            this.#groupLimits(entry, group).rate?.perMs ?? 0,
-          ] as const,
-      )
+      .map((group) => {
+        const own = this.#groupLimits(entry, group);
+        return [group, limits.scope(group)?.revision ?? 0, own.rate?.perMs ?? 0, own.concurrency] as const;
+      })
       .filter(([, overrides, perMs]) => overrides + perMs > 0);
     return {
       revision: revision || undefined,
@@ -110,4 +104,11 @@ export class Allowance {
 /** Returns a string that is the same for workers that have the same default limits. */
 export function limitsKeyOf({ groupConcurrency, limits }: WorkerEntry): string | number {
   return limits ? JSON.stringify([groupConcurrency, limits]) : groupConcurrency;
+}
+
+/** Checks whether the defaults of one worker let it start every job that another may start. */
+export function isAsLoose(entry: WorkerEntry, other: WorkerEntry): boolean {
+  return entry.limits
+    ? limitsKeyOf(entry) === limitsKeyOf(other)
+    : entry.groupConcurrency >= other.groupConcurrency;
 }

@@ -47,7 +47,7 @@ export class Assignments {
   readonly #worker: Assignee;
   readonly #seenAt = new Map<string, bigint>();
   /** The offers that were made under earlier limits. The dispatcher takes them back. */
-  readonly #outdated = new WeakSet<Stored<Offer>>();
+  #outdated = new WeakSet<Stored<Offer>>();
   /** The offers that the latest transaction takes from. */
   #touched: Stored<Offer>[] = [];
   /** What the transaction that is being built or sent changes. */
@@ -91,6 +91,8 @@ export class Assignments {
     const content = kv && ifReadable(() => listIn<Offer>(kv));
     if (content) this.offers.set(key, { key, modRevision: kv.modRevision, content });
     else this.offers.delete(key);
+    // The dispatcher would have taken them back first, so the limits are the same again.
+    if (content?.stretches.length) this.#outdated = new WeakSet();
     return content;
   }
 
@@ -368,7 +370,7 @@ function byFirstJob({ content: a }: Stored<Offer>, { content: b }: Stored<Offer>
   const [first] = a.stretches;
   const [second] = b.stretches;
   return first && second
-    ? inOrder(first, second)
+    ? Number(!first.reservedBy) - Number(!second.reservedBy) || inOrder(first, second)
     : Number(first !== undefined) - Number(second !== undefined);
 }
 

@@ -44,7 +44,7 @@ interface Heads {
  * - The two oldest workers, the *seniors*, keep mirrors. Every other worker watches its two predecessors, so that an
  *   exit wakes at most two.
  * - If all mirrors stall or crash, their keys remain for a while. A starving worker then notices that a turn is pending,
- *   although its own last write or the next enqueue was a while ago.
+ *   although its own last write or the next enqueue was a while ago, or that none follows the end of a pause or a window.
  */
 export class Backup {
   readonly #client: ClientContext;
@@ -59,7 +59,7 @@ export class Backup {
   /** The predecessors whose exit it waits for, and the signal that ends the wait. */
   #watched = { revisions: '', ended: new Cancellation() };
   /** The revision that a pending turn has to follow, and when that turn is overdue. */
-  #deadline = { revision: 0n, at: 0 };
+  #deadline = { revision: 0n, at: 0, isDue: false };
   /** Ends the wait for an enqueue. It is undefined unless the worker is checking for turns. */
   #checking: Cancellation | undefined;
   #writtenAt = 0n;
@@ -127,8 +127,9 @@ export class Backup {
     else await this.#untilEvent(kvs, { revision, type: 'delete' }, this.#watched.ended);
   }
 
-  #expectTurn(revision: bigint, withinMs: number = this.#host.turnMs): void {
-    this.#deadline = { revision, at: this.#client.runtime.now() + withinMs };
+  /** @param isDue a limit has room again, so a turn has to follow even if none is pending */
+  #expectTurn(revision: bigint, withinMs: number = this.#host.turnMs, isDue = false): void {
+    this.#deadline = { revision, at: this.#client.runtime.now() + withinMs, isDue };
     // It fails if the worker has stopped or etcd is unavailable. The periodic resync starts it again.
     if (this.#checking) this.#checking.abort(0n);
     else void this.#checkTurns().catch(() => {});
@@ -146,7 +147,7 @@ export class Backup {
         const waitMs = Math.max(0, deadline.at - runtime.now());
         await sleep(runtime, waitMs, { signal: this.#stop, background: true });
         if (!host.isStarving) return;
-        if (!checking.aborted) await this.#checkTurn(deadline.revision, checking);
+        if (!checking.aborted) await this.#checkTurn(deadline, checking);
         if (this.#deadline === deadline) return;
       }
     } finally {
@@ -155,17 +156,27 @@ export class Backup {
   }
 
   /** Polls if no turn has followed a revision although one is pending, or else expects the next turn. */
-  async #checkTurn(since: bigint, checking: Cancellation): Promise<void> {
+  async #checkTurn(
+    { revision: since, isDue }: { revision: bigint; isDue: boolean },
+    checking: Cancellation,
+  ): Promise<void> {
     const { revision, results } = await this.#read(this.#heads);
     const { turn, isTurnPending, isWatcher } = this.#headsIn(results);
     const isUnblocked = this.#host.hadLimitedJob && turn.content?.waiting === 'blocked';
     if (checking.aborted) return;
-    if ((isTurnPending || isUnblocked) && turn.modRevision < since) this.#host.poll();
+    if ((isTurnPending || isUnblocked || isDue) && turn.modRevision < since) this.#host.poll();
     else if (isTurnPending) this.#expectTurn(turn.modRevision + 1n, this.#host.turnMs / 2);
     else if (isWatcher) {
       const arrivals = [{ key: this.#keys.arrivals }];
       const deadline = this.#deadline;
-      const at = await this.#untilEvent(arrivals, { revision, type: 'put' }, checking);
+      const { limitedForMs } = turn.content ?? {};
+      const onFree = (): void => this.#expectTurn(turn.modRevision + 1n, this.#host.turnMs, true);
+      const options = { background: true };
+      const timer =
+        limitedForMs === undefined ? undefined : this.#client.runtime.setTimer(limitedForMs, onFree, options);
+      const at = await this.#untilEvent(arrivals, { revision, type: 'put' }, checking).finally(() =>
+        timer?.cancel(),
+      );
       if (this.#deadline === deadline) this.#expectTurn(at);
     }
   }

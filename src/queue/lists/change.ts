@@ -33,6 +33,8 @@ export interface Destination {
   readonly isFirst?: boolean | undefined;
   /** See `Stretch.keepsPosition`. @default false */
   readonly keepsPosition?: boolean | undefined;
+  /** See `Stretch.reservedBy`. */
+  readonly reservedBy?: string | undefined;
   /** Replaces the stored record. @default the job keeps it */
   readonly record?: JobRecord | undefined;
   /** The size of the body, which steps may have changed. @default the old bound */
@@ -152,6 +154,7 @@ export class ListChange {
       delayMs: to.delayMs,
       isFirst: (to.isFirst && group !== undefined) || undefined,
       keepsPosition: to.keepsPosition || undefined,
+      reservedBy: to.reservedBy,
     } as const;
     const key = this.keys.listOf(moved);
     this.wait(moved);

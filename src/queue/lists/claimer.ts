@@ -116,7 +116,7 @@ export class Claimer {
   #take(change: ListChange, settling: Settling, { budget, dispatcher, wasRefused }: Circumstances): Taken {
     const assignments = this.#assignments;
     const calls = this.#calls;
-    const isRecall = !wasRefused && this.#suspects.recall(change);
+    const isRecall = !wasRefused && this.#suspects.recall(change, this.#worker.name);
     const { offered } = assignments;
     const { count, blocksRunners, isExclusive, mustDefer } = this.#suspects.screen(offered, calls.counts);
     this.#blockRunners(blocksRunners);
@@ -132,15 +132,19 @@ export class Claimer {
     const claimed = countOf(parts.flatMap(({ stretches }) => stretches));
     const servable = isExclusive ? 0 : calls.countServable(maxJobsPerList, dispatcher.freeSlots);
     const guards = Math.max(queueGuards, guardsOf(change.keys.layout, parts).length);
-    const plan = dispatcher.decide({
-      jobs: Math.max(0, servable - claimed),
-      bytes: claimed > 0 ? 0 : maxClaimBytes,
-      finished: settling.finished,
-      finishing: settling.finishing,
-      isClaiming: change.size > before,
-      offered: countOf(offered),
-      maxCompares: budget - change.if.length - guards - 1,
-    });
+    const maxCompares = budget - change.if.length - guards - 1;
+    const plan =
+      maxCompares < 1
+        ? undefined
+        : dispatcher.decide({
+            jobs: Math.max(0, servable - claimed),
+            bytes: claimed > 0 ? 0 : maxClaimBytes,
+            finished: settling.finished,
+            finishing: settling.finishing,
+            isClaiming: change.size > before,
+            offered: countOf(offered),
+            maxCompares,
+          });
     if (plan?.change) change.include(plan.change);
     if (plan?.own.stretches.length) parts.push(plan.own);
     return { parts, hasPlan: plan !== undefined, hasOnlyClaims: !plan && before === 0 };

@@ -100,7 +100,9 @@ export class ListConsumer implements JobSource {
     // After an error, the poll itself finds out what to report.
     const read = await readTogether(client.store, reads, { signal: wait.signal }).catch(() => undefined);
     const [turn, arrivals] = read?.results.map(({ kvs }) => kvs[0]) ?? [];
-    return isStillEmpty(turn && ifReadable(() => turnIn(turn)), arrivals);
+    const content = turn && ifReadable(() => turnIn(turn));
+    // The dispatchers may be stalled.
+    return isStillEmpty(content, arrivals) && client.runtime.wallNow() < (content?.dueAt ?? Infinity);
   }
 
   #calls(rate?: Rate): Calls {

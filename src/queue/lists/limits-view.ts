@@ -87,6 +87,11 @@ export class LimitsView {
     return this.#parked.values().next().value?.parkedUntil ?? Infinity;
   }
 
+  /** When the next timed pause ends. */
+  get pausedUntil(): number {
+    return this.byPauseEnd.values().next().value?.pause?.endsAt ?? Infinity;
+  }
+
   get hasKeys(): boolean {
     return this.#created.size > 0;
   }

@@ -22,11 +22,12 @@
  */
 import { put, remove } from '../../store/model/operations.js';
 import { dueTimeOf } from '../model/keys.js';
-import { Allowance, type Finishing, limitsKeyOf } from './allowance.js';
+import { Allowance, type Finishing, isAsLoose, limitsKeyOf } from './allowance.js';
 import { ListChange } from './change.js';
 import { firstUnused } from './keys.js';
 import { dropUnusedOverrides, endPauses, logStarts, sweepAt, type Upkeep } from './limit-upkeep.js';
 import { inOrder, namesOf, positionIn, slice, type Stretch } from './stretch.js';
+import { countedIn } from './terms.js';
 import { encodeValue, isPending, type Offer, type Turn, type WorkerEntry } from './values.js';
 import type { Member, QueueView, Stored, Waiting } from './view.js';
 
@@ -131,10 +132,11 @@ class Planner {
     const change = this.#change;
     const view = this.#view;
     const { turn, heads, ready, delayed } = view;
-    const { worker, clock, stalled, maxCompares } = this.#situation;
+    const { worker, now, clock, stalled, maxCompares } = this.#situation;
     // A standby would do this at other times, which is no reason to take over.
     if (!stalled) this.#hasElapsed(dropUnusedOverrides(view, this.#upkeep(0)));
     if (change.isEmpty) this.#takeBackUnusable();
+    if (change.isEmpty) this.#offerReserved();
     // Jobs that were taken back come first, so the next plan has to see them.
     const isDrained = change.isEmpty && this.#dispatch();
     const own = this.#own;
@@ -147,19 +149,25 @@ class Planner {
     const blocked = heads.size + ready.size > 0 ? 'blocked' : undefined;
     const waiting = isDrained ? blocked : 'startable';
     const emptyAt =
-      isDrained && !view.hasWaiting && view.arrivals ? Number(view.arrivals.modRevision) : undefined;
+      isDrained && view.waitingLists === 0 && view.arrivals ? Number(view.arrivals.modRevision) : undefined;
+    const freeAt = Math.min(this.#allowance.freeAt, view.limits.pausedUntil);
+    const limitedForMs =
+      this.#leavesJobs() && freeAt < Infinity ? Math.max(0, Math.ceil(freeAt - now)) : undefined;
     const starving = this.#recipients.filter(isStarving).length;
     change.isArrival = false; // the turn shows its own moves
     change.expect(turn.key, turn.modRevision);
-    change.change(put(turn.key, encodeValue({ worker, clock, dueAt, waiting, emptyAt, starving })));
+    change.change(
+      put(turn.key, encodeValue({ worker, clock, dueAt, limitedForMs, waiting, emptyAt, starving })),
+    );
     return { change, own, idleMs: this.#idleMs };
   }
 
   /** @returns whether the queue is *drained*: no job is left that is due, offered or being recovered */
   #dispatch(): boolean {
     const { members, delayedBound } = this.#view;
-    const { clock, isRecovering } = this.#situation;
-    this.#hasElapsed(endPauses(this.#view, this.#upkeep(Math.ceil(this.#budget / 4))));
+    const { clock, isRecovering, stalled } = this.#situation;
+    // The clock of a standby must not end a pause. If the dispatcher stalls, the lease does.
+    if (!stalled) this.#hasElapsed(endPauses(this.#view, this.#upkeep(Math.ceil(this.#budget / 4))));
     const endedPauses = this.#change.size;
     this.#budget -= endedPauses;
     this.#moveDelayed();
@@ -183,7 +191,9 @@ class Planner {
     }
     if (!hasMore) this.#takeBackSurplus();
     // A job in an offer is still waiting, and may be taken back.
+    // The next turn knows when the starts of this one expire (`Turn.limitedForMs`).
     const isDrained =
+      (countedIn(this.#own).length === 0 || !this.#leavesJobs()) &&
       !hasMore &&
       served.every(({ isDirect }) => isDirect) &&
       members.values().every(({ offered }) => !offered);
@@ -223,6 +233,27 @@ class Planner {
   }
 
   // 2. Move and offer
+
+  /** Offers a suspect to the worker that has recalled it. Without room for it, the job is moved like any other. */
+  #offerReserved(): void {
+    const { keys, delayed, limits } = this.#view;
+    const list = delayed
+      .values()
+      .take(maxOffers)
+      .find(({ content }) => content.reservedBy !== undefined);
+    const recipient = list && this.#recipients.find(({ member }) => member.name === list.content.reservedBy);
+    if (!list || !recipient || this.#isClaiming(recipient.member)) return;
+    const { member, entry, room } = recipient;
+    const stretch = { ...list.content, dueAt: undefined, keepsPosition: undefined };
+    const { name = '', born, group } = stretch;
+    const fitsGroup =
+      group === undefined || (!limits.holdsBack(group) && this.#allowance.ofGroup(entry, group) > 0);
+    if (!fitsGroup || Math.min(room, this.#allowance.ofQueue(entry)) <= 0 || !this.#spend(2)) return;
+    this.#change.expect(list.key, list.modRevision);
+    this.#change.change(remove(list.key));
+    this.#change.add(put(keys.pointer(name, born), keys.listOf(stretch)));
+    this.#offer(member, { stretches: [stretch], terms: this.#allowance.termsOf(entry, [stretch]) });
+  }
 
   /** Uses at most half of the budget, so that a burst of due jobs does not stop the offers. */
   #moveDelayed(): void {
@@ -325,7 +356,8 @@ class Planner {
       const needsGuard = isOwn && group !== undefined && this.#view.limits.queue.revision > 0;
       const isNewGroup = group !== undefined && !this.#groups.has(group);
       const compares = Number(from === 0) + Number(isNewOffer) + Number(isNewGroup) + Number(needsGuard);
-      if (count === 0 || !this.#spend(compares)) return;
+      // The name of a new offer could be one that the transaction deletes.
+      if (count === 0 || (crashed && this.#isClaiming(recipient.member)) || !this.#spend(compares)) return;
       recipient.isDirect &&= !crashed;
       if (isOwn) this.#ownBytes += count * bytes;
       if (group !== undefined) this.#groups.add(group);
@@ -364,14 +396,14 @@ class Planner {
 
   /** Takes back the offers of workers that have no room for them yet, if a starving worker could start their jobs. */
   #takeBackSurplus(): void {
-    const limits = this.#recipients
-      .filter((each) => isStarving(each) && this.#allowance.reachedBy(each.entry) === undefined)
-      .map(({ entry }) => entry.groupConcurrency);
-    for (const member of limits.length > 0 ? this.#view.members.values() : []) {
+    const starving = this.#recipients.filter(
+      (each) => isStarving(each) && this.#allowance.reachedBy(each.entry) === undefined,
+    );
+    for (const member of starving.length > 0 ? this.#view.members.values() : []) {
       const { entry, offered, running } = member;
       if (!entry || offered <= Math.max(0, entry.capacity - running) || this.#isClaiming(member)) continue;
       if (this.#recipients.some((each) => each.member === member && each.count > 0)) continue;
-      const isUseful = limits.some((limit) => limit >= entry.groupConcurrency);
+      const isUseful = starving.some((each) => isAsLoose(each.entry, entry));
       if (isUseful && this.#isQuiet(member, entry)) this.#takeBack(withJobs(member));
     }
   }
@@ -383,7 +415,7 @@ class Planner {
     const hasJobs = !this.#view.candidates().next().done;
     const reached = hasJobs && !this.#situation.isRecovering ? this.#allowance.reachedBy(entry) : undefined;
     if (!isDrained && free > 0 && reached === undefined) return;
-    const isLast = !this.#view.hasWaiting || undefined;
+    const isLast = this.#view.waitingLists === 0 || undefined;
     if (this.#spend(1)) this.#offer(member, { stretches: [], respondsTo: poll, reached, isLast });
   }
 
@@ -407,6 +439,13 @@ class Planner {
 
   #upkeep(maxKeys: number): Upkeep {
     return { change: this.#change, now: this.#situation.now, maxKeys };
+  }
+
+  /** Checks whether any job is still ready or grouped after this plan. */
+  #leavesJobs(): boolean {
+    return (
+      this.#view.waitingLists > this.#taken.size || this.#taken.keys().some((list) => this.#leftIn(list) > 0)
+    );
   }
 
   #leftIn(list: Waiting): number {

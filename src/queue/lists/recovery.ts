@@ -29,9 +29,11 @@ import { nextRecord } from '../model/transition.js';
 import { bodyReads, type WithBody, withBodies } from './bodies.js';
 import { forgetOps, ListChange, type ListedJob } from './change.js';
 import type { Recovery } from './dispatcher.js';
+import type { LimitsView } from './limits-view.js';
 import { fittingIn } from './planner.js';
 import { Pruner } from './pruner.js';
 import { namesOf, slice, type Stretch } from './stretch.js';
+import { queueScope } from './terms.js';
 import type { Run } from './values.js';
 import type { Member, QueueView, Stored } from './view.js';
 
@@ -106,7 +108,11 @@ export class RunRecovery implements Recovery {
   }
 
   /** @returns false if all of the run's orphans have to wait for a marker */
-  async #recover({ keys }: QueueView, { name: worker, entry }: Member, run: StoredRun): Promise<boolean> {
+  async #recover(
+    { keys, limits }: QueueView,
+    { name: worker, entry }: Member,
+    run: StoredRun,
+  ): Promise<boolean> {
     const context = this.#context;
     const { client } = context;
     const { by } = run.content;
@@ -134,7 +140,7 @@ export class RunRecovery implements Recovery {
       const bytes = Math.max(job.job.stretch.bytes, job.body?.value.length ?? 0);
       if (!job.body) change.add(...forgetOps(keys, job.job));
       else if (loss && (!loss.isDead || fittingIn(maxBytes, change.bytes, bytes) > 0))
-        afterwards.push(await this.#addJob(change, job, { loss, run }));
+        afterwards.push(await this.#addJob(change, job, { loss, run, limits }));
       else {
         rest.push({ ...job.job.stretch, bytes });
         continue;
@@ -161,7 +167,7 @@ export class RunRecovery implements Recovery {
   async #addJob(
     change: ListChange,
     { job, body: kv, record: before }: WithBody<ListedJob>,
-    { loss, run }: { readonly loss: Loss; readonly run: StoredRun },
+    { loss, run, limits }: { readonly loss: Loss; readonly run: StoredRun; readonly limits: LimitsView },
   ): Promise<() => Promise<void> | void> {
     const context = this.#context;
     const { by } = run.content;
@@ -194,7 +200,9 @@ export class RunRecovery implements Recovery {
     } else {
       const dueAt = loss.delayMs > 0 ? dueTimeOf(at + loss.delayMs) : undefined;
       // A delayed job would block all of its group's slots, instead of the one that it had.
-      const isFirst = dueAt === undefined || by.groupConcurrency === 1;
+      const { concurrency = by.groupConcurrency } =
+        limits.scope(job.stretch.group ?? queueScope)?.overrides ?? {};
+      const isFirst = dueAt === undefined || concurrency === 1 || by.strictGroupOrder;
       change.move(job, {
         record,
         dueAt,

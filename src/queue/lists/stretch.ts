@@ -41,6 +41,8 @@ export interface Stretch {
   readonly isFirst?: true | undefined;
   /** The job was delayed after a crash, and does not go to the back once it is due. */
   readonly keepsPosition?: true | undefined;
+  /** The worker that has made room for this suspect, and gets it before any other job. */
+  readonly reservedBy?: string | undefined;
   /** For the first job of a group: the revision at which the group last had a turn. */
   readonly rank?: number | undefined;
   /** In a run: the job was canceled. */

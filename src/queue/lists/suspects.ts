@@ -32,7 +32,7 @@ type Candidate = Pick<Stretch, 'crashed'> & { readonly reserved?: Reserved };
  *     defer   if   the offer is as seen
  *             then move its suspects to the delayed jobs, at their old positions
  *     recall  if   the list of the reserved suspect is as the deferral wrote it
- *             then make the job due. The worker is idle by now, and so is the first to get an offer.
+ *             then make the job overdue, and mark it. The dispatcher then offers it to this worker, whatever its priority.
  */
 export class Suspects {
   readonly #isolation: Isolation<Candidate>;
@@ -69,7 +69,7 @@ export class Suspects {
   /** Moves the suspects out of an offer. @returns the other jobs, and what to do once the change is applied */
   defer(
     change: ListChange,
-    { stretches, isLast }: Offer,
+    { stretches, terms, isLast }: Offer,
   ): { readonly rest: readonly Stretch[]; readonly onApplied: (revision: bigint) => void } {
     const isolation = this.#isolation;
     const suspects = stretches.filter((each) => isolation.isSuspect(each));
@@ -79,7 +79,9 @@ export class Suspects {
       const { runAt, delayMs, makesRoom } = isolation.deferralOf(stretch, i === 0);
       const job = { stretch, name: namesOf(stretch)[0] ?? '' };
       // A delayed job would block all of its group's slots, instead of the one that it had.
-      const isFirst = this.#settings.groupConcurrency === 1;
+      const [, , , concurrency = this.#settings.groupConcurrency] =
+        terms?.groups?.find(([group]) => group === stretch.group) ?? [];
+      const isFirst = concurrency === 1;
       const key = change.move(job, { dueAt: dueTimeOf(runAt), delayMs, isFirst, keepsPosition: true });
       if (makesRoom) next = { ...job, key };
     }
@@ -91,12 +93,15 @@ export class Suspects {
   }
 
   /** Recalls the reserved suspect, once the process has room. If that fails, the job is due within about a minute. */
-  recall(change: ListChange): boolean {
+  recall(change: ListChange, worker: string): boolean {
     const reserved = this.#isolation.nextSuspect?.reserved;
     if (!reserved || this.#isolation.isBusy) return false;
     this.#isolation.endReservation();
     change.expect(reserved.key, reserved.modRevision);
-    if (change.move(reserved, { isFirst: true }) !== reserved.key) change.change(remove(reserved.key));
+    const dueAt = dueTimeOf(reserved.stretch.crashed?.at ?? 0);
+    const key = change.move(reserved, { dueAt, isFirst: true, keepsPosition: true, reservedBy: worker });
+    if (key !== reserved.key) change.change(remove(reserved.key));
+    change.isArrival = true;
     return true;
   }
 }

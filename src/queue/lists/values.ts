@@ -63,6 +63,8 @@ export interface Turn {
   readonly clock: { readonly now: number; readonly worker: string };
   /** When the next delayed job is due. */
   readonly dueAt?: number | undefined;
+  /** The time until a rate or a pause may let another job start. */
+  readonly limitedForMs?: number | undefined;
   /** What it left behind: jobs that may be due or offered, or else jobs that limits hold back. */
   readonly waiting?: 'startable' | 'blocked' | undefined;
   /** If no job waited, except for a due time: the mod revision of `arrivals` in its view. */

@@ -114,9 +114,9 @@ export class QueueView {
     );
   }
 
-  /** Whether a job is ready or grouped, or may be. */
-  get hasWaiting(): boolean {
-    return this.ready.size + this.#grouped.size > 0 || this.readyBound !== undefined;
+  /** The number of ready and grouped lists, or Infinity if it lacks some. */
+  get waitingLists(): number {
+    return this.readyBound ? Infinity : this.ready.size + this.#grouped.size;
   }
 
   /** Whether a run has jobs that no worker holds. */

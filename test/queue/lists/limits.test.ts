@@ -95,6 +95,31 @@ describe.each([
     for (const index of [0, 1]) world.resume(fleet.client(index));
   });
 
+  it('on the rate lets jobs start within a second although both mirrors are stalled', async () => {
+    await using fleet = await Fleet.open({ workers: 4, handlerMs: 0 });
+    const { world, producer } = fleet;
+    await world.run(producer.setLimits({ ...scope, rate: { max: 1, perMs: 3_000 } }));
+    await fleet.enqueue(2, { group: 'a' });
+    await world.advance(1_000);
+    for (const index of [0, 1]) world.stall(fleet.client(index));
+
+    await world.advance(3_100);
+
+    expect(fleet.starts).toHaveLength(2);
+    for (const index of [0, 1]) world.resume(fleet.client(index));
+  });
+
+  it('until a fixed time is not ended by a standby whose clock is ahead', async () => {
+    await using t = await Tenants.open();
+    await t.worker();
+    t.world.jumpWall(await t.worker(), 3_600_000);
+    await t.world.advance(10_000);
+    await t.queue.pause({ ...scope, until: t.world.wallNow() + 60_000 });
+    await t.enqueue(1, 'a');
+    await t.world.advance(59_000);
+    expect(t.values).toEqual([]);
+  });
+
   it('on the rate gets back the starts of an offer that is never claimed', async () => {
     await using t = await Tenants.open();
     await t.queue.setLimits({ ...scope, rate: perHour(4), concurrency: 9 });
@@ -142,6 +167,45 @@ it('pauses of other groups refuse no claim', async () => {
   }
 
   expect(fleet.starts).toHaveLength(20);
+});
+
+it('an offer is claimed if a pause has failed its claim and ended before the next plan', async () => {
+  await using t = await Tenants.open();
+  const dispatcher = await t.worker({}, { concurrency: 1, jobMs: 600_000 });
+  const other = await t.worker({}, { concurrency: 2, jobMs: 20 });
+  await t.enqueue(1);
+  await t.world.advance(50);
+  t.world.delayRequest(other, { method: 'txn', where: isClaim, ms: 10, isSilent: true });
+  await t.queue.enqueue('first');
+  await t.world.advance(5);
+  t.world.stall(dispatcher);
+  await t.queue.pause();
+  await t.world.advance(20);
+  await t.queue.resume();
+  t.world.resume(dispatcher);
+
+  await t.enqueue(100);
+  await t.world.advance(300);
+
+  expect(t.values).toContain('first');
+});
+
+it('a worker keeps its jobs ahead if the rate of an idle worker forbids them', async () => {
+  await using t = await Tenants.open();
+  await t.worker({ groupConcurrency: 9, groupRate: perHour(1) });
+  await t.enqueue(1, 'a');
+  const fast = await t.world.client();
+  void fast
+    .queue('q', { groupConcurrency: 9 })
+    .work(({ value }) => t.world.sleep(fast, value === 20 ? 5_000 : 1));
+  await t.enqueue(23, 'a');
+  await t.world.advance(100);
+  const { revision } = t.world;
+
+  await t.world.advance(4_000);
+
+  expect(t.world.revision - revision).toBeLessThan(10);
+  await t.world.advance(2_000);
 });
 
 it('concurrent postponements store their pauses in one request', async () => {

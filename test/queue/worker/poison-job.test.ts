@@ -132,6 +132,37 @@ describe('a suspect', () => {
     expect(seen.at(-1)).toMatch(/^j\d+,j\d+$/);
   });
 
+  it.each([undefined, 'g'])(
+    'starts once there is room, despite jobs of higher priority (group: %s)',
+    async (group) => {
+      await using world = await World.open({ trace: false });
+      await crashWith(world, ['suspect'], { group });
+      const { queue, seen } = await busyProcess(world);
+      await untilReserved(world, queue);
+      await queue.enqueueAll(named(9, 'urgent').map((id) => ({ id, value: null, priority: 9 })));
+
+      await world.advance(8_000);
+
+      expect(seen.at(-1)).toBe('suspect');
+    },
+  );
+
+  it("is passed by its group's other jobs if an override gives them slots", async () => {
+    await using world = await World.open({ trace: false });
+    await crashWith(world, ['suspect'], { group: 'g' });
+    await (await world.client()).queue('q').setLimits({ group: 'g', concurrency: 5 });
+    const { queue } = await busyProcess(world);
+    await untilReserved(world, queue);
+    await queue.enqueue(null, { id: 'next', group: 'g', priority: 5 });
+    const other = await world.client();
+    const { handler, seen } = recorder(world, other, 1_000);
+
+    void other.queue('q', strict).work(handler);
+    await world.advance(100);
+
+    expect(seen).toEqual(['next']);
+  });
+
   it('holds up only the process that has reserved it', async () => {
     await using world = await World.open({ trace: false });
     await crashWith(world, ['suspect']);

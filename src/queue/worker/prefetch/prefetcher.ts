@@ -172,8 +172,9 @@ export class Prefetcher {
       return;
     }
     // No watch shows a job of a group, which would wait behind the others.
+    const last = this.#buffer.at(-1)?.delivery ?? delivery;
     const isUrgent =
-      delivery.job.body.priority > (this.#buffer.at(-1)?.delivery.job.body.priority ?? Infinity);
+      delivery.fencingToken > last.fencingToken && delivery.job.body.priority > last.job.body.priority;
     this.#buffer.push({ delivery, deadline: this.#now() + maxWaitMs });
     this.#setTimer(maxWaitMs);
     this.#preemption.cover(delivery, this.#buffer[0]?.delivery);
