@@ -9,7 +9,7 @@ import { listEnqueue } from './enqueue.js';
 import { changeDecoder, lastState } from './events.js';
 import { inspect } from './inspect.js';
 import { ListIntake } from './intake.js';
-import { listKeysOf } from './keys.js';
+import { limitDeleted, listKeysOf } from './keys.js';
 import { locate } from './locate.js';
 import { forceRelease, requestStop, setNextRun } from './marks.js';
 import { identify } from './positions.js';
@@ -20,9 +20,14 @@ const form: StoredForm = {
   identify,
   planIntake: (client) => ({ reads: [], open: () => new ListIntake(client) }),
   // Shows a mirror that it has missed the change, and makes backups expect a turn. An unused queue has neither.
-  limitOps(layout) {
+  limitOps(layout, deletesKey) {
     const { arrivals } = listKeysOf(layout);
-    return [txn({ if: [compare.createRevision(arrivals, '>', 0n)], then: [put(arrivals, '0')] })];
+    return [
+      txn({
+        if: [compare.createRevision(arrivals, '>', 0n)],
+        then: [put(arrivals, deletesKey ? limitDeleted : '0')],
+      }),
+    ];
   },
   lanesOf: listKeysOf,
   locate,

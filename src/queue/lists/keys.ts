@@ -6,6 +6,9 @@ import { ifReadable } from '../model/if-readable.js';
 import { dueKeyOf, type QueueLayout } from '../model/keys.js';
 import { hex, positionAt, revisionDigits, type StoredStretch } from './stretch.js';
 
+/** The value of `arrivals` beside the deletion of a limit. Its count is 0, but a mirror must not miss that event. */
+export const limitDeleted = '-0';
+
 export const listKeysOf: (layout: QueueLayout) => ListKeys = weakMemo((layout) => new ListKeys(layout));
 
 /** The keys that format 2 adds to a `QueueLayout`, as described in `docs/internals/queue-lists.md`. */

@@ -27,7 +27,7 @@ import { backgroundStore } from '../../store/traffic-classes.js';
 import type { ResyncRead } from '../../store/watch/resync.js';
 import type { Watch } from '../../store/watch/watch.js';
 import { RevisionClock } from '../limits/revision-clock.js';
-import type { ListKeys } from './keys.js';
+import { limitDeleted, type ListKeys } from './keys.js';
 import { QueueView, type Waiting, waitingIn } from './view.js';
 import { pageSize, type Window, windowsOf } from './window.js';
 
@@ -252,7 +252,9 @@ class Copy {
         // An earlier `arrivals` may have come and gone unseen, so a new one proves nothing.
         const expected = previous?.createRevision ?? (key === keys.moves && kv.createRevision);
         if (kv.createRevision !== expected) throw missedEvents;
-        unseen += Number(toText(kv.value));
+        const count = toText(kv.value);
+        if (count === limitDeleted && events.every((each) => each.type === 'put')) throw missedEvents;
+        unseen += Number(count);
       } else if (!keys.isLimit(key)) unseen--;
       this.#set(key, value);
       if (!key.startsWith(keys.ready)) this.#checkDueTime(key, value);

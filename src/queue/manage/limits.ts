@@ -91,7 +91,7 @@ export class LimitControl {
       const commit = async (): Promise<unknown> => {
         const guards = version === undefined ? [] : [await this.#pauseGuard(key, version, wait.signal)];
         const pause = await wait.race(preparePause(this.#context, { group, ...end }));
-        const then = [...pauseOps(layout, [pause]), ...this.#limitOps];
+        const then = [...pauseOps(layout, [pause]), ...this.#limitOps(false)];
         // This runs even if the pause has ended by now, so that an outage is not reported as success.
         const { isDone } = await commitExactlyOnceAcrossSessions(client, { if: guards, then }, wait.signal);
         return isDone || commit();
@@ -120,7 +120,7 @@ export class LimitControl {
     const key = layout.pauseOf(scope.group);
     const version = expectedVersion(options);
     await writeInOrder(client, { key, what, signal: scope.signal }, ({ signal }) =>
-      removeKey(client, { key, version, check: checkPauseVersion, also: this.#limitOps }, signal),
+      removeKey(client, { key, version, check: checkPauseVersion, also: this.#limitOps(true) }, signal),
     );
     this.#onGroup(scope.group);
   }
@@ -138,8 +138,8 @@ export class LimitControl {
     this.#onGroup(group);
   }
 
-  get #limitOps(): readonly Op[] {
-    return this.#context.form.limitOps?.(this.#context.layout) ?? [];
+  #limitOps(deletesKey: boolean): readonly Op[] {
+    return this.#context.form.limitOps?.(this.#context.layout, deletesKey) ?? [];
   }
 
   /** Keeps the fields that a newer version has added. @returns false after a concurrent change */
@@ -156,13 +156,13 @@ export class LimitControl {
     if (group !== undefined && fields.length === 0)
       return removeAllExactlyOnce(
         client,
-        { if: isUnchanged, then: [remove(key)], also: this.#limitOps },
+        { if: isUnchanged, then: [remove(key)], also: this.#limitOps(kv !== undefined) },
         signal,
       );
     const then = [
       put(key, encode(after)),
       ...(group === undefined ? [] : [enableLimits(layout)]),
-      ...this.#limitOps,
+      ...this.#limitOps(false),
     ];
     return (await commitExactlyOnceAcrossSessions(client, { if: isUnchanged, then }, signal)).isDone;
   }

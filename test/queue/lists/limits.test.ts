@@ -80,6 +80,25 @@ describe.each([
     expect(rig.started).toEqual(['held back']);
   });
 
+  // guarantees.md: no-false-empty
+  it('hides no job from a poll after the watch has dropped its deletion', async () => {
+    await using rig = await withLossyWatches();
+    await rig.queue.pause(scope);
+    await rig.queue.enqueue('held back', { group: 'a' });
+    await rig.world.advance(10);
+    await rig.unseen('deletes', () => rig.queue.resume(scope));
+
+    const polled = await rig.world.run(
+      rig.queue.receive({ timeoutMs: 0 }).then(
+        ({ value }) => [value],
+        () => [],
+      ),
+    );
+    await rig.world.advance(10);
+
+    expect([...rig.started, ...polled]).toEqual(['held back']);
+  });
+
   it('ends within a second although both mirrors are stalled', async () => {
     await using fleet = await Fleet.open({ workers: 4, handlerMs: 0 });
     const { world, producer } = fleet;
