@@ -39,7 +39,7 @@ export async function isGroupInUse(store: Store, queue: QueueId, group: string):
 
 /** Checks whether a group has ready, grouped or running jobs. */
 export async function hasActiveJobs(store: Store, queue: QueueId, group: string): Promise<boolean> {
-  const { reads, finish } = openReader(store, layoutOf(queue)).countGroups([group]);
+  const { reads, finish } = openReader(store, layoutOf(queue)).prepareGroups([group]);
   return finish(await readInBatches(store, reads)).some(({ grouped, slots }) => grouped + slots > 0);
 }
 

@@ -1,5 +1,7 @@
+import type { Rate } from '../../core/rate-tokens/rate.js';
 import type { GetOp } from '../../store/model/operations.js';
 import type { GetResult, KeyValue } from '../../store/model/results.js';
+import type { LimitOverrides } from '../limits/limits.js';
 import type { LocateContext } from '../model/locate.js';
 import type { Located } from '../model/location.js';
 import type { JobBody } from '../model/records.js';
@@ -25,8 +27,8 @@ export interface QueueReader {
   keysOf(id: string): readonly GetOp[];
   /** Reads what the workers have of some unfinished jobs. @param bodies the keys of their bodies */
   assignmentsOf(bodies: readonly KeyValue[]): Promise<readonly (Assignment | undefined)[]>;
-  /** Returns the reads that count the waiting jobs and the occupied slots of some groups. */
-  countGroups(groups: readonly string[]): Pending<readonly GroupCount[]>;
+  /** Returns the reads of the jobs and the limits of some groups. */
+  prepareGroups(groups: readonly string[]): Pending<readonly GroupState[]>;
   /** Estimates the bytes that a job needs besides its body. */
   stateBytes(body: KeyValue): number;
   openSampler(): JobSampler;
@@ -51,11 +53,23 @@ export interface Assignment {
   readonly progress: GetOp | undefined;
 }
 
-export interface GroupCount {
+export interface GroupState {
   /** The number of its `grouped` jobs. */
   readonly grouped: number;
   /** The number of its `ready` and running jobs. */
   readonly slots: number;
+  readonly overrides: LimitOverrides;
+  readonly pause: KeyValue | undefined;
+  readonly starts: GroupStarts;
+}
+
+/** What counts against the rate of a group. */
+export interface GroupStarts {
+  /** Only in format 1: the `groupRate` of the worker that started the latest job. */
+  readonly workerRate?: Rate | undefined;
+  isExhausted(rate: Rate): boolean;
+  /** Returns the number of `grouped` jobs that the rate would let a worker start now. */
+  startable(rate: Rate): number;
 }
 
 /** The job that has waited longest, in a queue or in a group. */
@@ -81,6 +95,8 @@ export interface Moment {
   readonly revision: bigint;
   /** The wall-clock time. */
   readonly now: number;
+  /** The stored limits of the queue. */
+  readonly overrides: LimitOverrides | undefined;
   readonly signal: AbortSignal;
 }
 
@@ -100,6 +116,7 @@ export interface GroupSweep {
   /** Visits the next few groups. @returns the oldest job of each group that is kept, at one revision */
   advance(
     signal: AbortSignal,
+    paused: ReadonlySet<string>,
   ): Promise<{ readonly fronts: readonly (Front & { readonly group: string })[]; readonly revision: bigint }>;
 }
 

@@ -49,10 +49,10 @@ function limitsOf(queue: QueueSample): Limits {
 
 function rateLimit(queue: QueueSample, { rate, maxRunning, runners }: Limits): Limit | undefined {
   const { durations, activity, overrides } = queue;
-  // Every worker with a rate has a token ticket for a moment, so tickets decide only if the figures are missing.
+  // A rate can be exhausted for just a moment, so that decides only if the figures are missing.
   const possiblePerMs = Math.min(runners, maxRunning) / (durations?.usualMs ?? NaN);
   const applies =
-    rate && possiblePerMs > 0 ? rate.max / rate.perMs < possiblePerMs : activity.isWaitingForTokens;
+    rate && possiblePerMs > 0 ? rate.max / rate.perMs < possiblePerMs : activity.isRateExhausted;
   if (!applies) return undefined;
   return {
     cause: 'rate-limited',
@@ -89,7 +89,7 @@ function runningLimit(
   { activity, overrides }: QueueSample,
   { maxRunning, runners }: Limits,
 ): Limit | undefined {
-  if (!(runners >= maxRunning || activity.claimCount >= maxRunning || activity.permits > maxRunning))
+  if (!(runners >= maxRunning || activity.claimCount >= maxRunning || activity.demand > maxRunning))
     return undefined;
   const isStored = overrides?.concurrency !== undefined;
   return {

@@ -1,13 +1,15 @@
 import { toText } from '../../../base/bytes.js';
+import type { Rate } from '../../../core/rate-tokens/rate.js';
 import { get, prefix } from '../../../store/model/operations.js';
 import { kvsOf } from '../../../store/model/results.js';
 import { readInBatches } from '../../../store/read/read-together.js';
 import { type PageHandler, SkipScan } from '../../../store/read/skip-scan.js';
 import type { Store } from '../../../store/store.js';
+import { overridesIn } from '../../limits/limits.js';
 import { hex16 } from '../../model/lane.js';
 import {
   type Front,
-  type GroupCount,
+  type GroupState,
   type GroupSweep,
   lanesInFirstStep,
   lanesPerStep,
@@ -20,24 +22,48 @@ import { namesOf, slice, type Stretch } from '../stretch.js';
 import { listIn } from '../values.js';
 import { waitingIn } from '../view.js';
 import { laneOf } from './in-order.js';
+import { prepareStarts } from './rates.js';
 
 /** The first key of a lane is not its oldest job if its producer was idle, or if it blocks the group. */
 const listsPerLane = 3;
 /** A step sends at most one request for every this many lanes that it may find. */
 const lanesPerRequest = 100;
 
-/** See `QueueReader.countGroups`. */
-export function countGroups(keys: ListKeys, groups: readonly string[]): Pending<readonly GroupCount[]> {
-  const counts = groups.map((group) => get(prefix(keys.listsOf(group)), { countOnly: true }));
+/** See `QueueReader.prepareGroups`. @param now the wall-clock time */
+export function prepareGroups(
+  keys: ListKeys,
+  groups: readonly string[],
+  now: number,
+): Pending<readonly GroupState[]> {
+  const { layout } = keys;
+  const starts = prepareStarts(keys, groups, now);
+  const own = groups.flatMap((group) => [
+    get(prefix(keys.listsOf(group)), { countOnly: true }),
+    get(layout.overridesOf(group)),
+    get(layout.pauseOf(group)),
+  ]);
   return {
-    reads: [get(prefix(keys.assigned)), ...counts],
+    reads: [get(prefix(keys.assigned)), ...own, ...starts.reads],
     finish([assigned, ...results]) {
-      const stretches = (assigned?.kvs ?? []).flatMap((kv) => tryDecode(() => listIn(kv))?.stretches ?? []);
-      const byGroup = Map.groupBy(stretches, ({ group }) => group);
-      return groups.map((group, i) => ({
-        grouped: results[i]?.count ?? 0,
-        slots: byGroup.get(group)?.length ?? 0,
-      }));
+      const countStarts = starts.finish(results.slice(own.length));
+      const jobs = (assigned?.kvs ?? []).flatMap((kv) => {
+        const isOffered = !keys.isRun(toText(kv.key));
+        return tryDecode(() => listIn(kv))?.stretches.map(({ group }) => ({ group, isOffered })) ?? [];
+      });
+      const byGroup = Map.groupBy(jobs, ({ group }) => group);
+      return groups.map((group, i) => {
+        const [lists, overrides, pause] = results.slice(3 * i);
+        const slots = byGroup.get(group) ?? [];
+        const offered = slots.filter(({ isOffered }) => isOffered).length;
+        const startable = (rate: Rate): number => Math.max(0, rate.max - countStarts(group, rate) - offered);
+        return {
+          grouped: lists?.count ?? 0,
+          slots: slots.length,
+          overrides: overridesIn(overrides?.kvs[0]),
+          pause: pause?.kvs[0],
+          starts: { startable, isExhausted: (rate) => startable(rate) === 0 },
+        };
+      });
     },
   };
 }
@@ -56,7 +82,7 @@ export class ListSweep implements GroupSweep {
     this.#keys = keys;
   }
 
-  async advance(signal: AbortSignal): ReturnType<GroupSweep['advance']> {
+  async advance(signal: AbortSignal, paused: ReadonlySet<string>): ReturnType<GroupSweep['advance']> {
     const store = this.#store;
     const keys = this.#keys;
     const next = await this.#nextLanes(this.#kept ? lanesPerStep : lanesInFirstStep, signal);
@@ -67,9 +93,12 @@ export class ListSweep implements GroupSweep {
       .flatMap((kv) => tryDecode(() => waitingIn(keys, toText(kv.key), kv)) ?? [])
       .filter(({ content }) => (content.dueAt ?? 0) <= store.runtime.wallNow())
       .sort((a, b) => a.content.order - b.content.order);
-    const oldest = [...Map.groupBy(lists, ({ content }) => content.group ?? '')]
-      .slice(0, maxGroups)
-      .flatMap(([group, [first]]) => (first ? { group, ...first } : []));
+    const fronts = [...Map.groupBy(lists, ({ content }) => content.group ?? '')].flatMap(([group, [first]]) =>
+      first ? { group, ...first } : [],
+    );
+    // Only the other groups show that the workers are missing or too slow.
+    const unpaused = fronts.filter(({ group }) => !paused.has(group)).slice(0, maxGroups / 2);
+    const oldest = [...new Set([...unpaused, ...fronts])].slice(0, maxGroups);
     this.#kept = oldest.map(({ key }) => laneOf(key));
     return {
       revision,

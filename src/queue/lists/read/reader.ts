@@ -10,7 +10,7 @@ import { bodyIn } from '../../model/records.js';
 import type { Listing, ListItem, ListScope } from '../../read/listing.js';
 import type {
   Assignment,
-  GroupCount,
+  GroupState,
   GroupSweep,
   JobSampler,
   Pending,
@@ -20,7 +20,7 @@ import { tryDecode } from '../../read/try-decode.js';
 import { type ListKeys, listKeysOf } from '../keys.js';
 import { locate } from '../locate.js';
 import { offsetOf } from '../stretch.js';
-import { countGroups, ListSweep } from './groups.js';
+import { ListSweep, prepareGroups } from './groups.js';
 import { countBefore, list, relist } from './listing.js';
 import { ListSampler } from './sampler.js';
 import { Snapshot, snapshotReads } from './snapshot.js';
@@ -79,8 +79,8 @@ export class ListReader implements QueueReader {
     });
   }
 
-  countGroups(groups: readonly string[]): Pending<readonly GroupCount[]> {
-    return countGroups(this.keys, groups);
+  prepareGroups(groups: readonly string[]): Pending<readonly GroupState[]> {
+    return prepareGroups(this.keys, groups, this.store.runtime.wallNow());
   }
 
   /** A body without a `place` shares its list with the jobs that were enqueued with it. */

@@ -4,9 +4,10 @@ import { isTime } from '../../../base/runtime.js';
 import { isHolder } from '../../../core/session/holder.js';
 import { contentOf } from '../../../core/wait-queue/ticket-value.js';
 import { get, type GetOp, prefix } from '../../../store/model/operations.js';
-import type { GetResult } from '../../../store/model/results.js';
+import type { GetResult, KeyValue } from '../../../store/model/results.js';
 import { versionId } from '../../../store/read/version-cache.js';
 import type { Store } from '../../../store/store.js';
+import { validRate } from '../../limits/limits.js';
 import { idOf } from '../../model/names.js';
 import { freshRecord, type JobRecord, recordIn } from '../../model/records.js';
 import { profileOf } from '../../model/worker-profile.js';
@@ -26,10 +27,12 @@ import {
 import { tryDecode } from '../../read/try-decode.js';
 import type { ListKeys } from '../keys.js';
 import type { Entry } from '../locate.js';
-import { type Run, workerIn } from '../values.js';
+import { queueScope } from '../terms.js';
+import { type Run, type WorkerEntry, workerIn } from '../values.js';
 import { countReads, countsIn } from './counts.js';
 import { frontOf } from './groups.js';
 import { laneOf, listedIn, readLanes } from './in-order.js';
+import { prepareStarts } from './rates.js';
 import { entriesOf, jobsIn, type Part, Snapshot, snapshotReads } from './snapshot.js';
 
 /** How often all priorities are searched for the oldest job, while the one that had it still has jobs. */
@@ -79,15 +82,17 @@ export class ListSampler implements JobSampler {
     const delayed = this.#prepareDelayed(delayedJobs, moment);
     const held = runs.filter((part) => !part.stretch.lost && snapshot.workerOf(part));
     const claims = this.#prepareClaims(snapshot, held, moment);
+    const workers = activeWorkers(snapshot);
+    const rate = this.#prepareRate(workers, jobsIn(offers), moment);
     const finish = (responses: readonly GetResult[]): WorkerActivity => {
-      const all = claims.finish(responses.slice(delayed.reads.length));
+      const all = claims.finish(responses.slice(delayed.reads.length + rate.reads.length));
       return {
         runningCount: jobsIn(runs),
         claimCount: jobsIn(held),
         claims: all,
-        workers: workersOf(sessionsIn(snapshot), all),
-        permits: 0,
-        isWaitingForTokens: false,
+        workers: workersOf(workers.map(sessionOf), all),
+        demand: workers.reduce((sum, { entry }) => sum + entry.capacity, 0),
+        isRateExhausted: rate.finish(responses.slice(delayed.reads.length)),
         ...delayedActivity(delayed.finish(responses), first?.more ?? false),
       };
     };
@@ -96,7 +101,7 @@ export class ListSampler implements JobSampler {
       workers: snapshot.countIdleWorkers(),
       due: delayedJobs[0]?.stretch.dueAt,
       oldest: oldest && frontOf(keys, oldest.stretch, arrivalOf(oldest)),
-      activity: { reads: [...delayed.reads, ...claims.reads], finish },
+      activity: { reads: [...delayed.reads, ...rate.reads, ...claims.reads], finish },
     };
   }
 
@@ -132,6 +137,24 @@ export class ListSampler implements JobSampler {
           this.#records.set(versionId(job.kv), record);
           return { id: idOf(job.name), routing: job.stretch, record: { ...record, delay: { until, ms } } };
         });
+      },
+    };
+  }
+
+  /** Checks whether the rate of any worker is exhausted. A queue without a rate costs no reads. */
+  #prepareRate(
+    workers: readonly ActiveWorker[],
+    offered: number,
+    { revision, now, overrides }: Moment,
+  ): Pending<boolean> {
+    const rates = workers.flatMap(({ entry }) => overrides?.rate ?? validRate(entry.limits?.rate) ?? []);
+    if (rates.length === 0) return { reads: [], finish: () => false };
+    const { reads, finish } = prepareStarts(this.#keys, [queueScope], now);
+    return {
+      reads: reads.map((read) => ({ ...read, revision })),
+      finish: (responses) => {
+        const countStarts = finish(responses.slice(0, reads.length));
+        return rates.some((rate) => countStarts(queueScope, rate) + offered >= rate.max);
       },
     };
   }
@@ -183,14 +206,30 @@ function startOf({ content }: Part): Omit<NonNullable<Claim['details']>, 'active
   return isHolder(holder) && isTime(since) ? { holder, since } : undefined;
 }
 
-/** Omits the workers without calls or jobs, which keep their keys for a while. */
-function sessionsIn({ workers }: Snapshot): Parameters<typeof workersOf>[0] {
+interface ActiveWorker {
+  readonly kv: KeyValue;
+  readonly entry: WorkerEntry;
+}
+
+/** Omits the workers without calls or jobs, which keep their keys for a while. The latest to write comes last. */
+function activeWorkers({ workers }: Snapshot): readonly ActiveWorker[] {
   const kvs = [...workers.values()].sort((a, b) => Number(a.modRevision - b.modRevision));
   return kvs.flatMap((kv) => {
-    const { holder, capacity = 0, profile } = tryDecode(() => workerIn(kv)) ?? {};
-    const session = { lease: kv.lease, revision: kv.modRevision, profile: profileOf(profile) };
-    return capacity > 0 ? { ...session, holder: isHolder(holder) ? holder : undefined } : [];
+    const entry = tryDecode(() => workerIn(kv));
+    return entry && entry.capacity > 0 ? { kv, entry } : [];
   });
+}
+
+function sessionOf({
+  kv,
+  entry: { holder, profile },
+}: ActiveWorker): Parameters<typeof workersOf>[0][number] {
+  return {
+    lease: kv.lease,
+    revision: kv.modRevision,
+    profile: profileOf(profile),
+    holder: isHolder(holder) ? holder : undefined,
+  };
 }
 
 function unlessNewer(error: unknown): undefined {

@@ -89,8 +89,8 @@ export class ActivityReader {
         claimCount: count - running,
         claims: all,
         workers: workersOf(this.#valuesOf(newest).toSorted(byLastWrite).map(sessionOf), all),
-        permits: results[2]?.count ?? 0,
-        isWaitingForTokens: rate.some(isWaitingForTokens),
+        demand: results[2]?.count ?? 0,
+        isRateExhausted: rate.some(isWaitingForTokens),
         ...delayedActivity(delayedJobs, results[4]?.more ?? false),
       };
     };

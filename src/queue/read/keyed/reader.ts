@@ -1,8 +1,10 @@
 import { toText } from '../../../base/bytes.js';
+import type { Rate } from '../../../core/rate-tokens/rate.js';
 import { get, type GetOp, prefix, range } from '../../../store/model/operations.js';
 import type { KeyValue } from '../../../store/model/results.js';
 import { readInBatches } from '../../../store/read/read-together.js';
 import type { Store } from '../../../store/store.js';
+import { groupLimitStateIn, isExhausted } from '../../limits/group-state.js';
 import { ifReadable } from '../../model/if-readable.js';
 import type { QueueLayout } from '../../model/keys.js';
 import { idIn } from '../../model/lane.js';
@@ -14,7 +16,7 @@ import { itemAt, type Listing, type ListItem, type ListScope, statesOf } from '.
 import type {
   Assignment,
   Front,
-  GroupCount,
+  GroupState,
   GroupSweep,
   JobSampler,
   Pending,
@@ -25,6 +27,9 @@ import { unfinishedJobOf } from '../stored-job.js';
 import { ActivityReader } from './activity.js';
 import { LaneSweep } from './lane-sweep.js';
 import { listGroupKeys, listKeys } from './list-keys.js';
+
+/** A group has one limit key per slot, and three more. */
+const maxLimitKeys = 200;
 
 /** Reads a queue in format 1, in which each job has keys of its own. */
 export class KeyedReader implements QueueReader {
@@ -96,16 +101,27 @@ export class KeyedReader implements QueueReader {
     });
   }
 
-  countGroups(groups: readonly string[]): Pending<readonly GroupCount[]> {
+  prepareGroups(groups: readonly string[]): Pending<readonly GroupState[]> {
     const layout = this.#layout;
-    const starts = groups.flatMap((group) => [layout.group(group).prefix, layout.slotsOf(group)]);
     return {
-      reads: starts.map((start) => get(prefix(start), { countOnly: true })),
+      reads: groups.flatMap((group) => [
+        get(prefix(layout.group(group).prefix), { countOnly: true }),
+        get(prefix(layout.slotsOf(group)), { countOnly: true }),
+        get(prefix(layout.limitsOf(group)), { limit: maxLimitKeys }),
+      ]),
       finish: (results) =>
-        groups.map((_, i) => ({
-          grouped: results[2 * i]?.count ?? 0,
-          slots: results[2 * i + 1]?.count ?? 0,
-        })),
+        groups.map((_, i) => {
+          const [grouped, slots, limits] = results.slice(3 * i);
+          const state = groupLimitStateIn(layout, limits?.kvs ?? []);
+          const { overrides, pause, workerRate } = state;
+          // A job that the rate allows gets a slot, and is then `ready`.
+          const starts = {
+            workerRate,
+            isExhausted: (rate: Rate) => isExhausted(state, rate),
+            startable: () => 0,
+          };
+          return { grouped: grouped?.count ?? 0, slots: slots?.count ?? 0, overrides, pause, starts };
+        }),
     };
   }
 

@@ -64,9 +64,10 @@ export interface WorkerActivity {
   /** Oldest first. */
   readonly claims: readonly Claim[];
   readonly workers: readonly Worker[];
-  /** The number of calls that hold or wait for a `maxRunning` permit. */
-  readonly permits: number;
-  readonly isWaitingForTokens: boolean;
+  /** The number of jobs that the workers hold or ask for. It may be 0 if the queue has no concurrency limit. */
+  readonly demand: number;
+  /** The queue's rate keeps a worker from starting a job. */
+  readonly isRateExhausted: boolean;
   /** The failed jobs among the first delayed jobs. `isSample` means that there are more delayed jobs. */
   readonly retries: { readonly jobs: readonly Retry[]; readonly isSample: boolean };
   /** The postponed jobs among the first delayed jobs. */

@@ -1,26 +1,21 @@
-import { get, prefix } from '../../../store/model/operations.js';
 import { kvsOf } from '../../../store/model/results.js';
 import { readInBatches, readTogether } from '../../../store/read/read-together.js';
 import type { Store } from '../../../store/store.js';
-import { type GroupLimitState, groupLimitStateIn } from '../../limits/group-state.js';
 import { type VersionedPause, versionedPauseIn } from '../../limits/pause.js';
 import type { QueueLayout } from '../../model/keys.js';
 import { openReader } from '../open-reader.js';
 import { layoutOf, type QueueId } from '../queue-id.js';
-import type { GroupCount, GroupSweep, Pending } from '../reader.js';
+import type { GroupState, GroupSweep, Pending } from '../reader.js';
 import { BacklogAges } from './backlog-ages.js';
-import { stored } from './stored.js';
+import type { PausedGroup } from './paused-groups.js';
 
-/** A group has one limit key per slot, and three more. */
-const maxLimitKeys = 200;
 /** The age of a job is stored with its value, so a queue with large values is refreshed less often. */
 const bodyBytesPerMs = 200;
 
 /** A job group at one revision. */
-export interface JobGroup extends GroupCount {
+export interface JobGroup extends Omit<GroupState, 'pause'> {
   readonly name: string;
   readonly paused: VersionedPause | undefined;
-  readonly [stored]: GroupLimitState;
 }
 
 export interface WaitingGroup extends JobGroup {
@@ -42,16 +37,15 @@ export async function readJobGroup(store: Store, queue: QueueId, name: string): 
 }
 
 function prepareGroups(store: Store, layout: QueueLayout, names: readonly string[]): Pending<JobGroup[]> {
-  const counting = openReader(store, layout).countGroups(names);
-  const limits = names.map((name) => get(prefix(layout.limitsOf(name)), { limit: maxLimitKeys }));
+  const { reads, finish } = openReader(store, layout).prepareGroups(names);
   return {
-    reads: [...limits, ...counting.reads],
+    reads,
     finish: (results) =>
-      counting.finish(results.slice(names.length)).map((count, i) => {
-        const state = groupLimitStateIn(layout, results[i]?.kvs ?? []);
-        const paused = state.pause && versionedPauseIn(state.pause);
-        return { name: names[i] ?? '', ...count, paused, [stored]: state };
-      }),
+      finish(results).map(({ pause, ...state }, i) => ({
+        name: names[i] ?? '',
+        ...state,
+        paused: pause && versionedPauseIn(pause),
+      })),
   };
 }
 
@@ -71,15 +65,15 @@ export class JobGroupIndex {
   }
 
   /** @throws the same errors as `Store.txn` */
-  async refresh(grouped: number, signal: AbortSignal): Promise<void> {
+  async refresh(grouped: number, paused: readonly PausedGroup[], signal: AbortSignal): Promise<void> {
     if (grouped === 0) this.#ages.clear();
     else if (this.#store.runtime.now() < this.#dueAt) return;
-    this.current = { longest: grouped > 0 ? await this.#readLongest(signal) : [] };
+    this.current = { longest: grouped > 0 ? await this.#readLongest(paused, signal) : [] };
   }
 
-  async #readLongest(signal: AbortSignal): Promise<readonly WaitingGroup[]> {
+  async #readLongest(paused: readonly PausedGroup[], signal: AbortSignal): Promise<readonly WaitingGroup[]> {
     const { runtime } = this.#store;
-    const { fronts, revision } = await this.#sweep.advance(signal);
+    const { fronts, revision } = await this.#sweep.advance(signal, new Set(paused.map(({ name }) => name)));
     const now = runtime.wallNow();
     this.#ages = new Map(fronts.map(({ group }) => [group, this.#ages.get(group) ?? new BacklogAges()]));
     const ages = fronts.map((front) => this.#ages.get(front.group)?.prepare(front, revision, now));

@@ -1,8 +1,6 @@
 import type { Rate } from '../../../core/rate-tokens/rate.js';
-import { isExhausted } from '../../limits/group-state.js';
 import type { JobGroup } from './job-groups.js';
 import type { QueueSample } from './queue-sample.js';
-import { stored } from './stored.js';
 
 /** A limit, and where it was set. */
 export interface AppliedLimit<Value> {
@@ -25,12 +23,12 @@ export function limitsOfQueue({ overrides, defaults }: QueueSample): AppliedLimi
 
 /** Returns the limits that apply to a group. */
 export function limitsOfGroup({ defaults }: QueueSample, group: JobGroup): AppliedLimits {
-  const { overrides, workerRate } = group[stored];
+  const { overrides, starts } = group;
   return appliedLimits(
     defaults.strictGroupOrder
       ? { value: 1, source: 'strictGroupOrder' }
       : limitOf(overrides.concurrency, defaults.groupConcurrency),
-    limitOf(overrides.rate, defaults.groupConcurrency === undefined ? workerRate : defaults.groupRate),
+    limitOf(overrides.rate, defaults.groupConcurrency === undefined ? starts.workerRate : defaults.groupRate),
   );
 }
 
@@ -42,9 +40,10 @@ export function limitingFactor(
   if (group.paused) return 'pause';
   if (queue.paused) return 'queue';
   const { concurrency, rate } = limitsOfGroup(queue, group);
-  if (rate && group.slots < (concurrency?.value ?? 1)) return 'rate';
+  const hasSlot = group.slots < (concurrency?.value ?? 1);
+  if (rate && hasSlot && group.starts.startable(rate.value) === 0) return 'rate';
   if (isSaturated(queue) || (startableIn(queue, group) > 0 && startsNothing(queue))) return 'queue';
-  return rate && isExhausted(group[stored], rate.value) ? 'rate' : 'concurrency';
+  return rate && (hasSlot || group.starts.isExhausted(rate.value)) ? 'rate' : 'concurrency';
 }
 
 /** Returns the total concurrency of the workers, or NaN if one of them does not report it. */
@@ -59,8 +58,9 @@ export function startableOf(queue: QueueSample): number {
 
 function startableIn(queue: QueueSample, group: JobGroup): number {
   const { concurrency, rate } = limitsOfGroup(queue, group);
-  if (group.paused ?? rate) return 0;
-  return Math.max(0, Math.min(group.grouped, (concurrency?.value ?? 1) - group.slots));
+  if (group.paused) return 0;
+  const byRate = rate ? group.starts.startable(rate.value) : Infinity;
+  return Math.max(0, Math.min(group.grouped, (concurrency?.value ?? 1) - group.slots, byRate));
 }
 
 /** Checks whether more jobs could start than the workers can run, so that a further slot would not help a group. */
@@ -68,9 +68,10 @@ function isSaturated(queue: QueueSample): boolean {
   const { activity, idleWorkers } = queue;
   const startable = startableOf(queue);
   if (startable === 0) return false;
-  const capacity = Math.min(runnersOf(queue), limitsOfQueue(queue).concurrency?.value ?? Infinity);
-  const isFull = Number.isNaN(capacity) ? idleWorkers === 0 : startable + activity.claimCount > capacity;
-  return isFull || activity.isWaitingForTokens;
+  const wanted = startable + activity.claimCount;
+  const runners = runnersOf(queue);
+  const isFull = Number.isNaN(runners) ? idleWorkers === 0 : wanted > runners;
+  return isFull || wanted > (limitsOfQueue(queue).concurrency?.value ?? Infinity) || activity.isRateExhausted;
 }
 
 /** A slot is also free for a moment between two jobs, and while a retry blocks its group. */

@@ -100,7 +100,11 @@ export class ObservedQueue {
     const { layout } = this;
     const now = this.#store.runtime.wallNow();
     const [maintainers, schedules, controls, ...rest] = results;
-    const { activity, ...counts } = await this.#sampler.prepare(rest, { revision, now, signal });
+    const [paused, limits] = [layout.paused, layout.limits].map((key) =>
+      controls?.kvs.find((kv) => toText(kv.key) === key),
+    );
+    const overrides = limits && overridesIn(limits);
+    const { activity, ...counts } = await this.#sampler.prepare(rest, { revision, now, overrides, signal });
     const age = this.#ages.prepare(counts.oldest, revision, now);
     const { counter, rates } = this.#watched ?? {};
     const pending = await counter?.prepare(
@@ -115,9 +119,6 @@ export class ObservedQueue {
       const current = activity.finish(responses.slice(age.reads.length, ownReads.length));
       const { ready, grouped, delayed, held, dead } = counts.jobs;
       const unfinished = ready + grouped + delayed + held + current.runningCount;
-      const [paused, limits] = [layout.paused, layout.limits].map((key) =>
-        controls?.kvs.find((kv) => toText(kv.key) === key),
-      );
       const mayStart =
         ready > 0 ||
         (grouped > 0 &&
@@ -146,7 +147,7 @@ export class ObservedQueue {
         activity: current,
         durations: this.#statistics.durations,
         hasRecovered: Boolean(interval?.completed || (this.state?.hasRecovered && !interval?.failed)),
-        overrides: limits && overridesIn(limits),
+        overrides,
         defaults: this.#statistics.defaults,
         completions: completionsAfter(this.state, interval),
         ...this.#indexed(),
@@ -161,9 +162,9 @@ export class ObservedQueue {
     if (!this.state) return;
     const { jobs, schedules, activity, overrides } = this.state;
     await this.#deadLetters.refresh({ ...jobs, changes: this.#deadChanges }, signal);
-    await this.#groups.refresh(jobs.grouped, signal);
     // Without overrides, no group has a pause, but a watch that was lost may have left some to remove.
     if (overrides || this.#pausedGroups.current.length > 0) await this.#pausedGroups.refresh(signal);
+    await this.#groups.refresh(jobs.grouped, this.#pausedGroups.current, signal);
     await this.#postponed.refresh(this.state, signal);
     await this.#schedules.refresh(this.state, signal);
     await this.#ahead.refresh(schedules, signal);

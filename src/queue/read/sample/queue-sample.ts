@@ -30,7 +30,7 @@ export interface QueueSample extends QueueId {
   /** One record for each deadlocked job group. */
   readonly groupDeadlocks: readonly AwaitingRecord[];
   readonly paused: VersionedPause | undefined;
-  /** Undefined if no limit was ever stored for the queue or any of its groups. */
+  /** If this is undefined, no group has a stored limit or a pause either. */
   readonly overrides: LimitOverrides | undefined;
   readonly defaults: DefaultLimits;
   readonly groups: JobGroups;

@@ -51,6 +51,46 @@ describe('a grouped job that has waited five minutes', () => {
     expect(problems).toMatchObject([{ ...acme, text: expect.stringContaining(limit) as string }]);
   });
 
+  it('is attributed to busy workers if the rates of the groups have room', async () => {
+    await queue().enqueueAll(times(60, (value) => ({ value, group: `tenant-${value % 4}` })));
+    const groupRate = { max: 50, perMs: 3_600_000 };
+    await fixture.work(fixture.worker.queue('mails', { groupRate }), slow, { concurrency: 2 });
+    expect(await causesAfter(305)).toEqual(['workers-busy mails']);
+  });
+
+  it.each([
+    ['an override', { rate: hourly }, {}],
+    ["the workers' option", undefined, { rate: hourly }],
+  ])("is attributed to the queue's rate from %s", async (_, overrides, options) => {
+    if (overrides) await queue().setLimits(overrides);
+    await fixture.enqueue('mails', 9, acme);
+    await fixture.work(fixture.worker.queue('mails'), slow, { concurrency: 5, ...options });
+    expect(await causesAfter(400)).toEqual(['rate-limited mails']);
+  });
+
+  it('is attributed to maxRunning if that holds back callers of receive', async () => {
+    await queue().enqueueAll(times(60, (value) => ({ value, group: `tenant-${value % 4}` })));
+    const limited = fixture.worker.queue('mails', { maxRunning: 2 });
+    const consume = async (): Promise<never> => {
+      for (;;) {
+        const job = await limited.receive();
+        await slow(job).then(() => job.ack());
+      }
+    };
+    for (let i = 0; i < 3; i++) await fixture.wait(consume());
+    expect(await causesAfter(305)).toEqual(['max-running mails']);
+  });
+
+  it('is attributed to missing workers, however many paused groups are older', async () => {
+    for (const group of times(25, (i) => `tenant-${i}`)) {
+      await queue().pause({ group });
+      await queue().enqueue(0, { group });
+    }
+    await fixture.world.advance(10_000);
+    await fixture.enqueue('mails', 2, acme);
+    expect(await causesAfter(305)).toEqual(['no-worker mails', 'group-paused mails']);
+  });
+
   it.each(['before', 'after'])(
     'is attributed to a pause from %s its enqueue, and has no age metric',
     async (when) => {
