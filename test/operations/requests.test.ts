@@ -2,6 +2,7 @@ import { expect, it } from 'vitest';
 import type { Conclave } from '../../src/index.js';
 import { World } from '../../src/testing/index.js';
 import { idOf } from '../project/tables.js';
+import { byFormat } from '../support/queue-format.js';
 import { documentedTable } from './document.js';
 
 interface Fixture {
@@ -82,6 +83,12 @@ const byOthers: Readonly<Record<string, number>> = {
   'acquire-contended': 1,
 };
 
+/** The table describes format 1. In format 2, no producer is out of date, and a worker announces `receive` calls. */
+const changed: Readonly<Record<string, object>> = byFormat(
+  {},
+  { 'enqueue-contended': { requests: 1 }, receive: { revisions: 2 } },
+);
+
 // limits.md: costs
 it('each operation costs the requests and revisions in docs/reference/limits.md', async () => {
   const rows = documentedTable('cost-table');
@@ -110,6 +117,7 @@ it('each operation costs the requests and revisions in docs/reference/limits.md'
       id,
       requests: Number(requests),
       revisions: Number(revisions),
+      ...changed[id],
     });
   }
 });

@@ -1,6 +1,7 @@
 import { describe, expect, it, vi } from 'vitest';
 import type { Conclave, QueueEvent } from '../../../src/index.js';
 import { World } from '../../../src/testing/world.js';
+import { assertsFormat1 } from '../../support/queue-format.js';
 
 /** Collects the events of the queue `q` as they arrive. */
 class Reader implements AsyncDisposable {
@@ -68,6 +69,7 @@ describe('queue events', () => {
   });
 
   it('report a cancellation that shares its revision with a step', async () => {
+    assertsFormat1('a cancel that shares a transaction with a step');
     await using harness = await Harness.open();
     const { world, client, events } = harness;
     const queue = client.queue('q');
