@@ -90,6 +90,11 @@ export interface Backlog {
   readonly size: number;
 }
 
+/** Checks whether all that remains of the jobs in `job/` is deleted keys, whose names their callers chose. */
+export function hasOnlyDeletedNames({ state, ids }: Omit<Backlog, 'size'>): boolean {
+  return ids === 'named' && /^(completed|dead|cancelled|cleared)/.test(state);
+}
+
 /** Fills the queue from a client of its own, which is then closed. Returns the ids of the jobs, in order. */
 export async function fill(world: World, { state, ids, size }: Backlog): Promise<readonly string[]> {
   const client = await world.client();
@@ -117,7 +122,8 @@ export async function fill(world: World, { state, ids, size }: Backlog): Promise
 }
 
 /** Names a range by the first part of its keys, such as `ready`. In format 2, `live` is a range over all lists. */
-export function areaOf({ from }: Visit): string {
+export function areaOf({ from, to }: Visit): string {
+  if (to?.endsWith('/live0')) return 'live';
   return from
     .replace(`conclave/queue/${queueName}/`, '')
     .replace(/^live\/(?=.)/, '')

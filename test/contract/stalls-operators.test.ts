@@ -15,7 +15,16 @@ import { openReader } from '../../src/queue/read/open-reader.js';
 import type { World } from '../../src/testing/index.js';
 import { isFormat2 } from '../support/queue-format.js';
 import { type Visit, type VisitingRequest, visitsDuring } from '../support/visits.js';
-import { type Backlog, backlogStates, fill, maxKeysAtHead, openWorld, queueName, sizes } from './backlogs.js';
+import {
+  type Backlog,
+  backlogStates,
+  fill,
+  hasOnlyDeletedNames,
+  maxKeysAtHead,
+  openWorld,
+  queueName,
+  sizes,
+} from './backlogs.js';
 
 const queuePrefix = `conclave/queue/${queueName}/`;
 const thing = { namespace: 'conclave', kind: 'queue', name: queueName } as const;
@@ -38,8 +47,7 @@ interface Stall extends Omit<Backlog, 'size'> {
   readonly keys: number;
 }
 
-/** Format 2 counts ready jobs by their bodies. */
-const keyedById = [isFormat2() ? 'job' : 'active', 'held', 'dead', 'result', 'cancelled'];
+const keyedById = ['active', 'held', 'dead', 'result', 'cancelled'];
 
 /** The stalls that may grow with the queue, by reason. */
 const exemptions: Readonly<Record<string, (stall: Stall) => boolean>> = {
@@ -47,12 +55,11 @@ const exemptions: Readonly<Record<string, (stall: Stall) => boolean>> = {
     area === 'queue' && searches.includes(operation),
   'a count has a fixed number of slices, each with a part of the jobs': ({ area, keys }) =>
     [...keyedById, 'ready'].includes(area) && keys <= sizes[1] / 2,
-  'ids that callers choose fall into one slice, and the jobs of a flow have such ids': ({
-    area,
-    ids,
-    state,
-  }) =>
-    keyedById.includes(area) && (ids === 'named' || area === 'held' || (area === 'job' && state === 'held')),
+  'ids that callers choose fall into one slice, and the jobs of a flow have such ids': ({ area, ids }) =>
+    keyedById.includes(area) && (ids === 'named' || area === 'held'),
+  'format 2 counts the bodies, in a fixed number of slices unless no job shows what their ids are like': (
+    stall,
+  ) => isFormat2() && stall.area === 'job' && (stall.keys <= sizes[1] / 6 || hasOnlyDeletedNames(stall)),
   'doctor counts the bodies of the jobs in the same slices': ({ area, operation, ids, keys }) =>
     operation === 'doctor' && area === 'job' && (ids === 'named' || keys <= sizes[1] / 4),
   'the jobs that wait for a slot are stored by the name of their group': ({ area }) => area === 'group',

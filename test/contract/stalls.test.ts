@@ -11,6 +11,7 @@ import {
   areaOf,
   backlogStates,
   fill,
+  hasOnlyDeletedNames,
   maintain,
   maxKeysAtHead,
   openWorld,
@@ -41,7 +42,8 @@ const exemptions: Readonly<Record<string, (stall: Stall) => boolean>> = {
   'ids that callers choose fall into one slice, and the jobs of a flow have such ids': (stall) =>
     listsOrCounts.test(stall.call) &&
     keyedById.includes(stall.area) &&
-    (stall.ids === 'named' || stall.state === 'held'),
+    (stall.ids === 'named' || stall.state === 'held') &&
+    (stall.call !== 'Queue.inspect' || stall.area !== 'job' || hasOnlyDeletedNames(stall)),
   'the jobs that wait for a slot are stored by the name of their group': ({ area, call }) =>
     listsOrCounts.test(call) && area === 'group',
   'jobs that are due at about the same time fall into one slice': ({ area, call }) =>

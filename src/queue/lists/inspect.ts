@@ -1,7 +1,8 @@
 import { compareStrings } from '../../base/collections.js';
 import { isConclaveError } from '../../base/errors.js';
 import { serializable } from '../../base/serializable.js';
-import { get, prefix } from '../../store/model/operations.js';
+import { get, type GetOp, prefix } from '../../store/model/operations.js';
+import type { GetResult } from '../../store/model/results.js';
 import { readSliced, type SlicedRead } from '../../store/read/read-sliced.js';
 import type { QueueContext } from '../model/context.js';
 import { slicesById } from '../model/id-slices.js';
@@ -13,12 +14,13 @@ import type { JobCount } from '../read/reader.js';
 import { byKey } from './bodies.js';
 import { listKeysOf } from './keys.js';
 import { locationOf } from './locate.js';
-import { countReads, countsIn } from './read/counts.js';
+import { cutsAround, knownNames, readyNames } from './read/body-cuts.js';
+import { bodyCount, countReads, countsIn } from './read/counts.js';
 import { readLanes } from './read/in-order.js';
 import { batchesOf, encodedIdOf } from './read/listing.js';
 import { entriesOf, readSnapshot, type Snapshot } from './read/snapshot.js';
 
-/** See `Queue.inspect`. Costs a read of the runs, and one in which etcd counts. */
+/** See `Queue.inspect`. Costs a read of the runs, and one or a few in which etcd counts. */
 export async function inspect(
   context: QueueContext,
   group: string | undefined,
@@ -34,20 +36,19 @@ export async function inspect(
   const inScope = snapshot.assigned.filter((part) =>
     group === undefined ? snapshot.isRun(part) : part.stretch.group === group,
   );
-  const counted = group === undefined ? queueReads(snapshot) : [];
   const reports = { read: get(prefix(keys.progress)), slices: slicesById(keys.progress) };
   const pauses = [...new Set([layout.paused, layout.pauseOf(group)])].map((key) => {
     const read = get(key, { countOnly: true });
     return { read, slices: [read.range] };
   });
+  const own = [reports, ...pauses];
   try {
     const [parts, all] = await Promise.all([
       snapshot.withoutStale(inScope),
-      readSliced(store, [reports, ...counted, ...pauses], snapshot.at),
+      group === undefined ? readWithCounts(snapshot, own) : readSliced(store, own, snapshot.at),
     ]);
-    const results = all.slice(0, -pauses.length);
-    const isPaused = all.slice(-pauses.length).some(({ count }) => count > 0);
-    const kvs = new Map([...snapshot.workers, ...byKey(results)]);
+    const isPaused = all.slice(1, own.length).some(({ count }) => count > 0);
+    const kvs = new Map([...snapshot.workers, ...byKey(all.slice(0, 1))]);
     const entries = parts.flatMap(entriesOf).sort((a, b) => compareStrings(encodedIdOf(a), encodedIdOf(b)));
     const running = entries.flatMap((entry) => {
       const record = { ...freshRecord, failures: entry.stretch.attemptsMade ?? 0 };
@@ -56,7 +57,7 @@ export async function inspect(
     });
     const counts =
       group === undefined
-        ? countsIn(results.slice(2), { delayed: results[1]?.count ?? 0, running: running.length })
+        ? countsIn(all.slice(own.length), { bodies: all.at(-1)?.count ?? 0, running: running.length })
         : { ready: entries.length - running.length, ...(await countGroup(snapshot, group)) };
     const workers = snapshot.countIdleWorkers();
     // After a restore, the same revision can have other keys.
@@ -68,11 +69,20 @@ export async function inspect(
   return inspect(context, group, signal);
 }
 
-function queueReads({ store, keys, at }: Snapshot): readonly SlicedRead[] {
+/** @returns the results of `others`, `countReads` and `bodyCount` */
+async function readWithCounts(
+  snapshot: Snapshot,
+  others: readonly SlicedRead[],
+): Promise<readonly GetResult[]> {
+  const { store, keys, at } = snapshot;
   const slicer = new CountSlicer(keys.layout, keys.delayed);
   const landmarks = { kvs: [], revision: at.revision, now: store.runtime.wallNow() };
-  const reads = [get(prefix(keys.delayed), { countOnly: true }), ...countReads(keys)];
-  return reads.map((read) => ({ read, slices: slicer.slicesOf(read.range, landmarks) }));
+  const sliced = (read: GetOp): SlicedRead => ({ read, slices: slicer.slicesOf(read.range, landmarks) });
+  const first = [...others, ...countReads(keys).map(sliced)];
+  if (snapshot.isSmall) return readSliced(store, [...first, sliced(bodyCount(keys))], at);
+  const [results, ready] = await Promise.all([readSliced(store, first, at), readyNames(snapshot)]);
+  slicer.names = [...knownNames(snapshot, results.slice(others.length)), ...ready].flatMap(cutsAround);
+  return [...results, ...(await readSliced(store, [sliced(bodyCount(keys))], at))];
 }
 
 /** Scans the delayed, held and dead jobs of all groups. */

@@ -10,7 +10,7 @@ import { slicesById } from '../model/id-slices.js';
 import type { QueueLayout } from '../model/keys.js';
 
 /** A range that never had more keys than this is small: etcd visits them in about 0.2 ms. */
-const maxSmall = 1_000;
+export const maxSmall = 1_000;
 
 export const revisions: Scale = { even: 64, minWidth: 4 };
 
@@ -27,7 +27,7 @@ export interface Landmarks {
  * reused guesses better, and spends fewer slices on small ranges.
  */
 export class CountSlicer {
-  /** A sample of the names of jobs with chosen ids, whose bodies may all fall into one slice otherwise. */
+  /** The names at which to cut the bodies with chosen ids, which may all fall into one slice otherwise. */
   names: readonly string[] = [];
   readonly #layout: QueueLayout;
   readonly #delayed: string;
@@ -79,15 +79,23 @@ export class CountSlicer {
   }
 }
 
+/** The reads of one queue, each of a whole prefix or a single key. */
+export interface QueueReads {
+  readonly slicer: CountSlicer;
+  readonly reads: readonly GetOp[];
+  /** If this is set, the last read waits for it, because the other results show how to slice that. */
+  readonly beforeLast?: ((results: readonly GetResult[], revision: bigint) => Promise<void>) | undefined;
+}
+
 /**
- * Runs reads of whole prefixes or single keys of several queues, in slices and at one revision. Costs one read for
- * the landmarks, and one per 128 slices.
+ * Runs the reads of several queues, in slices and at one revision. Costs one read for the landmarks, and one per
+ * 128 slices.
  *
  * @returns the results of each queue's reads
  */
 export async function readQueues(
   store: Store,
-  queues: readonly { readonly slicer: CountSlicer; readonly reads: readonly GetOp[] }[],
+  queues: readonly QueueReads[],
   signal?: AbortSignal,
 ): Promise<{ readonly revision: bigint; readonly results: readonly (readonly GetResult[])[] }> {
   const firstReads = queues.map(({ slicer }) => slicer.landmarksRead);
@@ -95,16 +103,28 @@ export async function readQueues(
     const { revision, results: first } = await readTogether(store, firstReads, { signal });
     const { generation } = store;
     const now = store.runtime.wallNow();
-    const sliced = queues.flatMap(({ slicer, reads }, i) => {
-      const landmarks = { kvs: first[i]?.kvs ?? [], revision, now };
-      return reads.map((read) => ({ read, slicer, slices: slicer.slicesOf(read.range, landmarks) }));
-    });
+    const results = queues.map((): GetResult[] => []);
+    const readNext = async (readsOf: (queue: QueueReads) => readonly GetOp[]): Promise<void> => {
+      const sliced = queues.flatMap((queue, i) => {
+        const landmarks = { kvs: first[i]?.kvs ?? [], revision, now };
+        return readsOf(queue).map((read) => ({
+          i,
+          read,
+          slices: queue.slicer.slicesOf(read.range, landmarks),
+        }));
+      });
+      const all = await readSliced(store, sliced, { revision, signal });
+      for (const [index, { i }] of sliced.entries()) results[i]?.push(all[index] as GetResult);
+    };
     try {
-      const all = [...(await readSliced(store, sliced, { revision, signal }))];
+      await readNext(({ reads, beforeLast }) => (beforeLast ? reads.slice(0, -1) : reads));
+      for (const [i, { beforeLast }] of queues.entries()) await beforeLast?.(results[i] ?? [], revision);
+      await readNext(({ reads, beforeLast }) => (beforeLast ? reads.slice(-1) : []));
       // After a restore, the same revision can have other keys.
       if (store.generation !== generation) continue;
-      for (const [i, result] of all.entries()) sliced[i]?.slicer.learn(sliced[i].read, result);
-      return { revision, results: queues.map(({ reads }) => all.splice(0, reads.length)) };
+      for (const [i, { slicer, reads }] of queues.entries())
+        for (const [index, read] of reads.entries()) slicer.learn(read, results[i]?.[index] as GetResult);
+      return { revision, results };
     } catch (error) {
       if (!isConclaveError(error, 'COMPACTED', 'FUTURE_REVISION')) throw error;
     }

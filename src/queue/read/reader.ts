@@ -6,7 +6,7 @@ import type { LocateContext } from '../model/locate.js';
 import type { Located } from '../model/location.js';
 import type { JobBody } from '../model/records.js';
 import type { JobState } from '../model/state.js';
-import type { CountSlicer } from './count-slicer.js';
+import type { CountSlicer, QueueReads } from './count-slicer.js';
 import type { Listing, ListItem, ListScope } from './listing.js';
 import type { WorkerActivity } from './sample/activity.js';
 
@@ -87,6 +87,8 @@ export interface JobSampler {
   readonly slicer: CountSlicer;
   /** Returns the reads of the first phase of a count. */
   reads(): readonly GetOp[];
+  /** Returns the `QueueReads.beforeLast` of those reads. */
+  beforeLast?(signal: AbortSignal): QueueReads['beforeLast'];
   /** @param results the responses to `reads` */
   prepare(results: readonly GetResult[], moment: Moment): Promise<JobCount> | JobCount;
 }

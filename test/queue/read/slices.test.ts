@@ -9,7 +9,7 @@ import type { TxnResult } from '../../../src/store/model/results.js';
 import { World } from '../../../src/testing/index.js';
 import { fill, openWorld, queueName } from '../../contract/backlogs.js';
 import { largestVisit, visitsDuring } from '../../support/visits.js';
-import { assertsFormat1, byFormat, isFormat2 } from '../../support/queue-format.js';
+import { assertsFormat1, byFormat } from '../../support/queue-format.js';
 
 const size = 1_200;
 const hourMs = 3_600_000;
@@ -52,8 +52,7 @@ describe('no range covers a whole backlog', () => {
     const queue = await queueIn(world);
 
     const share = await shareOf(world, async () => {
-      // Format 2 counts the bodies, and chosen ids fall into one slice.
-      if (!isFormat2()) expect(await queue.inspect()).toMatchObject({ ready: size });
+      expect(await queue.inspect()).toMatchObject({ ready: size });
       expect(await idsIn(queue, {})).toEqual(ids);
     });
 

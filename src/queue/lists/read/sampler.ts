@@ -11,7 +11,7 @@ import { validRate } from '../../limits/limits.js';
 import { idOf } from '../../model/names.js';
 import { freshRecord, type JobRecord, recordIn } from '../../model/records.js';
 import { profileOf } from '../../model/worker-profile.js';
-import { CountSlicer } from '../../read/count-slicer.js';
+import { CountSlicer, type QueueReads } from '../../read/count-slicer.js';
 import type { JobCount, JobSampler, Moment, Pending } from '../../read/reader.js';
 import {
   type Claim,
@@ -29,7 +29,8 @@ import type { ListKeys } from '../keys.js';
 import type { Entry } from '../locate.js';
 import { queueScope } from '../terms.js';
 import { type Run, type WorkerEntry, workerIn } from '../values.js';
-import { countReads, countsIn } from './counts.js';
+import { cutsAround, knownNames, readyNames } from './body-cuts.js';
+import { bodyCount, countReads, countsIn } from './counts.js';
 import { frontOf } from './groups.js';
 import { laneOf, listedIn, readLanes } from './in-order.js';
 import { prepareStarts } from './rates.js';
@@ -47,6 +48,9 @@ export class ListSampler implements JobSampler {
   #oldest:
     | { readonly part: Part; readonly moves: bigint | undefined; readonly searchedAt: number }
     | undefined;
+  #hasCounted = false;
+  /** The chosen names that the latest search for that job has seen. */
+  #listedNames: readonly string[] = [];
   /** The records of the first delayed jobs, by the version of their lists. */
   #records = new Map<string, JobRecord>();
   /** When each old claim last made progress, and the revision up to which that is known. */
@@ -60,21 +64,30 @@ export class ListSampler implements JobSampler {
 
   reads(): readonly GetOp[] {
     const keys = this.#keys;
-    return [get(prefix(keys.delayed), { limit: maxRetries }), ...countReads(keys), ...snapshotReads(keys)];
+    return [...countReads(keys, maxRetries), ...snapshotReads(keys), bodyCount(keys)];
   }
 
-  async prepare([first, ...results]: readonly GetResult[], moment: Moment): Promise<JobCount> {
+  /** Later counts use the names that the previous one has seen. */
+  beforeLast(signal: AbortSignal): QueueReads['beforeLast'] {
+    if (this.#hasCounted) return undefined;
+    return async (results, revision) => {
+      const { counted, snapshot } = this.#split(results, { revision, signal });
+      if (!snapshot.isSmall) this.#cutAt(knownNames(snapshot, counted), await readyNames(snapshot));
+    };
+  }
+
+  async prepare(results: readonly GetResult[], moment: Moment): Promise<JobCount> {
     const keys = this.#keys;
-    const { revision, signal } = moment;
-    const counted = results.splice(0, countReads(keys).length);
-    const source = { store: this.#store, keys, signal };
-    const snapshot = new Snapshot(source, { revision, results });
+    const { counted, snapshot } = this.#split(results, moment);
+    const [first] = counted;
     const assigned = await snapshot.withoutStale(snapshot.assigned);
     const runs = assigned.filter((part) => snapshot.isRun(part));
     const offers = assigned.filter((part) => !snapshot.isRun(part));
-    const jobs = countsIn(counted, { delayed: first?.count ?? 0, running: jobsIn(runs) });
+    const jobs = countsIn(counted, { bodies: results.at(-1)?.count ?? 0, running: jobsIn(runs) });
     const listed =
       jobs.ready > jobsIn(offers) ? await this.#findOldest(snapshot).catch(unlessNewer) : undefined;
+    this.#hasCounted = true;
+    this.#cutAt(knownNames(snapshot, counted), this.#listedNames);
     const [oldest] = (listed ? [listed, ...offers] : offers).sort(byArrival);
     const delayedJobs = (first?.kvs ?? [])
       .flatMap((kv) => tryDecode(() => listedIn(keys, kv)) ?? [])
@@ -105,6 +118,22 @@ export class ListSampler implements JobSampler {
     };
   }
 
+  #split(
+    all: readonly GetResult[],
+    { revision, signal }: Pick<Moment, 'revision' | 'signal'>,
+  ): { readonly counted: readonly GetResult[]; readonly snapshot: Snapshot } {
+    const keys = this.#keys;
+    const results = [...all];
+    const counted = results.splice(0, countReads(keys).length);
+    return { counted, snapshot: new Snapshot({ store: this.#store, keys, signal }, { revision, results }) };
+  }
+
+  /** Keeps the cuts while no job has a chosen name, because deleted bodies cost as much. */
+  #cutAt(known: readonly string[], listed: readonly string[]): void {
+    const samples = [...known, ...listed.slice(0, 1)];
+    if (samples.length > 0) this.slicer.names = [...listed, ...samples.flatMap(cutsAround)];
+  }
+
   /** Only a scan shows which priorities are in use, so most counts search just the lane of the previous result. */
   async #findOldest(snapshot: Snapshot): Promise<Part | undefined> {
     const { keys, store, moves } = snapshot;
@@ -115,7 +144,7 @@ export class ListSampler implements JobSampler {
     const start = isRecent ? laneOf(toText(known.part.kv.key)) : keys.ready;
     const slices = snapshot.laneSlices(keys.ready).filter((each) => toText(each.keys.key).startsWith(start));
     const { parts, samples } = await readLanes(snapshot, slices);
-    this.slicer.names = samples.flatMap(({ stretch }) => stretch.name ?? []);
+    this.#listedNames = samples.flatMap(({ stretch }) => stretch.name ?? []);
     const [part] = parts.toSorted(byArrival);
     this.#oldest = part && { part, moves, searchedAt: isRecent ? known.searchedAt : now };
     return part ?? (isRecent ? this.#findOldest(snapshot) : undefined);

@@ -12,12 +12,14 @@ import { byKey, validJobs, validSince } from '../bodies.js';
 import type { ListKeys } from '../keys.js';
 import type { Entry } from '../locate.js';
 import { countOf, hex, inOrder, namesOf, revisionDigits, slice } from '../stretch.js';
-import { type List, listIn, workerIn } from '../values.js';
+import { isPending, type List, listIn, turnIn, workerIn } from '../values.js';
 
 /** A queue often starts with an import, whose keys get narrow slices for this many revisions. */
 const importRevisions = 1_000;
 /** These revisions list up to about 2,500 jobs with chosen ids. */
 const minEvenRevisions = 64;
+/** These enqueues add up to about 1,000 jobs with chosen ids. */
+const fewEnqueues = 25;
 
 /** Some jobs of a list, an offer or a run. */
 export type Part = Omit<Entry, 'name'>;
@@ -55,6 +57,10 @@ export class Snapshot {
   readonly workers: ReadonlyMap<string, KeyValue>;
   /** While this stays the same, no job has left a list. It is undefined if that is unknown. */
   readonly moves: bigint | undefined;
+  /** The queue has never had so many jobs with chosen ids that their count needs slices. */
+  readonly isSmall: boolean;
+  /** A guess: it is not small, and its dispatcher has not recorded that nothing waits. */
+  readonly mayHaveBacklog: boolean;
   readonly #validSince: number;
   /** The revision of the first job ever, and those between which the waiting jobs have probably arrived. */
   readonly #landmarks: Readonly<Record<'first' | 'from' | 'to', number>>;
@@ -74,6 +80,10 @@ export class Snapshot {
     this.#validSince = validSince({ arrivals, stale });
     this.moves =
       arrivals && BigInt(Math.max(Number(arrivals.createRevision), Number(moves?.modRevision ?? 0)));
+    this.isSmall = (arrivals?.version ?? 0n) <= fewEnqueues;
+    const latest = { modRevision: turn?.modRevision ?? 0n, content: turn && tryDecode(() => turnIn(turn)) };
+    this.mayHaveBacklog =
+      !this.isSmall && (latest.content?.waiting !== undefined || isPending(latest, arrivals));
     const last = this.assigned
       .map(({ stretch }) => stretch)
       .sort(inOrder)
@@ -81,6 +91,11 @@ export class Snapshot {
     const from = last?.order ?? Number(turn?.modRevision ?? arrivals?.createRevision ?? 0);
     const to = Math.max(from, Number(arrivals?.modRevision ?? revision), Number(moves?.modRevision ?? 0));
     this.#landmarks = { first: Number(arrivals?.createRevision ?? 0), from, to };
+  }
+
+  /** The revision at which the next ready jobs have probably arrived. */
+  get head(): number {
+    return this.#landmarks.from;
   }
 
   isRun({ kv }: Part): boolean {

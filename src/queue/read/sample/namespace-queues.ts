@@ -108,7 +108,7 @@ export class NamespaceQueues {
   }
 
   async #count(queues: readonly ObservedQueue[]): Promise<void> {
-    const reads = queues.map((queue) => ({ slicer: queue.slicer, reads: queue.reads() }));
+    const reads = queues.map((queue) => queue.reads(this.#signal));
     const { revision, results } = await readQueues(this.#store, reads, this.#signal);
     try {
       const pending: Pending<void>[] = [];

@@ -1,11 +1,11 @@
 import { toText } from '../../../base/bytes.js';
-import { get, type GetOp, prefix } from '../../../store/model/operations.js';
+import { get, prefix } from '../../../store/model/operations.js';
 import type { GetResult } from '../../../store/model/results.js';
 import type { Store } from '../../../store/store.js';
 import { overridesIn } from '../../limits/limits.js';
 import { versionedPauseIn } from '../../limits/pause.js';
 import { QueueLayout } from '../../model/keys.js';
-import type { CountSlicer } from '../count-slicer.js';
+import type { CountSlicer, QueueReads } from '../count-slicer.js';
 import { openReader } from '../open-reader.js';
 import type { JobSampler, Pending, QueueReader } from '../reader.js';
 import { AheadSchedules } from './ahead-schedules.js';
@@ -81,14 +81,16 @@ export class ObservedQueue {
   }
 
   /** Returns the reads of the first phase of a count. */
-  reads(): readonly GetOp[] {
-    const { layout } = this;
+  reads(signal: AbortSignal): QueueReads {
+    const { layout, slicer } = this;
     const counted = [layout.maintenance, layout.schedules];
-    return [
-      ...counted.map((start) => get(prefix(start), { countOnly: true })),
-      get(layout.controls),
-      ...this.#sampler.reads(),
-    ];
+    const own = [...counted.map((start) => get(prefix(start), { countOnly: true })), get(layout.controls)];
+    const beforeLast = this.#sampler.beforeLast?.(signal);
+    return {
+      slicer,
+      reads: [...own, ...this.#sampler.reads()],
+      beforeLast: beforeLast && ((results, revision) => beforeLast(results.slice(own.length), revision)),
+    };
   }
 
   /** Returns the second phase of a count. @param results the responses to `reads`, at `revision` */
