@@ -134,6 +134,24 @@ it('searches groups, flows, pending next runs and dead letters, and continues at
   await running.ack();
 });
 
+it('finds each unfinished job of one group once, including a retry that blocks it', async () => {
+  const ordered = reader.queue('q', { strictGroupOrder: true });
+  for (const group of ['g', 'h']) {
+    await queue.enqueue('x', { id: `${group}1`, group });
+    await world.run((await world.run(ordered.receive())).retry({ delayMs: 60_000 }));
+    await queue.enqueueFlow([
+      { id: `${group}2`, value: 'x', group },
+      { id: `${group}3`, value: 'x', group, delayMs: 90_000 },
+      { id: `${group}4`, value: 'x', group, after: [`${group}3`] },
+    ]);
+  }
+
+  const search = searchFor({ search: 'x', group: 'g' });
+
+  expect((await matchesOf(search)).toSorted()).toEqual(['g1 delayed', 'g2 grouped', 'g3 delayed', 'g4 held']);
+  expect(search.searched).toBe(4);
+});
+
 it('counts a job of a newer version, and continues', async () => {
   await fill(2);
   await world.store.put(layout.job('job-0'), '{"v":2,"value":"x"}');

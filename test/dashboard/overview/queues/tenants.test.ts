@@ -124,6 +124,27 @@ describe('a grouped job that has waited five minutes', () => {
   });
 });
 
+it('reports grouped jobs without workers beside a producer that runs maintenance, unless they are paused', async () => {
+  await queue().schedule('yearly', '0 0 1 7 *', 0);
+  await queue().pause(acme);
+  await fixture.enqueue('mails', 2, acme);
+  expect(await fixture.causes()).toEqual([]);
+  expect(await causesAfter(30)).toEqual([]);
+  await queue().resume(acme);
+  expect(await causesAfter(10)).toEqual([]);
+  expect(await causesAfter(15)).toEqual(['no-worker mails']);
+});
+
+it('counts the wait of a retry that blocks its group from its due time', async () => {
+  await fixture.enqueue('mails', 1, acme);
+  const job = await fixture.world.run(fixture.worker.queue('mails', { strictGroupOrder: true }).receive());
+  await fixture.world.run(job.retry({ delayMs: 100_000 }).then(() => fixture.worker.close()));
+  expect(await fixture.causes()).toEqual([]);
+  expect(await causesAfter(95)).toEqual([]);
+  expect(await causesAfter(75)).toEqual(['no-worker mails']);
+  expect(await fixture.problems()).toEqual([problem('critical', '1 m')]);
+});
+
 it.each([
   ['rate-limited', { rate: hourly }, '2 per hour'],
   ['max-running', { concurrency: 2 }, '2 running jobs'],

@@ -87,6 +87,19 @@ it('does not subtract the dependents that are dead-lettered without running', as
   await expectOnlyThreeMore();
 });
 
+it('charts no failed attempt for a dependent that is dead-lettered without running', async () => {
+  await queue.enqueueFlow([
+    { id: 'first', value: 0, dependentsIfFailed: 'fail' },
+    ...times(2, (value) => ({ id: `${value}`, value, after: ['first'] })),
+  ]);
+  await queue.cancel('first');
+  await fixture.world.advance(100);
+  await expectOnlyThreeMore();
+  const view = await fixture.read({ view: 'queue', thing: mails, history: true });
+  expect(view.queue.jobs.dead).toBe(2);
+  expect(Math.max(...(view.history?.failed ?? []).map(Number))).toBe(0);
+});
+
 it('does not subtract a job that is dead-lettered after a crash', async () => {
   const { world, worker } = fixture;
   await queue.enqueue(0);
