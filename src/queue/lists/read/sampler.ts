@@ -3,7 +3,7 @@ import { isConclaveError } from '../../../base/errors.js';
 import { isTime } from '../../../base/runtime.js';
 import { isHolder } from '../../../core/session/holder.js';
 import { contentOf } from '../../../core/wait-queue/ticket-value.js';
-import { get, type GetOp, prefix } from '../../../store/model/operations.js';
+import { get, type GetOp } from '../../../store/model/operations.js';
 import type { GetResult, KeyValue } from '../../../store/model/results.js';
 import { versionId } from '../../../store/read/version-cache.js';
 import type { Store } from '../../../store/store.js';
