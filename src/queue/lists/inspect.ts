@@ -14,7 +14,7 @@ import type { JobCount } from '../read/reader.js';
 import { byKey } from './bodies.js';
 import { listKeysOf } from './keys.js';
 import { locationOf } from './locate.js';
-import { cutsAround, knownNames, readyNames } from './read/body-cuts.js';
+import { cutsAround, headProbes, knownNames, readyNames } from './read/body-cuts.js';
 import { bodyCount, countReads, countsIn } from './read/counts.js';
 import { readLanes } from './read/in-order.js';
 import { batchesOf, encodedIdOf } from './read/listing.js';
@@ -80,7 +80,9 @@ async function readWithCounts(
   const sliced = (read: GetOp): SlicedRead => ({ read, slices: slicer.slicesOf(read.range, landmarks) });
   const first = [...others, ...countReads(keys).map(sliced)];
   if (snapshot.isSmall) return readSliced(store, [...first, sliced(bodyCount(keys))], at);
-  const [results, ready] = await Promise.all([readSliced(store, first, at), readyNames(snapshot)]);
+  const all = await readSliced(store, [...first, ...headProbes(snapshot)], at);
+  const results = all.slice(0, first.length);
+  const ready = await readyNames(snapshot, all.slice(first.length));
   slicer.names = [...knownNames(snapshot, results.slice(others.length)), ...ready].flatMap(cutsAround);
   return [...results, ...(await readSliced(store, [sliced(bodyCount(keys))], at))];
 }

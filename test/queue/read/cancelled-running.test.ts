@@ -75,7 +75,7 @@ it.each([128, 32])('a full page flags its jobs with a limit of %i operations', a
   if (maxTxnOps === 128) expect(world.calls(admin)).toHaveLength(byFormat(8, 5));
 });
 
-it('inspect reads the markers in slices, and needs two requests for a queue with two priorities', async () => {
+it('inspect reads the markers in slices, and needs few requests for a queue with two priorities', async () => {
   await using world = await World.open({ trace: false });
   const queue = (await world.client()).queue('q');
   for (const id of ['1', '2', '5', '6']) {
@@ -90,5 +90,5 @@ it('inspect reads the markers in slices, and needs two requests for a queue with
 
   const ofMarkers = requests.flatMap(({ visits }) => visits).filter(({ from }) => from.includes('/cancel/'));
   expect(ofMarkers.map(({ keys }) => keys)).toEqual(byFormat([2, 2], [])); // a run has the marks of its jobs
-  expect(requests).toHaveLength(2);
+  expect(requests).toHaveLength(byFormat(2, 3)); // the other counts show where to slice the bodies
 });

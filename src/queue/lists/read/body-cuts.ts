@@ -5,7 +5,7 @@
 import { toText } from '../../../base/bytes.js';
 import { get, type KeyRange, range } from '../../../store/model/operations.js';
 import { type GetResult, type KeyValue, kvsOf } from '../../../store/model/results.js';
-import { readSliced } from '../../../store/read/read-sliced.js';
+import { readSliced, type SlicedRead } from '../../../store/read/read-sliced.js';
 import { priorities } from '../../model/keys.js';
 import { namesFor } from '../../model/names.js';
 import { maxSmall } from '../../read/count-slicer.js';
@@ -43,23 +43,33 @@ export function knownNames({ keys, assigned }: Snapshot, results: readonly GetRe
   return [...firsts.flatMap((kv) => nameIn(keys, kv) ?? []), ...(name === undefined ? [] : [name])];
 }
 
-/** Returns a chosen name of a ready job. It reads only if many may be waiting, and no offer or run has such a name. */
-export async function readyNames(snapshot: Snapshot): Promise<readonly string[]> {
-  const { store, keys, at, assigned, head } = snapshot;
-  if (!snapshot.mayHaveBacklog || assigned.some(({ stretch }) => stretch.name !== undefined)) return [];
-  const firstsIn = async (slices: readonly KeyRange[]): Promise<readonly KeyValue[]> => {
-    const reads = slices.map((slice) => ({ read: get(slice, { limit: 1 }), slices: [slice] }));
-    return kvsOf(await readSliced(store, reads, at));
-  };
+/** Returns the reads for `readyNames`. There are none unless many jobs may wait, and no offer or run has a chosen name. */
+export function headProbes({ keys, assigned, head, mayHaveBacklog }: Snapshot): readonly SlicedRead[] {
+  if (!mayHaveBacklog || assigned.some(({ stretch }) => stretch.name !== undefined)) return [];
   const keyAt = (priority: number, offset: number): string =>
     keys.lane(priority) + hex(Math.max(0, head + offset), revisionDigits);
-  let kvs = await firstsIn(
-    priorities.map((priority) => range(keyAt(priority, -probedRevisions), keyAt(priority, probedRevisions))),
+  return priorities.map((priority) =>
+    firstIn(range(keyAt(priority, -probedRevisions), keyAt(priority, probedRevisions))),
   );
+}
+
+/** Returns a chosen name of a ready job, if it finds one. @param probed the responses to `headProbes` */
+export async function readyNames(
+  snapshot: Snapshot,
+  probed: readonly GetResult[],
+): Promise<readonly string[]> {
+  const { store, keys, at, assigned } = snapshot;
+  let kvs = kvsOf(probed);
   // Only offers and runs show reliably where the head is.
-  if (kvs.length + assigned.length === 0)
-    kvs = await firstsIn(snapshot.laneSlices(keys.ready).map((slice) => slice.keys));
+  if (probed.length > 0 && kvs.length + assigned.length === 0) {
+    const reads = snapshot.laneSlices(keys.ready).map((slice) => firstIn(slice.keys));
+    kvs = kvsOf(await readSliced(store, reads, at));
+  }
   return kvs.flatMap((kv) => nameIn(keys, kv) ?? []).slice(0, 1);
+}
+
+function firstIn(keys: KeyRange): SlicedRead {
+  return { read: get(keys, { limit: 1 }), slices: [keys] };
 }
 
 /** Returns the name of the job of a list, a held record or a dead letter, if it was chosen. */

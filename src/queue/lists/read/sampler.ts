@@ -5,6 +5,7 @@ import { isHolder } from '../../../core/session/holder.js';
 import { contentOf } from '../../../core/wait-queue/ticket-value.js';
 import { get, type GetOp } from '../../../store/model/operations.js';
 import type { GetResult, KeyValue } from '../../../store/model/results.js';
+import { readSliced } from '../../../store/read/read-sliced.js';
 import { versionId } from '../../../store/read/version-cache.js';
 import type { Store } from '../../../store/store.js';
 import { validRate } from '../../limits/limits.js';
@@ -29,7 +30,7 @@ import type { ListKeys } from '../keys.js';
 import type { Entry } from '../locate.js';
 import { queueScope } from '../terms.js';
 import { type Run, type WorkerEntry, workerIn } from '../values.js';
-import { cutsAround, knownNames, readyNames } from './body-cuts.js';
+import { cutsAround, headProbes, knownNames, readyNames } from './body-cuts.js';
 import { bodyCount, countReads, countsIn } from './counts.js';
 import { frontOf } from './groups.js';
 import { laneOf, listedIn, readLanes } from './in-order.js';
@@ -72,7 +73,9 @@ export class ListSampler implements JobSampler {
     if (this.#hasCounted) return undefined;
     return async (results, revision) => {
       const { counted, snapshot } = this.#split(results, { revision, signal });
-      if (!snapshot.isSmall) this.#cutAt(knownNames(snapshot, counted), await readyNames(snapshot));
+      if (snapshot.isSmall) return;
+      const probed = await readSliced(this.#store, headProbes(snapshot), snapshot.at);
+      this.#cutAt(knownNames(snapshot, counted), await readyNames(snapshot, probed));
     };
   }
 
