@@ -83,31 +83,16 @@ const scaled = [
 
 /** These run on format 1 of job queues in their own project, and `npm run verify` also runs them on format 2. */
 const bothFormats = [
-  'cli/{commands/{doctor/space,queue/queue,status/status},hints/unknown-resource}',
-  'client/{async-context,closing-inside,logging/logger,thread/keep-alive-thread}',
-  'client/shutdown/{features,given-up,given-up-memory,holds-in-callbacks,open-holds,outage,shutdown}',
-  'contract/{bounded-calls,primitives,stalls,stalls-operators,stalls-workers,stopping,stopping-holds}',
-  'core/{commit/proxy-retries,context/error-listener,context/handled-on-close,session/revived-tickets}',
-  'core/hold/{doubt,outside-callbacks,request-release/unnoticed-force,session-loss}',
-  'dashboard/**/!(*.cluster|*.realtime|*.isolated)',
-  'integrations/{otel/queues,outbox/!(*.cluster|*.realtime|*.isolated)}',
-  'operations/{error-kinds,newer-version,outage,stuck-queue}',
-  'queue/{abort,clock-skew,deep-values,interleavings,job-types,object-per-call,order,over-quota}',
-  'queue/{process-alive,queue,request-size,restore,strict-group-order}',
-  'queue/enqueue/{contended-job,enqueue-batches,enqueue-outage,flow,job-list,large-calls,max-size,next-job}',
-  'queue/enqueue/{replace,replace-many,reuse-id,stale-producer,unsent}',
-  'queue/maintenance/{*-schedules,dead-expiry,expiry/*,flow-recovery,kept-results,late-watches,lost-workers}',
-  'queue/maintenance/{newer-version,orphans,polling,promote-delayed,release-held,resume-flow,takeover}',
-  'queue/manage/!(trailing-floors)',
-  'queue/model/{error-details,failed-attempts,job-failures,job-settings}',
-  'queue/read/*',
-  'queue/schedule/{concurrent-sets,large-sets,origin,schedules,snapshot,stored-mistakes}',
-  'queue/worker/{ack-in-doubt,async-*,cancel-while-settling,early-*,hung-schema,incomplete-result,last-attempt}',
-  'queue/worker/{mutating-handlers,pending-replacement,postpone,processes/processes,progress,receiving,runners}',
-  'queue/worker/{settling,shared-requests,slow-link,steps,stuck-attempts,time-limit,timeout-cleanup,until-empty}',
-  'queue/worker/{without-body,work,worker-errors}',
-  'store/{background-store,identity/other-store,request/failover,request/txn-limit}',
-].map((names) => `test/${names}.test.ts`);
+  ...[
+    'queue',
+    'queue/!(go-recipes|lists)/**',
+    '{cli,client,contract,dashboard,integrations,operations,size}/**',
+    'core/{commit,context,hold,session}/**',
+  ].map((folders) => `test/${folders}/!(*.cluster|*.realtime|*.isolated).test.ts`),
+  'test/store/**/{background-store,failover,other-store,throttle,txn-limit}.test.ts',
+  'test/project/{destructuring,durations,fields,json-results,optional-options,shared-signal}.test.ts',
+  'test/testing/fast-forward.test.ts',
+];
 
 const smoke = 'test/**/*.smoke.cluster.test.ts';
 const cluster = 'test/**/*.cluster.test.ts';

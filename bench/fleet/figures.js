@@ -1,6 +1,9 @@
 // Computes the figures of a fleet from its history. table.js explains them. NaN means "not applicable".
 import { concurrencyOf, hasGroups, planOf, roundTripMsOf } from './shape.js';
 
+/** How long an offered job may be overtaken: a worker has up to two jobs ahead per runner, and 250 ms to claim each. */
+const offerMs = 500;
+
 /** @param {import('./shape.js').Shape} shape @param {import('./fleet.js').History} history */
 export function figuresOf(shape, history) {
   const { from, to } = history;
@@ -83,7 +86,7 @@ function faultsOf(shape, { starts, errors }) {
   // The jobs of a worker whose lease expires start again, and out of order.
   if (shape.crashed || shape.stalled) return errors;
   const repeats = starts.length - new Set(starts.map(({ job }) => job)).size;
-  const overtakes = hasGroups(shape) || shape.delayMs ? 0 : overtakesIn(starts);
+  const overtakes = hasGroups(shape) || shape.delayMs ? 0 : overtakesIn(starts, shape);
   return errors + repeats + overtakes + excessStartsIn(shape, starts);
 }
 
@@ -99,19 +102,27 @@ function excessStartsIn(shape, starts) {
   }).length;
 }
 
-/** Counts the jobs that were claimed before a job whose enqueue had resolved before theirs started. */
-function overtakesIn(starts) {
+/**
+ * Counts the jobs that were claimed before a job whose enqueue had resolved before theirs started. In queue format 2,
+ * the order holds for offers, so only a job that started much earlier counts.
+ */
+function overtakesIn(starts, { farMs }) {
+  const hasOffers = globalThis[Symbol.for('conclave.queueFormat')] === 2;
   const latestFirst = starts
     .filter(({ job, token }) => token && job.precedes)
-    .sort((a, b) => Number(b.token - a.token) || b.job.value - a.job.value);
+    .sort((a, b) => (hasOffers ? b.at - a.at : Number(b.token - a.token) || b.job.value - a.job.value));
+  const isLater = (a, b) => (hasOffers ? a.at > b.at + offerMs + 4 * farMs : a !== b);
+  const laneOf = ({ job }) => `${job.queue} ${job.options.priority}`;
   /** By lane, the first job that had to wait for one of the later claims. */
   const firstBlocked = new Map();
   let count = 0;
-  for (const { job } of latestFirst) {
-    const lane = `${job.queue} ${job.options.priority}`;
-    const first = firstBlocked.get(lane) ?? Infinity;
-    if (first <= job.value) count++;
-    firstBlocked.set(lane, Math.min(first, job.precedes));
+  let next = 0;
+  for (const start of latestFirst) {
+    for (; isLater(latestFirst[next], start); next++) {
+      const lane = laneOf(latestFirst[next]);
+      firstBlocked.set(lane, Math.min(firstBlocked.get(lane) ?? Infinity, latestFirst[next].job.precedes));
+    }
+    if (firstBlocked.get(laneOf(start)) <= start.job.value) count++;
   }
   return count;
 }

@@ -32,6 +32,7 @@ import { encodeMessage } from '../../src/core/session/release-message.js';
 import { encodeReservation, encodeTicket } from '../../src/core/wait-queue/ticket-value.js';
 import { World } from '../../src/testing/index.js';
 import { eventually } from '../support/eventually.js';
+import { assertsFormat1 } from '../support/queue-format.js';
 import { useVirtualClock } from '../support/virtual-clock.js';
 import { root } from './program.js';
 
@@ -118,6 +119,7 @@ const layout = {
 };
 
 it('the key layout is unchanged', () => {
+  assertsFormat1('the documented keys');
   expect(layout).toEqual({
     session: 'conclave/session/0007d3a5c90b1e4f',
     'asked for': 'conclave/session/0007d3a5c90b1e4f/ask/7d3a5c90b1e4f-1',
@@ -187,6 +189,7 @@ it('the key layout is unchanged', () => {
 });
 
 it('docs/reference/keys.md shows this layout', () => {
+  assertsFormat1('the documented keys');
   const documented = readFileSync(join(root, 'docs/reference/keys.md'), 'utf8');
   for (const key of Object.values(layout)) expect(documented).toContain(` ${key}\n`);
 });
@@ -392,6 +395,7 @@ it('rejects names and namespaces that would produce wrong keys', () => {
 });
 
 it('a queue writes and leaves behind the keys in docs/reference/keys.md', async () => {
+  assertsFormat1('the documented keys');
   await using conclave = await connect('memory:');
   const jobs = conclave.queue('q', { maxRunning: 5 });
   await jobs.enqueue('x', { id: 'dead' });
@@ -447,6 +451,7 @@ it('a queue writes and leaves behind the keys in docs/reference/keys.md', async 
 });
 
 it("the value of a worker's claim matches docs/reference/keys.md", async () => {
+  assertsFormat1('the documented keys');
   await using world = await World.open();
   const client = await world.client();
   const queue = client.queue('q', { attempts: 1, maxRunning: 10 });

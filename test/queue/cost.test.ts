@@ -4,6 +4,7 @@ import { QueueLayout } from '../../src/queue/model/keys.js';
 import { Search } from '../../src/queue/model/search.js';
 import { depthOf } from '../../src/store/request/txn-limit.js';
 import { World } from '../../src/testing/index.js';
+import { assertsFormat1, byFormat, isFormat2 } from '../support/queue-format.js';
 import { candidatesIn, isClaim, isSettlement } from './requests.js';
 
 /** Counts the requests that `work` makes, the commits among them and the keys that etcd scans. */
@@ -75,7 +76,7 @@ describe('the cost of queue operations', () => {
       requests.push((await cost(world, client, () => client.queue('q').enqueue('x'))).requests);
     }
 
-    expect(Math.max(...requests)).toBe(2);
+    expect(Math.max(...requests)).toBe(byFormat(2, 1));
     const queue = client.queue('q');
     for (let i = 0; i < 40; i++) await (await queue.receive()).ack();
   });
@@ -153,11 +154,12 @@ describe('the cost of queue operations', () => {
 
     const requests = clients.flatMap((client) => world.calls(client));
     const deepest = Math.max(...requests.map((call) => (call.method === 'txn' ? depthOf(call.request) : 0)));
-    expect(requests.map((call) => call.method === 'txn' && candidatesIn(call.request))).toContain(16 + 24);
+    const candidates = requests.map((call) => call.method === 'txn' && candidatesIn(call.request));
+    if (!isFormat2()) expect(candidates).toContain(16 + 24);
     expect(deepest).toBeLessThanOrEqual(128);
   });
 
-  it('concurrent receives share two round trips and one commit, and an ack takes one of each', async () => {
+  it('concurrent receives share two round trips, and an ack takes one', async () => {
     await using world = await World.open({ trace: false });
     const client = await ready(world);
     const queue = client.queue('q');
@@ -171,7 +173,7 @@ describe('the cost of queue operations', () => {
     const ack = await cost(world, client, async () => deliveries[0]?.ack());
     for (const delivery of deliveries.slice(1)) await delivery.ack();
 
-    expect(many).toMatchObject({ requests: 2, commits: 1 });
+    expect(many).toMatchObject({ requests: 2, commits: byFormat(1, 2) }); // format 2 announces the calls
     expect(ack).toMatchObject({ requests: 1, commits: 1 });
   });
 
@@ -207,6 +209,7 @@ describe('the cost of queue operations', () => {
   });
 
   it('an ack sends three deletes, and two reads in case it fails', async () => {
+    assertsFormat1('the keys of a claim');
     await using world = await World.open({ trace: false });
     const client = await ready(world);
     await client.queue('q').enqueue('x');
@@ -219,6 +222,7 @@ describe('the cost of queue operations', () => {
   });
 
   it('concurrent acks send their deletes without those reads', async () => {
+    assertsFormat1('the keys of a claim');
     await using world = await World.open({ trace: false });
     const client = await ready(world);
     const queue = client.queue('q');
@@ -293,6 +297,7 @@ describe('the cost of queue operations', () => {
   });
 
   it('a search scans at most twice as many jobs as it needs once it knows their density', async () => {
+    assertsFormat1('searches of lanes');
     await using world = await World.open({ trace: false });
     const client = await world.client();
     for (let i = 0; i < 200; i++) await client.queue('q').enqueue(i);
@@ -307,6 +312,7 @@ describe('the cost of queue operations', () => {
   });
 
   it('a search stops scanning a backlog that arrived in a lane that it does not need', async () => {
+    assertsFormat1('searches of lanes');
     await using world = await World.open({ trace: false });
     const client = await ready(world);
     const queue = client.queue('q');

@@ -1,5 +1,6 @@
 import { expect, it } from 'vitest';
 import { runFleet } from '../support/fleet.js';
+import { byFormat } from '../support/queue-format.js';
 
 // capacity.md: many-workers
 it('a fleet with idle workers starts 700 jobs per second promptly', async () => {
@@ -10,7 +11,8 @@ it('a fleet with idle workers starts 700 jobs per second promptly', async () => 
   expect(figures.p50Ms).toBeLessThanOrEqual(40);
   expect(figures.p99Ms).toBeLessThanOrEqual(75);
   expect(figures.requests).toBeLessThanOrEqual(5.5);
-  expect(figures.events).toBeLessThanOrEqual(10);
+  expect(figures.events).toBeLessThanOrEqual(byFormat(10, 25)); // the two mirrors see every change
+  expect(figures.cost).toBeLessThanOrEqual(5.3);
 });
 
 it('a job in a fleet of workers with one runner costs about six requests', async () => {
@@ -18,7 +20,8 @@ it('a job in a fleet of workers with one runner costs about six requests', async
 
   expect(figures.requests).toBeLessThanOrEqual(6.3);
   expect(figures.watches).toBeLessThanOrEqual(2);
-  expect(figures.events).toBeLessThanOrEqual(6);
+  expect(figures.events).toBeLessThanOrEqual(byFormat(6, 28));
+  expect(figures.cost).toBeLessThanOrEqual(8);
 });
 
 it('a backlog keeps the runners of near and far workers busy', async () => {
@@ -26,7 +29,7 @@ it('a backlog keeps the runners of near and far workers busy', async () => {
 
   expect(figures.faults).toBe(0);
   expect(figures.percentOfIdeal).toBeGreaterThanOrEqual(92);
-  expect(figures.requests).toBeLessThanOrEqual(2.7);
+  expect(figures.requests).toBeLessThanOrEqual(byFormat(2.7, 3)); // a long job needs an offer and a claim
   expect(figures.kB).toBeLessThanOrEqual(6.5);
 });
 
@@ -74,7 +77,7 @@ it('the jobs keep starting promptly when half of 100 workers die', async () => {
 
   expect(figures.percentOfIdeal).toBeGreaterThanOrEqual(97);
   expect(figures.p50Ms).toBeLessThanOrEqual(40);
-  expect(figures.p99Ms).toBeLessThanOrEqual(500);
+  expect(figures.p99Ms).toBeLessThanOrEqual(byFormat(500, 750)); // format 2 also replaces the dispatcher
 });
 
 it('too many workers for their etcd do not reduce the throughput', async () => {

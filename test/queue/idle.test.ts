@@ -1,6 +1,7 @@
 import { expect, it, vi } from 'vitest';
 import { type Conclave, type Queue, toText } from '../../src/index.js';
 import { World } from '../../src/testing/index.js';
+import { assertsFormat1 } from '../support/queue-format.js';
 
 /**
  * Counts the requests of `clients`, excluding watches and the keep-alives that they would send without any
@@ -156,6 +157,7 @@ it.each<[string, number, (queue: Queue) => Promise<unknown>]>([
 ])(
   'an idle queue finds keys under %s within %d minutes if etcd drops the watch events',
   async (folder, minutes, use) => {
+    if (folder === 'active') assertsFormat1('the watch of claims');
     await using world = await World.open({ trace: false });
     const [maintainer, other] = [await world.client(), await world.client()];
     const listen = maintainer.store.listen.bind(maintainer.store);

@@ -2,6 +2,7 @@ import { describe, expect, it } from 'vitest';
 import type { Conclave, Queue, RecipeQueue, StandardSchema } from '../../src/index.js';
 import { toText } from '../../src/base/bytes.js';
 import { World } from '../../src/testing/index.js';
+import { byFormat } from '../support/queue-format.js';
 
 type Call = (queue: Queue<number>) => Promise<unknown>;
 
@@ -67,7 +68,9 @@ describe('concurrent calls on separate Queue objects', () => {
       client.queue('q', options).receive({ timeoutMs: 1_000 }),
     );
     const results = await world.run(Promise.allSettled(receiving));
-    expect(results.map(({ status }) => status)).toEqual(['fulfilled', 'fulfilled', 'rejected']);
+    // In format 2, `maxRunning` also counts the jobs of workers that have no such limit.
+    const second = byFormat('fulfilled', 'rejected');
+    expect(results.map(({ status }) => status)).toEqual(['fulfilled', second, 'rejected']);
   });
 });
 

@@ -65,6 +65,12 @@ export async function startMaintenance(queue: Queue): Promise<void> {
   else await queue.schedule('s', { everyMs: 86_400_000 }, 'x');
 }
 
+/** Makes the process of an empty queue run all of its maintenance until it closes. In format 2, it holds a job for that. */
+export async function keepMaintenance(queue: Queue): Promise<void> {
+  await queue.schedule('s', { everyMs: 86_400_000 }, 'x');
+  if (isFormat2()) await queue.enqueue('held', { priority: 9 }).then(() => queue.receive());
+}
+
 export async function untilAborted(signal: AbortSignal): Promise<void> {
   await until(async () => Number(signal.aborted), 1);
 }

@@ -3,8 +3,9 @@ import { toText } from '../../src/base/bytes.js';
 import { encodeName } from '../../src/base/keys.js';
 import { type KeyValue, prefix } from '../../src/index.js';
 import { namesOf } from '../../src/queue/lists/stretch.js';
-import { listIn } from '../../src/queue/lists/values.js';
+import { listIn, workerIn } from '../../src/queue/lists/values.js';
 import { idOf } from '../../src/queue/model/names.js';
+import { profileOf, type WorkerProfile, workerProfileIn } from '../../src/queue/model/worker-profile.js';
 import type { World } from '../../src/testing/index.js';
 import { isFormat2 } from '../support/queue-format.js';
 
@@ -54,6 +55,14 @@ export async function leftoverKeys(world: World): Promise<string[]> {
   return (await keysBelow(world, '')).filter(
     (key) => ofJobs.test(key) || /^(job|place|held|next-run|cancel)\//.test(key),
   );
+}
+
+/** Returns the profiles in the tickets below `start`. In format 2, those of all workers with calls or jobs. */
+export async function profiles(world: World, start: string): Promise<(WorkerProfile | undefined)[]> {
+  if (!isFormat2())
+    return (await kvsBelow(world, start)).filter(({ lease }) => lease !== 0n).map(workerProfileIn);
+  const workers = (await kvsBelow(world, 'live/worker/')).map((kv) => workerIn(kv)!);
+  return workers.filter(({ capacity }) => capacity > 0).map(({ profile }) => profileOf(profile));
 }
 
 /** Returns the key that expires with the session of a delivery. Any other hold's key is returned unchanged. */

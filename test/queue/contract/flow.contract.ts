@@ -12,7 +12,7 @@ export function flowContract(harness: Harness): void {
     await one.enqueueFlow([{ id: 'first', value: null }, ...dependents]);
 
     const started: string[] = [];
-    await other.work(({ id }) => void started.push(id), { prefetch: byFormat(50, 0), untilEmpty: true });
+    await other.work(({ id }) => void started.push(id), { prefetch: 50, untilEmpty: true });
 
     expect(started).toEqual(['first', ...ids]);
   });

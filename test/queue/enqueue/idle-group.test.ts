@@ -2,8 +2,9 @@ import { expect, it } from 'vitest';
 import { type KeyValue, prefix, type Queue, toText } from '../../../src/index.js';
 import { hex16 } from '../../../src/queue/model/lane.js';
 import { World } from '../../../src/testing/index.js';
+import { assertsFormat1, byFormat } from '../../support/queue-format.js';
 import { largestVisit, visitsDuring } from '../../support/visits.js';
-import { completeAll } from '../pair.js';
+import { completeAll, withSlots } from '../pair.js';
 
 const jobsOfAnn = (length: number) => Array.from({ length }, (_, value) => ({ value, group: 'ann' }));
 
@@ -18,6 +19,7 @@ async function loseFirstJob(world: World): Promise<void> {
 }
 
 it('a job is ready immediately even if its group was busy a moment ago', async () => {
+  assertsFormat1('slots');
   await using world = await World.open();
   const client = await world.client();
   const queue = client.queue('q');
@@ -45,11 +47,12 @@ it('a stale producer enqueues behind the ready jobs with one retry and no fill',
   await stale.enqueue('c', { group: 'ann' });
   await world.settle();
 
-  expect(world.calls(client).length - before).toBe(2);
+  expect(world.calls(client).length - before).toBe(byFormat(2, 1));
   expect(await completeAll(other, 3)).toEqual(['a', 'b', 'c']);
 });
 
 it('a job that arrives while the ack is in flight gets the slot in one write', async () => {
+  assertsFormat1('slots');
   await using world = await World.open();
   const worker = await world.client();
   const queue = (await world.client()).queue('q');
@@ -79,7 +82,7 @@ it('a producer does not search the lane of a full group', async () => {
   await client.queue('q').enqueue('b', { group: 'ann' });
   await world.settle();
 
-  expect(world.calls(client).length - before).toBe(3); // the enqueue, the slots, and the options of the workers
+  expect(world.calls(client).length - before).toBe(byFormat(3, 1)); // format 1 reads the slots and the workers' options
 });
 
 it('the fills of a busy group do not starve a distant producer', async () => {
@@ -105,10 +108,10 @@ it('a new group takes one read and one write, and an idle one that the producer 
   const queue = (await world.client()).queue('q');
   await queue.cancel((await queue.enqueue('opens the session')).id);
 
-  for (const expected of [[false, true], [true]]) {
+  for (const expected of [byFormat([false, true], [true]), [true]]) {
     const requests = await visitsDuring(world, () => queue.enqueue('a', { group: 'ann', id: 'a' }));
     expect(requests.map(({ isWrite }) => isWrite)).toEqual(expected);
-    expect(await queue.inspect()).toMatchObject({ ready: 1, grouped: 0 });
+    expect(await queue.inspect()).toMatchObject(withSlots(1, { ready: 0, grouped: 1 }));
     await queue.cancel('a');
     await world.settle();
   }
@@ -123,6 +126,7 @@ it.each([
 ])(
   'a producer that $knowledge the floors leaves a free slot to a waiting job of priority $priority',
   async ({ knowledge, priority }) => {
+    assertsFormat1('slots');
     await using world = await World.open();
     const [queue, other] = [(await world.client()).queue('q'), (await world.client()).queue('q')];
     if (knowledge === 'remembers') await findIdle(queue, 5);
@@ -140,6 +144,7 @@ it.each([
 );
 
 it('a producer finds a waiting job below the floor that it remembers', async () => {
+  assertsFormat1('floors');
   await using world = await World.open();
   const queue = (await world.client()).queue('q');
   for (let i = 0; i < 5; i++) await world.store.put('elsewhere', '');
@@ -179,13 +184,14 @@ it.each([0, 5])('a job of priority %i does not visit the finished jobs of its gr
   const requests = await visitsDuring(world, () => queue.enqueue('new', { group: 'ann', priority }));
 
   expect(largestVisit(requests).keys).toBeLessThanOrEqual(34 * 2);
-  expect(await queue.inspect()).toMatchObject({ ready: 1, grouped: 0 });
+  expect(await queue.inspect()).toMatchObject(withSlots(1, { ready: 0, grouped: 1 }));
 });
 
 it.each([
   { where: 'below the assumed floor', priority: 5 },
   { where: 'in another lane', priority: 4 },
 ])('a settlement fills its slot with a job that waits $where', async ({ priority }) => {
+  assertsFormat1('slots');
   await using world = await World.open();
   const [queue, stale] = [(await world.client()).queue('q'), (await world.client()).queue('q')];
   if (priority === 5) await findIdle(stale, 5);

@@ -4,6 +4,9 @@ import { relayOutbox } from '../../../src/integrations/outbox/index.js';
 import { QueueLayout } from '../../../src/queue/model/keys.js';
 import { Search } from '../../../src/queue/model/search.js';
 import { World } from '../../../src/testing/index.js';
+import { assertsFormat1 } from '../../support/queue-format.js';
+
+assertsFormat1('floors');
 
 const pins = prefix('conclave/queue/q/pin/');
 const roundTripMs = 300;

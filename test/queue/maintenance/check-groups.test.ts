@@ -2,6 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { type Conclave, prefix, type Queue, toText } from '../../../src/index.js';
 import { World } from '../../../src/testing/index.js';
 import { openWorld } from '../../contract/backlogs.js';
+import { assertsFormat1 } from '../../support/queue-format.js';
 import { largestVisit, visitsDuring } from '../../support/visits.js';
 import { isForgetting, isPromotion } from '../requests.js';
 
@@ -39,6 +40,7 @@ describe('a group without jobs', () => {
   });
 
   it('is removed without visiting the delayed jobs', async () => {
+    assertsFormat1('floors');
     await using world = await World.open({ trace: false });
     await startMaintainer(world);
     const queue = (await world.client()).queue('q');
@@ -59,6 +61,7 @@ describe('a group without jobs', () => {
   });
 
   it.each(['delayed', 'waiting'])('runs a %s job that it gets just before its removal', async (mode) => {
+    assertsFormat1('floors');
     await using world = await World.open();
     const maintainer = await startMaintainer(world);
     const queue = (await world.client()).queue('q');
@@ -81,6 +84,7 @@ describe.each<[string, (delay: object) => object | undefined]>([
   ['stale details', (delay) => ({ ...delay, until: 1, group: 'other' })],
   ['no details', () => undefined],
 ])('a group whose delayed jobs were stored with %s', (_, stored) => {
+  assertsFormat1('floors');
   const delayMs = 300_000;
 
   /** Delays the jobs `a` and `b`, and waits until maintenance has removed the floor of their group. */
@@ -145,6 +149,7 @@ describe.each<[string, (delay: object) => object | undefined]>([
 });
 
 it('a delayed job runs if its floor is removed between the read and the write of its promotion', async () => {
+  assertsFormat1('floors');
   await using world = await World.open();
   const maintainer = await startMaintainer(world);
   const queue = (await world.client()).queue('q');
@@ -163,6 +168,7 @@ it('a delayed job runs if its floor is removed between the read and the write of
 });
 
 it('a slot is freed within a minute if another application deletes its job, among many groups', async () => {
+  assertsFormat1('slots');
   await using world = await World.open({ trace: false });
   await startMaintainer(world);
   const queue = (await world.client()).queue('q');
@@ -197,6 +203,7 @@ function textual(_: string, value: unknown): unknown {
 }
 
 it('a job whose producer crashed gets a free slot within a minute, even if its watch event is lost', async () => {
+  assertsFormat1('slots');
   await using world = await World.open({ trace: false });
   const worker = await world.client();
   const listen = worker.store.listen.bind(worker.store);

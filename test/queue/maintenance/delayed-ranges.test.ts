@@ -2,7 +2,10 @@ import { expect, it, vi } from 'vitest';
 import type { Conclave, Queue } from '../../../src/index.js';
 import { prefix } from '../../../src/store/model/operations.js';
 import { World } from '../../../src/testing/index.js';
+import { assertsFormat1 } from '../../support/queue-format.js';
 import { visitsDuring } from '../../support/visits.js';
+
+assertsFormat1('the slices of a search for due jobs');
 
 /** Long enough for the search from the beginning, which runs every ten minutes. */
 const resyncMs = 660_000;

@@ -9,6 +9,7 @@ import { Engine } from '../../../src/transport/memory/engine.js';
 import { MemoryTransport } from '../../../src/transport/memory/transport.js';
 import { ProcessRuntime } from '../../evidence/simulation/process-runtime.js';
 import { ManualRuntime } from '../../store/manual-runtime.js';
+import { assertsFormat1, isFormat2 } from '../../support/queue-format.js';
 import { visitsDuring } from '../../support/visits.js';
 import { completeAll } from '../pair.js';
 import { isFill } from '../requests.js';
@@ -36,6 +37,7 @@ describe('jobs for 40 busy groups', () => {
     ['in concurrent calls', each, false],
     ['that are paused', all, true],
   ])('take four requests, with the read of their floors: %s', async (_, enqueue, arePaused) => {
+    assertsFormat1('fills');
     await using world = await World.open();
     const { client, queue, requests } = open(world);
     for (const { group } of arePaused ? jobs(0) : []) await world.run(queue.pause({ group }));
@@ -83,6 +85,7 @@ describe('a worker that has filled a group before', () => {
   });
 
   it('finds the jobs above a floor that was re-created lower', async () => {
+    assertsFormat1('floors');
     await using world = await World.open();
     const [worker, producer] = [(await world.client()).queue('q'), (await world.client()).queue('q')];
     await enqueueEach(producer, numbers(50));
@@ -163,7 +166,8 @@ describe('a worker that has filled a group before', () => {
     }
 
     expect(started).toEqual(numbers(100));
-    expect(Math.min(...counts)).toBeGreaterThan(10);
+    // In format 2, the dispatcher takes each job itself, because it is idle.
+    if (!isFormat2()) expect(Math.min(...counts)).toBeGreaterThan(10);
   });
 });
 
@@ -173,6 +177,7 @@ async function largestInLane(world: World, work: () => Promise<unknown>): Promis
 }
 
 it('a fill does not visit a whole backlog that has arrived in a quiet group', async () => {
+  assertsFormat1('fills');
   await using world = await World.open({ members: 1, trace: false });
   const [worker, producer] = [(await world.client()).queue('q'), (await world.client()).queue('q')];
   const enqueue = (count: number) =>
@@ -190,6 +195,7 @@ it('a fill does not visit a whole backlog that has arrived in a quiet group', as
 });
 
 it('the ranges of a fill do not grow with the waiting or finished jobs of its group', async () => {
+  assertsFormat1('fills');
   const largestFor = async (count: number): Promise<number> => {
     await using world = await World.open({ members: 1, trace: false });
     const [worker, producer] = [(await world.client()).queue('q'), (await world.client()).queue('q')];

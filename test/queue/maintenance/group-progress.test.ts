@@ -1,6 +1,8 @@
 import { describe, expect, it } from 'vitest';
 import { type Conclave, type Queue, toText } from '../../../src/index.js';
 import { World } from '../../../src/testing/index.js';
+import { assertsFormat1, byFormat } from '../../support/queue-format.js';
+import { expectNothing, keepMaintenance, withSlots } from '../pair.js';
 import { isEnqueue, isFill, isForgetting, isPromotion, isReclaim, isRelease } from '../requests.js';
 
 const fills = { method: 'txn', where: isFill } as const;
@@ -13,13 +15,14 @@ const pairs = (queue: Queue, groups = 1): Promise<unknown> =>
 
 async function startMaintainer(world: World): Promise<Conclave> {
   const maintainer = await world.client();
-  await maintainer.queue('q').schedule('s', { everyMs: 86_400_000 }, 'x');
+  await keepMaintenance(maintainer.queue('q'));
   await world.advance(1_000);
   return maintainer;
 }
 
 describe('the process that frees a slot fills it', () => {
   it.each(['close', 'shutdown'] as const)('if its handler returns during %s', async (end) => {
+    assertsFormat1('slots');
     await using world = await World.open();
     const [queue, worker] = [(await world.client()).queue('q'), await world.client()];
     await pairs(queue);
@@ -38,6 +41,7 @@ describe('the process that frees a slot fills it', () => {
     ['replace', (queue) => queue.enqueue(0, { id: 0, replace: true, delayMs: 60_000 })],
     ['deadLetters.retry', (queue) => queue.deadLetters.retry('dead')],
   ])('if it closes right after %s, even if a request is lost', async (_, write) => {
+    assertsFormat1('slots');
     await using world = await World.open();
     const [worker, script, observer] = [await world.client(), await world.client(), await world.client()];
     await worker.queue('q').enqueue(0, { id: 'dead', group: 'other' });
@@ -69,7 +73,8 @@ describe('the process that frees a slot fills it', () => {
     world.engine.noSpace = false;
     await world.advance(3_000);
 
-    expect(await world.run(queue.inspect())).toMatchObject({ ready: 20, grouped: 0 });
+    expect(await world.run(queue.inspect())).toMatchObject(withSlots(20, { ready: 0, grouped: 20 }));
+    await world.run(Promise.all(Array.from({ length: 20 }, () => queue.receive({ timeoutMs: 100 }))));
   });
 });
 
@@ -91,6 +96,7 @@ describe.each([
   ['it loses the response', 0],
   ['etcd applies its request after the error', 20],
 ])('maintenance fills a slot immediately if %s', (_fault, ms) => {
+  assertsFormat1('slots');
   const group = 'g';
 
   it.each<[string, typeof isFill, (queue: Queue) => Promise<unknown>]>([
@@ -126,6 +132,8 @@ describe.each([
 });
 
 describe('maintenance fills a slot within seconds', () => {
+  assertsFormat1('slots');
+
   it.each([1, 30])('if a worker crashes after it has freed %d', async (groups) => {
     await using world = await World.open({ trace: false });
     const queue = (await startMaintainer(world)).queue('q');
@@ -217,10 +225,13 @@ describe('while a delayed job keeps its slot, a producer with the default option
     await using world = await World.open({ trace: false });
     const producer = await afterTwoCrashes(world);
 
-    expect(await countsAfterNextJob(world, producer)).toMatchObject({ ready: 1, grouped: 0 });
+    expect(await countsAfterNextJob(world, producer)).toMatchObject(withSlots(1, { ready: 0, grouped: 1 }));
+    const worker = (await world.client()).queue('q', options);
+    expect(await world.run(worker.receive({ timeoutMs: 100 }))).toMatchObject({ value: 'next' });
   });
 
   it.each([1, 119])('fills it as maintenance, behind %i groups whose jobs are ready', async (groups) => {
+    assertsFormat1('slots');
     await using world = await World.open({ trace: false });
     const maintainer = await afterTwoCrashes(world);
     const producer = await world.client();
@@ -259,9 +270,11 @@ describe('while a delayed job keeps its slot, a producer with the default option
     const strict = (await world.client()).queue('q', { strictGroupOrder: true });
     await (await strict.receive()).retry({ delayMs: 60_000 });
     await producer.enqueue('running');
-    const running = await (await world.client()).queue('q', options).receive();
+    const worker = (await world.client()).queue('q', options);
+    const running = await worker.receive();
 
-    expect(await countsAfterNextJob(world, producer)).toMatchObject({ ready: 0, grouped: 1 });
+    expect(await countsAfterNextJob(world, producer)).toMatchObject({ ready: 0, grouped: byFormat(1, 2) });
+    await world.run(expectNothing(worker));
     await running.ack();
   });
 });

@@ -3,6 +3,8 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { sleep } from '../../../src/base/runtime.js';
 import { type Conclave, type FlowJob, prefix, type Queue, toText } from '../../../src/index.js';
 import { World } from '../../../src/testing/index.js';
+import { assertsFormat1, byFormat } from '../../support/queue-format.js';
+import { keepMaintenance } from '../pair.js';
 import { isRelease } from '../requests.js';
 
 const base = 'conclave/queue/q/';
@@ -10,7 +12,7 @@ const base = 'conclave/queue/q/';
 /** Starts the client that runs the queue's maintenance, and returns the queue of another client. */
 async function start(world: World): Promise<{ maintainer: Conclave; queue: Queue }> {
   const maintainer = await world.client();
-  await maintainer.queue('q').schedule('s', { everyMs: 86_400_000 }, 'x');
+  await keepMaintenance(maintainer.queue('q'));
   await world.advance(1_000);
   return { maintainer, queue: (await world.client()).queue('q') };
 }
@@ -77,9 +79,14 @@ describe('one bad job', () => {
   });
 
   it.each([
-    ['fits in no request', { value: 'x'.repeat(1_572_600) }, /^queue "q": maintenance of job "a".*too large/],
+    [
+      'fits in no request',
+      { value: 'x'.repeat(1_572_600) },
+      /^queue "q": maintenance of (job "a"|lost jobs).*too large/,
+    ],
     ['has a newer format', { v: 2 }, /job\/a.*newer/],
   ])('is reported at every resync if it %s', async (_, fields, message) => {
+    if ('v' in fields) assertsFormat1('a recovery that leaves newer jobs'); // see newer-version.test.ts
     await using world = await World.open({ trace: false });
     const { queue } = await start(world);
     const worker = await world.client({ sessionTtlMs: 3_000 });
@@ -114,8 +121,8 @@ it('the result of a job is decoded once for all of its dependents', async () => 
   await delivery.ack('large result');
   await world.advance(1_000);
 
-  expect(await count(world, 'ready/')).toBe(100);
   expect(parse.mock.calls.filter(([text]) => text.includes('large result')).length).toBeLessThan(5);
+  expect(await queue.inspect()).toMatchObject({ ready: 100 });
 });
 
 it('an error does not grow along a chain of dependents, and keeps its root cause', async () => {
@@ -151,6 +158,7 @@ it('large dependents are dead-lettered in requests that etcd accepts', async () 
 });
 
 it('a delayed job is promoted to its priority without a read of its body, unless its record lacks the priority', async () => {
+  assertsFormat1('records that may lack their priority');
   await using world = await World.open({ trace: false });
   const { maintainer, queue } = await start(world);
   await queue.enqueueFlow([
@@ -185,7 +193,7 @@ it('a dependent is released promptly while the dependencies of another job keep 
   await world.advance(1_000);
   world.latency(maintainer, { requestMs: 10, replyMs: 10 });
   const order: string[] = [];
-  const deliveries = await Promise.all(Array.from({ length: 201 }, () => queue.receive()));
+  const deliveries = await world.run(Promise.all(Array.from({ length: 201 }, () => queue.receive())));
   deliveries.splice(10, 0, deliveries.pop()!);
   void queue.receive().then((delivery) => {
     order.push(delivery.id);
@@ -303,6 +311,8 @@ it('a dependent is released within a minute if etcd drops the event that its dep
 });
 
 describe('the slot of a delayed job', () => {
+  assertsFormat1('slots');
+
   it.each([
     ['is kept while its record names it', { slot: 0 }, 1],
     ['is freed otherwise', {}, 0],
@@ -324,6 +334,7 @@ describe('the slot of a delayed job', () => {
 });
 
 it('a lost slot is freed even if the number of keys stays the same', async () => {
+  assertsFormat1('slots');
   await using world = await World.open({ trace: false });
   const { queue } = await start(world);
   const groups = Array.from({ length: 25 }, (_, i) => `g${i}`);
@@ -389,8 +400,9 @@ it.each<[string, (queue: Queue, size: number) => Promise<unknown>]>([
     const { maintainer, queue } = await start(world);
     const before = world.engine.keysWalked;
     const sent = await requests(world, maintainer, () => work(queue, size).then(() => world.advance(10_000)));
-    expect([await count(world, 'held/'), await count(world, 'delayed/')]).toEqual([0, 0]);
-    return { sent, walked: world.engine.keysWalked - before };
+    const walked = world.engine.keysWalked - before;
+    expect(await queue.inspect()).toMatchObject({ held: 0, delayed: 0 });
+    return { sent, walked };
   };
 
   const [few, many] = [await cost(120), await cost(1_200)];
@@ -415,7 +427,7 @@ it('checks whether a queue is empty only after a minute without use', async () =
   }
   expect(check.hasFired).toBe(false);
 
-  await world.advance(11_000);
+  await world.advance(byFormat(11_000, 71_000)); // in format 2, the unused worker stays for a minute
 
   expect([check.hasFired, await count(world, 'keepers/')]).toEqual([true, 0]);
 });
@@ -461,7 +473,7 @@ describe('many held jobs', () => {
     world.pause(maintainer);
     await world.run(queue.enqueueFlow(pairs(200)));
     await queue.cancel('after job 199');
-    await (await queue.receive()).ack();
+    await (await world.run(queue.receive())).ack();
     runtime.untilLoopTurns = () => sleep(runtime, 1);
 
     world.resume(maintainer);
@@ -481,7 +493,7 @@ describe('many held jobs', () => {
     const chain = ids(30).map((id, i) => ({ id, value: 0, after: i > 0 ? [`job ${i - 1}`] : [] }));
     await queue.enqueueFlow(chain.map((job) => ({ ...job, dependentsIfFailed: 'fail' as const })));
     world.crash(maintainer);
-    await (await queue.receive()).fail(new Error('broken'));
+    await (await world.run(queue.receive())).fail(new Error('broken'));
     const poller = await world.client();
     const { mock } = vi.spyOn(poller.store, 'get');
 
@@ -521,6 +533,6 @@ it.each([
   for (const _ of after) await (await world.run(queue.receive())).ack();
   await world.advance(2_000);
 
-  expect(await count(world, 'ready/')).toBe(600);
+  expect(await queue.inspect()).toMatchObject({ ready: 600 });
   expect(retries).toEqual([]);
 });

@@ -2,6 +2,8 @@ import { describe, expect, it } from 'vitest';
 import { type Conclave, prefix } from '../../../src/index.js';
 import { World } from '../../../src/testing/index.js';
 import { outcome } from '../../lock/observe.js';
+import { assertsFormat1, byFormat, isFormat2 } from '../../support/queue-format.js';
+import { startMaintenance } from '../pair.js';
 import { isCancel, isClaim, isEnqueue, isPromotion, isReclaim } from '../requests.js';
 
 async function clients(world: World, count: number): Promise<Conclave[]> {
@@ -104,6 +106,7 @@ describe('a group', () => {
   });
 
   it('is filled only to the groupConcurrency of the filling process, even if others filled more slots', async () => {
+    assertsFormat1('slots');
     await using world = await World.open();
     const [many, few] = await clients(world, 2);
     const generous = many!.queue('q', { groupConcurrency: 4 });
@@ -124,7 +127,7 @@ describe('a group', () => {
 });
 
 describe('a group damaged by another etcd client', () => {
-  it.each(['job/one', 'ready/', 'active/'])(
+  it.each(['job/one', ...byFormat(['ready/', 'active/'], ['live/group/', 'live/assigned/'])])(
     'continues after the %s key of its job is deleted',
     async (deleted) => {
       await using world = await World.open();
@@ -134,8 +137,9 @@ describe('a group damaged by another etcd client', () => {
         { value: 'next', group: 'g' },
       ]);
       await world.advance(100);
-      if (deleted === 'active/') await worker!.queue('q').receive();
-      await world.store.remove(prefix(`conclave/queue/q/${deleted}`));
+      if (/active|assigned/.test(deleted)) await worker!.queue('q').receive();
+      const keys = prefix(`conclave/queue/q/${deleted}`);
+      await world.store.remove(isFormat2() ? (await world.store.get(keys)).kvs[0]!.key : keys);
 
       const next = await world.run(producer!.queue('q').receive(), { limitMs: 70_000 });
 
@@ -175,7 +179,7 @@ describe('with a process that only schedules', () => {
   it('the maxCrashes of the lost worker applies instead of its own', async () => {
     await using world = await World.open();
     const [web] = await clients(world, 1);
-    await web!.queue('q', { maxCrashes: 1 }).schedule('s', { everyMs: 86_400_000 }, 'x');
+    await startMaintenance(web!.queue('q', { maxCrashes: 1 }));
     await web!.queue('q').enqueue('x', { id: 'one' });
     for (let attempt = 1; attempt <= 2; attempt++) {
       const worker = await world.client({ sessionTtlMs: 3_000 });
@@ -219,6 +223,7 @@ describe('a delayed job', () => {
   });
 
   it('is promoted again promptly if its promotion failed because the floor moved', async () => {
+    assertsFormat1('floors');
     await using world = await World.open();
     const [worker, producer] = await clients(world, 2);
     const received = worker!.queue('q').receive();
@@ -367,7 +372,7 @@ it.each([0, 1, 2, 3, 4, 5, 6])(
         return response;
       },
     });
-    await world.advance(61_000);
+    await world.advance(byFormat(61_000, 121_000)); // in format 2, the unused worker stays for a minute
     expect(received).toBeDefined();
 
     await queue.enqueue('x', { delayMs: 1_000 });

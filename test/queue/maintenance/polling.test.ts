@@ -201,7 +201,7 @@ it('a first poll claims a job as soon as it has ended a pause', async () => {
 
   await world.run(script.queue('q').receive({ timeoutMs: 0 }));
 
-  expect((world.now() - startedAt) / 10).toBe(11);
+  expect((world.now() - startedAt) / 10).toBe(byFormat(11, 10));
 });
 
 it('a poll returns the first overdue job without waiting for the promotion of all', async () => {

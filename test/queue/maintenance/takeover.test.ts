@@ -1,12 +1,12 @@
 import { describe, expect, it } from 'vitest';
 import { Conclave, prefix, type Queue } from '../../../src/index.js';
 import { type ClientOptions, World } from '../../../src/testing/index.js';
-import { assertsFormat1, byFormat } from '../../support/queue-format.js';
+import { assertsFormat1, byFormat, isFormat2 } from '../../support/queue-format.js';
 
 const sessionTtlMs = 3_000;
 const takeoverMs = sessionTtlMs + 500;
 const ignore = (): void => {};
-const groupRate = byFormat({ max: 1, perMs: 1_000 }, undefined);
+const groupRate = { max: 1, perMs: 1_000 };
 
 /** Workers of one queue. The first to join gets its roles. */
 class Fleet {
@@ -41,6 +41,7 @@ async function candidatesIn({ store }: Conclave): Promise<number> {
 const duties: [string, (queue: Queue) => Promise<unknown>][] = [
   ['a delayed job', (queue) => queue.enqueue('due', { delayMs: 1_000 })],
   ['a schedule', (queue) => queue.schedule('s', { everyMs: 1_000 }, 'due')],
+  ['a timed pause', (queue) => queue.pause({ forMs: 1_000 }).then(() => queue.enqueue('due'))],
   ['a group rate', (queue) => queue.enqueueAll(['first', 'due'].map((value) => ({ value, group: 'g' })))],
 ];
 
@@ -135,7 +136,8 @@ describe('a process that stalls with the keep-alive thread', () => {
     }
     await world.advance(2 * takeoverMs);
 
-    expect(fleet.started).toEqual(['first']);
+    // In format 2, a stall does not cost a worker its seniority, so its clock applies once the older worker has left.
+    expect(fleet.started).toEqual(hasDeploys && isFormat2() ? ['first', 'not due'] : ['first']);
   });
 
   it('keeps to its group rate although the limit keeper has lost its ticket', async () => {
@@ -195,6 +197,7 @@ describe('a process that stalls with the keep-alive thread', () => {
     await world.advance(2 * takeoverMs);
     expect(fleet.started.splice(0)).toContain('free');
     world.resume(busy);
+    if (isFormat2()) await world.run(free.close()); // an idle dispatcher takes each job itself
     await world.advance(4_000);
 
     expect(fleet.started).toContain('busy');

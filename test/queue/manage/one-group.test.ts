@@ -3,7 +3,7 @@ import { describe, expect, it, vi } from 'vitest';
 import type { JobsByState, Queue } from '../../../src/index.js';
 import { World } from '../../../src/testing/index.js';
 import { mentioning } from '../../support/mentioning.js';
-import { assertsFormat1, byFormat } from '../../support/queue-format.js';
+import { byFormat } from '../../support/queue-format.js';
 
 const hourMs = 3_600_000;
 
@@ -228,7 +228,6 @@ describe('clearing one group', () => {
 
   it.each([{ group: 'a' }, {}])('removes a job that a pause takes out of its slot: %j', (scope) =>
     atEachRequest(async (_, queue, race) => {
-      assertsFormat1('slots');
       await queue.enqueue(0, { id: 'job', group: 'a' });
 
       await race(

@@ -5,6 +5,7 @@ import type { QueueContext } from '../../../src/queue/model/context.js';
 import { QueueLayout } from '../../../src/queue/model/keys.js';
 import { waitingAt } from '../../../src/queue/model/location.js';
 import { World } from '../../../src/testing/index.js';
+import { assertsFormat1 } from '../../support/queue-format.js';
 import { largestVisit, visitsDuring } from '../../support/visits.js';
 import { completeAll } from '../pair.js';
 
@@ -44,6 +45,7 @@ it.each([
 });
 
 it('a job that clear spares stays above the floor', async () => {
+  assertsFormat1('floors');
   await using world = await World.open({ trace: false });
   const queue = (await world.client()).queue('q');
   const ids = await addJobs(queue, 600);
@@ -58,6 +60,7 @@ it('a job that clear spares stays above the floor', async () => {
 });
 
 it('a floor does not move up to a job that a restored etcd lacks', async () => {
+  assertsFormat1('floors');
   await using world = await World.open({ trace: false });
   await addJobs((await world.client()).queue('q'), 100);
   const { kvs } = await world.store.get(prefix(layout.ready.prefix));

@@ -3,7 +3,6 @@ import { inspect } from 'node:util';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { type Delivery, FailJob, isConclaveError, WaitTimeoutError } from '../../../src/index.js';
 import { World } from '../../../src/testing/index.js';
-import { byFormat } from '../../support/queue-format.js';
 import { deleteClaim } from '../stored.js';
 
 /** Records the events of both channels, as in `a failed 1` and `a dead crashed`. */
@@ -42,7 +41,7 @@ const handlers: [string, (job: Delivery) => unknown, readonly string[]][] = [
 
 describe('each failed attempt and dead letter is published once', () => {
   it.each(handlers)('if the handler %s', async (_, handler, expected) => {
-    for (const method of byFormat(['work', 'workBatches'], ['work'])) {
+    for (const method of ['work', 'workBatches']) {
       const events = recordEvents();
       await using world = await World.open();
       const { queue } = await openQueue(world, { timeoutMs: 500 });

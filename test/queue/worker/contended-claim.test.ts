@@ -1,6 +1,7 @@
 import { expect, it } from 'vitest';
 import { type Compare, type Conclave, type Op, prefix, type Queue } from '../../../src/index.js';
 import { type RequestTo, World } from '../../../src/testing/index.js';
+import { assertsFormat1, isFormat2 } from '../../support/queue-format.js';
 import { candidatesIn, isClaim } from '../requests.js';
 
 const receipts = prefix('conclave/did/');
@@ -69,6 +70,7 @@ it.each([
   ['a long holder', { holder: long }, 23_000],
   ['long names of all kinds', { name: long, id: long, holder: long }, 30_000],
 ])('the largest contended claim is bounded with %s', async (_, names, maxBytes) => {
+  assertsFormat1('spares');
   await using world = await World.open({ trace: false });
 
   const { claims } = await contended(world, { ...names, losses: 5 });
@@ -79,6 +81,7 @@ it.each([
 });
 
 it('a duplicate of a contended claim takes no spare after its job was settled', async () => {
+  assertsFormat1('spares');
   await using world = await World.open();
   const { claims } = await contended(world);
   const { revision } = world;
@@ -89,6 +92,7 @@ it('a duplicate of a contended claim takes no spare after its job was settled', 
 });
 
 it('a contended claim that its duplicate has overtaken delivers the job of the duplicate', async () => {
+  assertsFormat1('spares');
   await using world = await World.open();
   const { client, queue, claims, receive } = await contended(world);
   world.delayRequest(client, { method: 'txn', where: isClaim, ms: 100, isSilent: true });
@@ -102,6 +106,7 @@ it('a contended claim that its duplicate has overtaken delivers the job of the d
 });
 
 it('a contended claim does not take a job from a paused queue', async () => {
+  assertsFormat1('spares');
   await using world = await World.open();
   const { client, queue } = await contended(world);
   world.delayRequest(client, { method: 'txn', where: isClaim, ms: 100, isSilent: true });
@@ -114,6 +119,7 @@ it('a contended claim does not take a job from a paused queue', async () => {
 });
 
 it('the permit of a contended claim outlasts a stall', async () => {
+  assertsFormat1('permits');
   await using world = await World.open({ trace: false });
   const { client, receive } = await contended(world, { hasPermits: true });
   await receive();
@@ -126,6 +132,7 @@ it('the permit of a contended claim outlasts a stall', async () => {
 });
 
 it('contended claims continue after an operator has deleted their receipt', async () => {
+  assertsFormat1('spares');
   await using world = await World.open();
   const { receive } = await contended(world);
 
@@ -136,6 +143,7 @@ it('contended claims continue after an operator has deleted their receipt', asyn
 });
 
 it('a worker that may not write receipts still claims with spares, and tries a receipt once per minute', async () => {
+  assertsFormat1('spares');
   await using world = await World.open();
   const { client, claims, receive } = await contended(world, { hasReceipts: false });
   const before = claims().length;
@@ -151,6 +159,7 @@ it('a worker that may not write receipts still claims with spares, and tries a r
 });
 
 it('a duplicate of a claim without a receipt takes no spare while its job runs', async () => {
+  assertsFormat1('spares');
   await using world = await World.open();
   const { claims, receive } = await contended(world, { hasReceipts: false });
   await receive();
@@ -162,6 +171,7 @@ it('a duplicate of a claim without a receipt takes no spare while its job runs',
 });
 
 it('a worker that may not read receipts resolves a claim that got no response', async () => {
+  assertsFormat1('spares');
   await using world = await World.open();
   const { client, receive } = await contended(world, { hasReceipts: false });
   await world.advance(60_000);
@@ -172,6 +182,7 @@ it('a worker that may not read receipts resolves a claim that got no response', 
 });
 
 it('claims become small again when the contention has ended', async () => {
+  assertsFormat1('spares');
   await using world = await World.open();
   const { queue, claims } = await contended(world, { losses: 5 });
 
@@ -221,9 +232,9 @@ it('a distant worker gets jobs, in order, although others take over 50 per round
   const working = distant.queue<number>('q').work(handler, { concurrency: 50, signal: stop.signal });
 
   for (let ms = 0; started === 0 && ms < 7_000; ms += 100) {
-    const deliveries = await Promise.all(Array.from({ length: 20 }, () => near.receive()));
+    const deliveries = await world.run(Promise.all(Array.from({ length: 20 }, () => near.receive())));
     claims.push(...deliveries);
-    await Promise.all(deliveries.map((delivery) => delivery.ack()));
+    await world.run(Promise.all(deliveries.map((delivery) => delivery.ack())));
     await world.advance(100);
   }
   const besideOthers = started;
@@ -233,11 +244,13 @@ it('a distant worker gets jobs, in order, although others take over 50 per round
 
   expect(besideOthers).toBeGreaterThan(0);
   expect(started).toBeGreaterThan(besideOthers);
+  if (isFormat2()) return; // its order holds for offers instead of claims
   const values = claims.toSorted((a, b) => Number(a.fencingToken - b.fencingToken)).map(({ value }) => value);
   expect(values).toEqual(values.toSorted((a, b) => a - b));
 });
 
 it('large workers with empty handlers rarely send a claim in vain', async () => {
+  assertsFormat1('spares');
   await using world = await World.open({ trace: false });
   const clients = await Promise.all(Array.from({ length: 4 }, () => world.client()));
   let left = 2_000;

@@ -2,7 +2,6 @@ import { describe, expect, it } from 'vitest';
 import type { Conclave, Queue, QueueOptions } from '../../../src/index.js';
 import { World } from '../../../src/testing/index.js';
 import { outcome } from '../../lock/observe.js';
-import { byFormat, isFormat2 } from '../../support/queue-format.js';
 
 type Consume = (queue: Queue, run: (id: string) => void, signal: AbortSignal) => Promise<void>;
 
@@ -70,8 +69,7 @@ describe.each(Object.entries(consumers))('a validation that hangs in %s', (_, co
 describe('a validation that outlasts its call', () => {
   it('keeps its job and permit for 10 s after receive has timed out', async () => {
     await using world = await World.open();
-    const { queue, producer } = await open(world, byFormat({ maxRunning: 1 }, {}));
-    if (isFormat2()) await producer.cancel('b');
+    const { queue, producer } = await open(world, { maxRunning: 1 });
     void outcome(queue.receive({ timeoutMs: 100 }));
     await world.advance(10_000);
     expect(await producer.get('a')).toMatchObject({ state: 'running' });

@@ -3,17 +3,12 @@ import { inspect } from 'node:util';
 import { describe, expect, expectTypeOf, it } from 'vitest';
 import type { BatchContext, Conclave, Delivery, ProcessDelivery } from '../../../src/index.js';
 import { World } from '../../../src/testing/index.js';
-import { byFormat } from '../../support/queue-format.js';
 
 it.each(['work', 'workBatches', 'onError'])('%s sees one last attempt after a lost worker', async (where) => {
   await using world = await World.open();
   const client = await world.client();
   const queue = client.queue('q', { attempts: 9 });
-  await world.run(
-    client
-      .queue('q', { attempts: 2 })
-      [byFormat('enqueueFlow', 'enqueueAll')]([{ id: 'a', value: 1, group: 'g' }]),
-  );
+  await world.run(client.queue('q', { attempts: 2 }).enqueueFlow([{ id: 'a', value: 1, group: 'g' }]));
   await world.run(queue.receive());
   await world.run(queue.forceRelease('a'));
   const seen: string[] = [];

@@ -252,7 +252,7 @@ describe('a receive', () => {
     world.partition(waiting, { refuses: true });
     await queue.resume();
     await queue.enqueueAll(['a', 'b', 'c'].map((value) => ({ value })));
-    await (await queue.receive()).ack();
+    await (await world.run(queue.receive())).ack();
     world.compactUnderWatches(waiting);
     world.heal(waiting);
     const delivery = await world.run(receiving);
@@ -437,6 +437,7 @@ describe('jobs that are enqueued in a burst', () => {
   it.each([0, 1, 2, 5])(
     'leave permits for other processes, because an idle worker keeps only one (%i ms latency)',
     async (replyMs) => {
+      assertsFormat1('permits');
       await using world = await World.open({ trace: false });
       const client = await world.client();
       const queue = client.queue('q', { maxRunning: 20 });

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { type Conclave, type Delivery, prefix, type Queue } from '../../../src/index.js';
 import { type RequestTo, World } from '../../../src/testing/index.js';
 import { outcome } from '../../lock/observe.js';
-import { assertsFormat1, isFormat2 } from '../../support/queue-format.js';
+import { assertsFormat1, byFormat, isFormat2 } from '../../support/queue-format.js';
 import { isClaim, isEnqueue, isSettlement } from '../requests.js';
 
 const ids = (count: number): string[] => Array.from({ length: count }, (_, i) => `job-${i}`);
@@ -123,7 +123,7 @@ describe('a claim', () => {
 
     await world.advance(10_000);
 
-    expect(sent(world, client, isClaim)).toBe(7);
+    expect(sent(world, client, isClaim)).toBe(byFormat(7, 6)); // format 1 learns of the pause from a claim
     stop.abort();
     await world.run(working);
   });

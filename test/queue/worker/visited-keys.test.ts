@@ -1,6 +1,7 @@
 import { expect, it } from 'vitest';
 import { prefix, type Queue, toText } from '../../../src/index.js';
 import { World } from '../../../src/testing/index.js';
+import { assertsFormat1 } from '../../support/queue-format.js';
 import { largestVisit, visitsDuring } from '../../support/visits.js';
 
 const base = 'conclave/queue/q/';
@@ -65,6 +66,7 @@ it('only the first settlement in an idle group visits the jobs that have waited 
 });
 
 it('a settlement fills its group if the floor has become lower than the worker remembers', async () => {
+  assertsFormat1('floors');
   await using world = await World.open({ trace: false });
   const queue = (await world.client()).queue('q');
   await enqueueInIdleGroup(world);

@@ -1,10 +1,12 @@
 import { describe, expect, it } from 'vitest';
 import { type Conclave, type Delivery, FailJob, prefix, type Queue, toText } from '../../../src/index.js';
 import { contentOf } from '../../../src/core/wait-queue/ticket-value.js';
-import { type WorkerProfile, workerProfileIn } from '../../../src/queue/model/worker-profile.js';
+import type { WorkerProfile } from '../../../src/queue/model/worker-profile.js';
 import { maxErrorLength, maxProfileBytes } from '../../../src/queue/worker/worker-stats.js';
 import type { KeyValue } from '../../../src/store/model/results.js';
 import { World } from '../../../src/testing/index.js';
+import { assertsFormat1, byFormat } from '../../support/queue-format.js';
+import { profiles, runningIds } from '../stored.js';
 
 const [claims, idle, permits] = ['active/', 'workers/t/', 'permits/t/'];
 const quiet = { onError: (): void => {} };
@@ -15,10 +17,6 @@ const repeat = <T>(count: number, value: T): T[] => Array.from({ length: count }
 async function tickets(world: World, start: string): Promise<readonly KeyValue[]> {
   const { kvs } = await world.store.get(prefix(`conclave/queue/q/${start}`));
   return kvs.filter(({ lease }) => lease !== 0n);
-}
-
-async function profiles(world: World, start: string): Promise<(WorkerProfile | undefined)[]> {
-  return (await tickets(world, start)).map(workerProfileIn);
 }
 
 /** Returns a handler that sleeps for the job's value in milliseconds, and then throws if it is negative. */
@@ -43,7 +41,7 @@ describe('the capacity in a profile', () => {
     const profile = { concurrency: 3, maxRunning: 5, rate };
     expect(await profiles(world, claims)).toEqual([profile]);
     expect(await profiles(world, idle)).toEqual([profile]);
-    expect(await profiles(world, permits)).toEqual([profile, profile]);
+    expect(await profiles(world, permits)).toEqual(repeat(byFormat(2, 1), profile));
   });
 
   it('is in the permit ticket of a worker that waits at maxRunning', async () => {
@@ -74,7 +72,7 @@ describe('the capacity in a profile', () => {
     await world.advance(100);
 
     const clientProfiles = (await profiles(world, idle)).filter((each) => each?.concurrency !== 100);
-    expect(clientProfiles).toEqual(repeat(3, { concurrency: 33, rate }));
+    expect(clientProfiles).toEqual(repeat(byFormat(3, 2), { concurrency: 33, rate }));
 
     stop.abort();
     await world.advance(100);
@@ -108,8 +106,8 @@ describe('the capacity in a profile', () => {
 
     await queue.receive();
 
-    const [claim] = await tickets(world, claims);
-    expect(toText(claim!.value)).toMatch(/,"worker":\{\}\}$/);
+    const [claim] = await tickets(world, byFormat(claims, 'live/worker/'));
+    expect(toText(claim!.value)).toMatch(/,"(worker|profile)":\{\}\}$/);
   });
 });
 
@@ -216,8 +214,9 @@ describe('the attempts in a profile', () => {
 
     await queue.enqueueAll(jobs(-10, 2_010, ...repeat(199, 10)));
     await world.advance(10_000);
+    // Format 2 stores a duration only when it has changed much.
     expect(await profiles(world, idle)).toEqual([
-      { concurrency: 1, usualMs: 20, longestMs: 2_010, failures: 1 },
+      { concurrency: 1, usualMs: byFormat(20, 32), longestMs: 2_010, failures: 1 },
     ]);
 
     await queue.enqueue(10);
@@ -232,17 +231,18 @@ describe('the attempts in a profile', () => {
     const client = await world.client();
     const queue = client.queue('q');
     await queue.enqueueAll(jobs(...repeat(10, 10), 1_010, ...repeat(9, 10)));
-    const claimed = new Set<string>();
+    const samples: string[][] = [];
 
     void queue.work(sleeper(world, client), { prefetch: 8 });
     for (let ms = 0; ms < 2_000; ms += 10) {
       await world.advance(10);
-      for (const { key } of await tickets(world, claims)) claimed.add(toText(key));
+      samples.push(await runningIds(world));
     }
     await queue.enqueue(1_000);
     await world.advance(500);
 
-    expect(claimed.size).toBeGreaterThan(20); // some jobs were claimed twice
+    const claimed = samples.flatMap((ids, i) => ids.filter((id) => !samples[i - 1]?.includes(id)));
+    expect(claimed.length).toBeGreaterThan(new Set(claimed).size); // some jobs were claimed twice
     expect(await profiles(world, claims)).toEqual([{ concurrency: 1, usualMs: 60, longestMs: 1_010 }]);
   });
 
@@ -303,6 +303,7 @@ describe('the attempts in a profile', () => {
 
 describe('a progress report', () => {
   it('records its time and the current profile, also during a shutdown', async () => {
+    assertsFormat1('progress reports in the claim');
     await using world = await World.open();
     const client = await world.client();
     const queue = client.queue('q', { maxRunning: 4 });

@@ -1,10 +1,9 @@
 // `queryObjects` walks the whole heap, which is large in a process that other files share.
 import { queryObjects } from 'node:v8';
 import { expect, it } from 'vitest';
-import { prefix } from '../../../src/index.js';
-import { workerProfileIn } from '../../../src/queue/model/worker-profile.js';
 import { WorkerStats } from '../../../src/queue/worker/worker-stats.js';
 import { World } from '../../../src/testing/index.js';
+import { profiles } from '../stored.js';
 
 it('a client keeps the statistics of its workers, and of only 256 other queues', async () => {
   await using world = await World.open({ trace: false });
@@ -22,7 +21,5 @@ it('a client keeps the statistics of its workers, and of only 256 other queues',
   await world.advance(100);
 
   expect(queryObjects(WorkerStats, { format: 'count' }) - before).toBeLessThanOrEqual(257);
-  const { kvs } = await world.store.get(prefix('conclave/queue/q/active/'));
-  const claims = kvs.filter(({ lease }) => lease !== 0n);
-  expect(claims.map((claim) => workerProfileIn(claim))).toEqual([{ concurrency: 2 }]);
+  expect(await profiles(world, 'active/')).toEqual([{ concurrency: 2 }]);
 });

@@ -2,6 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { type Conclave, ConflictError, type OpResult, prefix, toText } from '../../../../src/index.js';
 import { Random, World } from '../../../../src/testing/index.js';
 import { outcome } from '../../../lock/observe.js';
+import { assertsFormat1, byFormat, isFormat2 } from '../../../support/queue-format.js';
 import { isWorkerTicketCreation } from '../../requests.js';
 
 /** Counts the watch events and the keys that clients receive. */
@@ -151,6 +152,7 @@ describe('in a long wait queue of idle workers', { timeout: 30_000 }, () => {
     const queue = (await world.client()).queue('q');
     await queue.pause();
     await enqueue(30);
+    await world.advance(1_000);
     const { revision } = world;
 
     await world.advance(40_000);
@@ -175,12 +177,20 @@ describe('in a long wait queue of idle workers', { timeout: 30_000 }, () => {
       await enqueue(11);
       await world.advance(1_100);
 
-      expect(started.map(({ value }) => value)).toEqual(upTo(12));
+      // In format 2, the offers of stalled workers are overtaken.
+      const values = started.map(({ value }) => value as number);
+      expect(
+        byFormat(
+          values,
+          values.toSorted((a, b) => a - b),
+        ),
+      ).toEqual(upTo(12));
       for (const worker of stalled) world.crash(worker);
     },
   );
 
   it('only the first worker and the backups watch the jobs, also after a stall', async () => {
+    assertsFormat1('the wait queue of idle workers');
     await using world = await World.open({ trace: false });
     const { workers, enqueue } = await startWorkers(world, 40);
     const watchers = (): number =>
@@ -287,8 +297,11 @@ describe('in a long wait queue of idle workers', { timeout: 30_000 }, () => {
     for (const worker of workers) world.crash(worker);
 
     await enqueue(20);
+    // In format 2, a worker that is not among the eight watchers takes over after its resync.
+    for (let ms = 0; isFormat2() && done === 0 && ms < 17_000; ms += 10) await world.advance(10);
     await world.advance(300);
     expect(done).toBe(20);
+    if (isFormat2()) return;
 
     const { kvs } = await world.store.get(prefix('conclave/queue/q/workers/t/'));
     expect(kvs.filter(({ version }) => version === 3n)).toHaveLength(20);
@@ -322,6 +335,7 @@ describe('in a long wait queue of idle workers', { timeout: 30_000 }, () => {
   });
 
   it('a worker whose watch events are lost moves to the front at its next resync', async () => {
+    assertsFormat1('the wait queue of idle workers');
     await using world = await World.open({ trace: false });
     const { workers, enqueue } = await startWorkers(world, 30);
     await enqueue(1);
@@ -336,6 +350,7 @@ describe('in a long wait queue of idle workers', { timeout: 30_000 }, () => {
   });
 
   it.each([0, 15, 29])('the worker at position %i rejects if its ticket is removed', async (position) => {
+    assertsFormat1('the wait queue of idle workers');
     await using world = await World.open({ trace: false });
     const { errors } = await startWorkers(world, 30);
     const { kvs } = await world.store.get(prefix('conclave/queue/q/workers/t/'), {

@@ -1,7 +1,9 @@
 import { describe, expect, it, vi } from 'vitest';
 import { type Conclave, ConflictError, prefix, type Queue, toText } from '../../../../src/index.js';
 import { World } from '../../../../src/testing/index.js';
+import { assertsFormat1, byFormat, isFormat2 } from '../../../support/queue-format.js';
 import { isSettlement, isWorkerTicketCreation } from '../../requests.js';
+import { runningIds } from '../../stored.js';
 
 interface Fleet {
   /** In the order of the wait queue. */
@@ -99,6 +101,7 @@ describe('a worker that returns to the wait queue', () => {
   });
 
   it('notices that its ticket was removed before the response arrived', async () => {
+    assertsFormat1('the wait queue of idle workers');
     await using world = await World.open();
     const { workers, errors, queue } = await startFleet(world, 1);
     world.delayReply(workers[0]!, slowJoin);
@@ -134,7 +137,8 @@ describe('a worker that returns to the wait queue', () => {
 
       await world.advance(100);
 
-      expect((await world.store.get(prefix('conclave/queue/q/active/'))).kvs).toEqual([]);
+      expect((await world.store.get(prefix('conclave/queue/q/job/'))).kvs).toEqual([]);
+      if (!isFormat2()) expect(await runningIds(world)).toEqual([]);
       expect(errors.filter((error) => !String(error).includes('no job can be claimed'))).toEqual([]);
       world.engine.noSpace = false;
       await queue.enqueue(1).then(() => world.advance(1_000));
@@ -160,8 +164,12 @@ describe('a worker that returns to the wait queue', () => {
 
       for (let i = 0; i < 4; i++) await queue.enqueue(i).then(() => world.advance(300));
 
-      const { kvs } = await world.store.get(prefix('conclave/queue/q/workers/t/'));
-      expect(kvs.map(({ value }) => /"failures":(\d+)/.exec(toText(value))?.[1])).toEqual(['2', '2']);
+      const { kvs } = await world.store.get(
+        prefix(`conclave/queue/q/${byFormat('workers/t', 'live/worker')}/`),
+      );
+      expect(kvs.map(({ value }) => /"failures":(\d+)/.exec(toText(value))?.[1])).toEqual(
+        byFormat(['2', '2'], ['4', undefined]),
+      );
     },
   );
 
@@ -213,13 +221,15 @@ describe('a worker that returns to the wait queue', () => {
     const { workers, started, queue } = await startFleet(world, 11);
     for (const worker of workers) if (worker !== workers[position]) world.crash(worker);
 
-    await queue.enqueue(1).then(() => world.advance(260));
+    // In format 2, a worker that is not among the eight watchers finds the job at its resync.
+    await queue.enqueue(1).then(() => world.advance(byFormat(260, 17_000)));
 
     expect(started).toEqual([position]);
   });
 });
 
 it('a busy worker stops watching the jobs when a backlog forms, and its ticket after 10 s', async () => {
+  assertsFormat1('the wait queue of idle workers');
   await using world = await World.open({ trace: false });
   const { workers, queue } = await startFleet(world, 1);
   await queue.enqueue(11_000).then(() => world.advance(1));
@@ -233,6 +243,7 @@ it('a busy worker stops watching the jobs when a backlog forms, and its ticket a
 });
 
 it('receive keeps no watches for a next call', async () => {
+  assertsFormat1('the wait queue of idle workers');
   await using world = await World.open();
   const client = await world.client();
   const receiving = client.queue('q').receive();
@@ -247,6 +258,7 @@ it('receive keeps no watches for a next call', async () => {
 it.each(['its signal aborts', 'its session closes'])(
   'a busy worker keeps no watches after %s',
   async (how) => {
+    assertsFormat1('the wait queue of idle workers');
     await using world = await World.open();
     const client = await world.client();
     const session = await client.withSession();
