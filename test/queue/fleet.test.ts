@@ -54,7 +54,7 @@ it.each([
 
   expect(figures.faults).toBe(0);
   expect(figures.leastPercent).toBeGreaterThanOrEqual(70);
-  expect(figures.percentOfIdeal).toBeGreaterThanOrEqual(80);
+  expect(figures.percentOfIdeal).toBeGreaterThanOrEqual(byFormat(80, 78)); // up to 3 round trips between long jobs
 });
 
 it('a burst is spread over near and far workers', async () => {

@@ -58,7 +58,10 @@ export async function leftoverKeys(world: World): Promise<string[]> {
 }
 
 /** Returns the profiles in the tickets below `start`. In format 2, those of all workers with calls or jobs. */
-export async function profiles(world: World, start: string): Promise<(WorkerProfile | undefined)[]> {
+export async function profiles(
+  world: Pick<World, 'store'>,
+  start: string,
+): Promise<(WorkerProfile | undefined)[]> {
   if (!isFormat2())
     return (await kvsBelow(world, start)).filter(({ lease }) => lease !== 0n).map(workerProfileIn);
   const workers = (await kvsBelow(world, 'live/worker/')).map((kv) => workerIn(kv)!);
@@ -70,7 +73,7 @@ export function leasedKeyOf(key: string): string {
   return isFormat2() ? key.replace(/assigned\/([^/]+)\/.*/, 'worker/$1') : key;
 }
 
-async function kvsBelow(world: World, start: string): Promise<readonly KeyValue[]> {
+async function kvsBelow(world: Pick<World, 'store'>, start: string): Promise<readonly KeyValue[]> {
   return (await world.store.get(prefix(queuePrefix + start))).kvs;
 }
 

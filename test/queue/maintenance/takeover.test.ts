@@ -62,8 +62,8 @@ describe('a process that stalls with the keep-alive thread', () => {
     await world.advance(100);
 
     world.stall(busy);
-    // In format 2, the stalled process has both mirrors, so only a resync finds the overdue job.
-    await world.advance(byFormat(takeoverMs, 17_000));
+    // In format 2, the stalled process also has both mirrors, so a scheduled job then waits for a poll and a takeover.
+    await world.advance(byFormat(takeoverMs, takeoverMs + 500));
     expect(fleet.started).toContain('due');
     await world.advance(20_000);
     world.resume(busy);

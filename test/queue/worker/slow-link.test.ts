@@ -106,7 +106,7 @@ describe('large values on a slow link', () => {
     };
     await world.run(list());
     expect(dead).toEqual(ids.slice(0, 10));
-    expect(slow.link.aborted).toBe(2);
+    expect(slow.link.aborted).toBe(byFormat(2, 3)); // at most the first read of each call
   });
 
   it.each([

@@ -243,7 +243,9 @@ describe('the attempts in a profile', () => {
 
     const claimed = samples.flatMap((ids, i) => ids.filter((id) => !samples[i - 1]?.includes(id)));
     expect(claimed.length).toBeGreaterThan(new Set(claimed).size); // some jobs were claimed twice
-    expect(await profiles(world, claims)).toEqual([{ concurrency: 1, usualMs: 60, longestMs: 1_010 }]);
+    expect(await profiles(world, claims)).toEqual([
+      { concurrency: 1, usualMs: byFormat(60, 69), longestMs: 1_010 },
+    ]);
   });
 
   it('count each job of a batch, from the start of its handler', async () => {

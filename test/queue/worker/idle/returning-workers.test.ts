@@ -43,10 +43,11 @@ const idleWatchesOf = (world: World, client: Conclave): string[] =>
     .watches(client)
     .flatMap(({ range }) => /\/q\/(ready|workers\/t)\//.exec(toText(range.key))?.[1] ?? []);
 
+// In format 2, two mirrors see every change.
 it.each([
-  { count: 1, requests: 2, watches: 0, events: 8 },
-  { count: 11, requests: 3, watches: 1, events: 30 },
-  { count: 20, requests: 5, watches: 9, events: 22 },
+  { count: 1, requests: 2, watches: 0, events: byFormat(8, 10) },
+  { count: 11, requests: 3, watches: 1, events: byFormat(30, 34) },
+  { count: 20, requests: 5, watches: 9, events: byFormat(22, 36) },
 ])('a job on a quiet queue costs $count workers $requests requests and $watches watches', async (most) => {
   await using world = await World.open({ trace: false });
   let events = 0;

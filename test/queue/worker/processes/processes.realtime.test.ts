@@ -13,13 +13,11 @@ import {
   type ConnectOptions,
   type Delivery,
   FailJob,
-  prefix,
   type ProcessHandler,
   type ProcessWorkOptions,
   type QueueOptions,
   type StandardSchema,
 } from '../../../../src/index.js';
-import { contentOf } from '../../../../src/core/wait-queue/ticket-value.js';
 import { Pool } from '../../../../src/queue/worker/processes/pool.js';
 import { VirtualClock } from '../../../../src/testing/index.js';
 import { RecordingLogger } from '../../../client/logging/recording-logger.js';
@@ -27,6 +25,7 @@ import { programFolder } from '../../../project/program.js';
 import { errorMatching } from '../../../support/error-matching.js';
 import { nestedJson } from '../../../support/nested-json.js';
 import { collectEventsUntil } from '../../pair.js';
+import { profiles } from '../../stored.js';
 import { isRunning, pollOptions, progressOf, untilGone } from './processes.js';
 
 const folder = programFolder();
@@ -164,10 +163,9 @@ describe('a handler in a child process', () => {
 
     await startJob('await delivery.progress(1); await new Promise(() => setInterval(() => {}, 1000))');
 
-    const { kvs } = await conclave.store.get(prefix('conclave/queue/q/active/long/'));
-    expect(contentOf(kvs[0]!)).toMatchObject({
-      worker: { concurrency: 2, usualMs: expect.any(Number) as number, failures: 1, failureStreak: 1 },
-    });
+    expect(await profiles(conclave, 'active/long/')).toMatchObject([
+      { concurrency: 2, usualMs: expect.any(Number) as number, failures: 1, failureStreak: 1 },
+    ]);
   });
 
   it('needs no further processes for prefetched jobs', async () => {
