@@ -92,6 +92,8 @@ const bothFormats = [
   'test/store/**/{background-store,failover,other-store,throttle,txn-limit}.test.ts',
   'test/project/{destructuring,durations,fields,json-results,optional-options,shared-signal}.test.ts',
   'test/testing/fast-forward.test.ts',
+  'test/project/snippets.smoke.cluster.test.ts',
+  ...clusterTests('security/{changes,document,schedule-sets,secrets}'),
 ];
 
 const smoke = 'test/**/*.smoke.cluster.test.ts';

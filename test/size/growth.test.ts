@@ -1,6 +1,7 @@
 import { createRequire } from 'node:module';
 import { expect, it } from 'vitest';
 import { isFullSize } from '../support/full-size.js';
+import { isFormat2 } from '../support/queue-format.js';
 
 interface Phase {
   readonly steps: number;
@@ -16,7 +17,8 @@ const { countSteps } = (await import(load.resolve('../../bench/size/counted.js')
 };
 
 // Full pages of several readers can arrive in one turn, which takes more than 1,000 items.
-const sizes = isFullSize ? ([3_000, 10_000] as const) : ([1_000, 3_000] as const);
+const fullSizes = [3_000, 10_000] as const;
+const sizes = isFullSize ? fullSizes : ([1_000, 3_000] as const);
 /** `edits` is slow per job, and its pages and batches are short. */
 const editSizes = isFullSize ? sizes : ([200, 600] as const);
 /**
@@ -28,7 +30,8 @@ const shortTurnSteps = 55_000;
 it.each(scenarioNames)(
   '%s: the total work is linear, and the work per event loop turn is bounded',
   async (name) => {
-    const [smallSize, largeSize] = name === 'edits' ? editSizes : sizes;
+    const fillsWindow = name === 'flows' && isFormat2(); // the window of a mirror grows up to 2,000 lists
+    const [smallSize, largeSize] = name === 'edits' ? editSizes : fillsWindow ? fullSizes : sizes;
     const small = await countSteps(name, smallSize);
     const large = await countSteps(name, largeSize);
 
