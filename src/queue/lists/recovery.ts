@@ -42,6 +42,8 @@ const maxBytes = 512 * 1024;
 const maxJobs = 100;
 /** How long to wait for the view to change, or for interruption markers, before checking again. */
 const recheckMs = 500;
+/** How long to wait before retrying a run whose transaction etcd has rejected. */
+const rejectedMs = 60_000;
 
 type StoredRun = Stored<Run> & { readonly createRevision: bigint };
 
@@ -52,6 +54,7 @@ export class RunRecovery implements Recovery {
   readonly #onIdle: () => void;
   readonly #stop = new Cancellation();
   readonly #pruner: Pruner;
+  readonly #retryAt = new WeakMap<StoredRun, number>();
   /** The latest view, and a signal of its next change, while a pass is running or waiting. */
   #running: { view: QueueView; changed: Cancellation } | undefined;
 
@@ -83,12 +86,21 @@ export class RunRecovery implements Recovery {
     const running = { view: first, changed: new Cancellation() };
     this.#running = running;
     for (let failures = 0; !this.#stop.aborted && running.view.hasOrphans;) {
-      const runs = [...running.view.members.values()].flatMap((member) => orphanedRuns(running.view, member));
+      const runs = [...running.view.members.values()]
+        .flatMap((member) => orphanedRuns(running.view, member))
+        .filter(([, run]) => (this.#retryAt.get(run) ?? 0) <= runtime.now());
+      const attempt = failures + 1;
       this.isBusy = true;
       running.changed = new Cancellation();
       runtime.probe('queue.orphans');
       const results = await Promise.allSettled(
-        runs.slice(0, 16).map(([member, run]) => this.#recover(running.view, member, run)),
+        runs
+          .slice(0, 16)
+          .map(([member, run]) =>
+            this.#recover(running.view, member, run).catch((error: unknown) =>
+              this.#onError(run, error, attempt),
+            ),
+          ),
       );
       const failure = results.find((each) => each.status === 'rejected');
       const hasWritten = results.some((each) => each.status === 'fulfilled' && each.value);
@@ -105,6 +117,15 @@ export class RunRecovery implements Recovery {
     this.#running = undefined;
     this.isBusy = false;
     this.#onIdle();
+  }
+
+  /** Reports a failed recovery, and postpones a run that etcd has rejected. @throws the error */
+  #onError(run: StoredRun, error: unknown, attempt: number): never {
+    const { client, layout } = this.#context;
+    const what = `${layout.title}: maintenance of lost jobs`;
+    if (isConclaveError(error, 'INVALID_REQUEST')) this.#retryAt.set(run, client.runtime.now() + rejectedMs);
+    if (!this.#stop.aborted) client.reporter.report('conclave:retry', () => ({ what, attempt, error }));
+    throw error;
   }
 
   /** @returns false if all of the run's orphans have to wait for a marker */
