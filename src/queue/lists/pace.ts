@@ -10,6 +10,8 @@ const fastMs = { below: 80, until: 100 };
 /** Measures how fast a worker is, in steps so coarse that it rarely has to announce a change. */
 export class Pace {
   isFast = false;
+  /** The jobs that the worker can hold. Of many jobs that start together, the first to finish are the shortest. */
+  capacity = 1;
   #roundTrips: readonly number[] = [];
   #meanMs = fastMs.until;
 
@@ -34,7 +36,7 @@ export class Pace {
 
   /** Records how long a job was held before it got its verdict. */
   recordJob(ms: number): void {
-    this.#meanMs += (Math.min(ms, 2 * fastMs.until) - this.#meanMs) / 8;
+    this.#meanMs += (Math.min(ms, 2 * fastMs.until) - this.#meanMs) / Math.max(8, 2 * this.capacity);
     this.isFast = this.#meanMs < (this.isFast ? fastMs.until : fastMs.below);
   }
 

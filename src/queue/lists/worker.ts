@@ -229,6 +229,7 @@ export class Worker implements Assignee {
     const claimed = claiming.count;
     const isAnnouncement = change.isEmpty;
     const capacity = this.#calls.wanted + assignments.running - settling.leaving;
+    this.#pace.capacity = capacity;
     const entry = settling.isAlone ? this.#entry : this.#announce(change, { capacity, claimed });
     if (claimed > 0) this.#unmark ??= markIfInterrupted(context, this.#session);
     if (!change.isEmpty) return { change, settling, claiming, entry, isAnnouncement };
