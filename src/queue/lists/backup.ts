@@ -1,6 +1,7 @@
+import { toText } from '../../base/bytes.js';
 import { Cancellation, untilAborted, whenAborted } from '../../base/cancellation.js';
 import { isConclaveError } from '../../base/errors.js';
-import { sleep } from '../../base/runtime.js';
+import { sleep, type Timer } from '../../base/runtime.js';
 import type { ClientContext } from '../../core/context/client-context.js';
 import { get, type GetOp, prefix } from '../../store/model/operations.js';
 import type { GetResult, KeyValue } from '../../store/model/results.js';
@@ -15,6 +16,11 @@ import { isPending, type Turn, turnIn } from './values.js';
 
 /** About how many of the starving workers watch for an enqueue that no turn follows. */
 const watchers = 8;
+
+/** The events per `turnMs` from which periodic reads cost less than watches. */
+const maxEvents = 16;
+/** A later due time is left to the periodic resync. */
+const maxWaitMs = 86_400_000;
 
 /** The worker that a backup runs in. */
 export interface BackupHost {
@@ -44,7 +50,7 @@ interface Heads {
  * - The two oldest workers, the *seniors*, keep mirrors. Every other worker watches its two predecessors, so that an
  *   exit wakes at most two.
  * - If all mirrors stall or crash, their keys remain for a while. A starving worker then notices that a turn is pending,
- *   although its own last write or the next enqueue was a while ago, or that none follows the end of a pause or a window.
+ *   although its own last write or the next enqueue was a while ago, or that none follows a due time or a limit.
  */
 export class Backup {
   readonly #client: ClientContext;
@@ -59,7 +65,7 @@ export class Backup {
   /** The predecessors whose exit it waits for, and the signal that ends the wait. */
   #watched = { revisions: '', ended: new Cancellation() };
   /** The revision that a pending turn has to follow, and when that turn is overdue. */
-  #deadline = { revision: 0n, at: 0, isDue: false };
+  #deadline = { revision: 0n, at: 0 };
   /** Ends the wait for an enqueue. It is undefined unless the worker is checking for turns. */
   #checking: Cancellation | undefined;
   #writtenAt = 0n;
@@ -110,9 +116,9 @@ export class Backup {
     const onResult = (revision: bigint, [seen, ...heads]: readonly GetResult[]): void => {
       if (revisionsOf(seen?.kvs ?? []) !== this.#watched.revisions) this.#watched.ended.abort(0n);
       const { turn, isTurnPending, isWatcher } = this.#headsIn(heads);
-      if (!this.#host.isStarving || !isWatcher) return;
+      if (!this.#host.isStarving) return;
       if ((turn.content?.dueAt ?? Infinity) < this.#client.runtime.wallNow()) this.#host.poll();
-      else if (isTurnPending || !this.#checking) this.#expectTurn(revision + 1n);
+      else if (isTurnPending || (isWatcher && !this.#checking)) this.#expectTurn(revision + 1n);
     };
     return { reads, keyCount: reads.length + seniors, onResult };
   }
@@ -127,9 +133,8 @@ export class Backup {
     else await this.#untilEvent(kvs, { revision, type: 'delete' }, this.#watched.ended);
   }
 
-  /** @param isDue a limit has room again, so a turn has to follow even if none is pending */
-  #expectTurn(revision: bigint, withinMs: number = this.#host.turnMs, isDue = false): void {
-    this.#deadline = { revision, at: this.#client.runtime.now() + withinMs, isDue };
+  #expectTurn(revision: bigint, withinMs: number = this.#host.turnMs): void {
+    this.#deadline = { revision, at: this.#client.runtime.now() + withinMs };
     // It fails if the worker has stopped or etcd is unavailable. The periodic resync starts it again.
     if (this.#checking) this.#checking.abort(0n);
     else void this.#checkTurns().catch(() => {});
@@ -147,7 +152,7 @@ export class Backup {
         const waitMs = Math.max(0, deadline.at - runtime.now());
         await sleep(runtime, waitMs, { signal: this.#stop, background: true });
         if (!host.isStarving) return;
-        if (!checking.aborted) await this.#checkTurn(deadline, checking);
+        if (!checking.aborted) await this.#checkTurn(deadline.revision, checking);
         if (this.#deadline === deadline) return;
       }
     } finally {
@@ -156,49 +161,88 @@ export class Backup {
   }
 
   /** Polls if no turn has followed a revision although one is pending, or else expects the next turn. */
-  async #checkTurn(
-    { revision: since, isDue }: { revision: bigint; isDue: boolean },
-    checking: Cancellation,
-  ): Promise<void> {
+  async #checkTurn(since: bigint, checking: Cancellation): Promise<void> {
     const { revision, results } = await this.#read(this.#heads);
     const { turn, isTurnPending, isWatcher } = this.#headsIn(results);
     const isUnblocked = this.#host.hadLimitedJob && turn.content?.waiting === 'blocked';
     if (checking.aborted) return;
-    if ((isTurnPending || isUnblocked || isDue) && turn.modRevision < since) this.#host.poll();
+    if ((isTurnPending || isUnblocked) && turn.modRevision < since) this.#host.poll();
     else if (isTurnPending) this.#expectTurn(turn.modRevision + 1n, this.#host.turnMs / 2);
-    else if (isWatcher) {
-      const arrivals = [{ key: this.#keys.arrivals }];
-      const deadline = this.#deadline;
-      const { limitedForMs } = turn.content ?? {};
-      const onFree = (): void => this.#expectTurn(turn.modRevision + 1n, this.#host.turnMs, true);
-      const options = { background: true };
-      const timer =
-        limitedForMs === undefined ? undefined : this.#client.runtime.setTimer(limitedForMs, onFree, options);
-      const at = await this.#untilEvent(arrivals, { revision, type: 'put' }, checking).finally(() =>
-        timer?.cancel(),
-      );
-      if (this.#deadline === deadline) this.#expectTurn(at);
-    }
+    else if (isWatcher) await this.#watchTurns(revision, turn, checking);
+  }
+
+  /** Polls if a turn is overdue. Stops once the worker has a job, or the queue is so busy that reads cost less. */
+  async #watchTurns(revision: bigint, first: Heads['turn'], checking: Cancellation): Promise<void> {
+    const { runtime } = this.#client;
+    const host = this.#host;
+    const deadline = this.#deadline;
+    let turn = first;
+    let arrivals: KeyValue | undefined;
+    let recent = { since: runtime.now(), count: 0 };
+    let timer: Timer | undefined;
+    const onOverdue = (): void => {
+      if (host.isStarving) host.poll();
+      checking.abort(0n);
+    };
+    const expectNext = (): void => {
+      const { dueAt = Infinity, limitedForMs = Infinity, clock } = turn.content ?? {};
+      const waitMs = isPending(turn, arrivals) ? 0 : Math.min(limitedForMs, dueAt - (clock?.now ?? 0));
+      const options = { background: true, isLimit: true };
+      timer?.cancel();
+      timer =
+        waitMs < maxWaitMs
+          ? runtime.setTimer(Math.max(0, waitMs) + host.turnMs, onOverdue, options)
+          : undefined;
+    };
+    const onEvent = (kv: KeyValue): boolean => {
+      const wasPending = isPending(turn, arrivals);
+      const isTurn = toText(kv.key) === this.#keys.turn;
+      if (isTurn) turn = turnOf(kv);
+      else arrivals = kv;
+      if (isTurn || !wasPending) expectNext();
+      if (runtime.now() - recent.since > host.turnMs) recent = { since: runtime.now(), count: 0 };
+      recent.count++;
+      return recent.count > maxEvents || !host.isStarving || !this.#isWatcher(turn);
+    };
+    expectNext();
+    const keys = [{ key: this.#keys.arrivals }, { key: this.#keys.turn }];
+    const at = await this.#untilEvent(keys, { revision, type: 'put', isLast: onEvent }, checking).finally(
+      () => timer?.cancel(),
+    );
+    if (this.#deadline === deadline) this.#expectTurn(at);
   }
 
   #headsIn(results: readonly GetResult[]): Heads {
     const [kv, arrivals] = results.map(({ kvs }) => kvs[0]);
-    const turn = { modRevision: kv?.modRevision ?? 0n, content: kv && ifReadable(() => turnIn(kv)) };
-    const isWatcher = this.#lot * ((turn.content?.starving ?? 0) - seniors) < watchers;
-    return { turn, isTurnPending: isPending(turn, arrivals), isWatcher };
+    const turn = turnOf(kv);
+    return { turn, isTurnPending: isPending(turn, arrivals), isWatcher: this.#isWatcher(turn) };
+  }
+
+  #isWatcher({ content }: Heads['turn']): boolean {
+    return this.#lot * ((content?.starving ?? 0) - seniors) < watchers;
   }
 
   /** Waits for an event on one of the keys, or until `ended` aborts. @returns the revision that ended the wait, or 0n */
   async #untilEvent(
     keys: readonly { readonly key: Uint8Array | string }[],
-    { revision, type }: { readonly revision: bigint; readonly type: 'put' | 'delete' },
+    {
+      revision,
+      type,
+      isLast = () => true,
+    }: {
+      readonly revision: bigint;
+      readonly type: 'put' | 'delete';
+      readonly isLast?: (kv: KeyValue) => boolean;
+    },
     ended: Cancellation,
   ): Promise<bigint> {
     const options = { startRevision: revision + 1n, exclude: [type === 'put' ? 'delete' : 'put'] } as const;
     const listener = {
       created: (): void => {},
       resumed: (): void => ended.abort(0n),
-      events: (at: bigint): void => ended.abort(at),
+      events: (at: bigint, events: readonly { readonly kv: KeyValue }[]): void => {
+        if (!ended.aborted && events.some(({ kv }) => isLast(kv))) ended.abort(at);
+      },
       ended: (error: unknown): void => ended.abort(error),
     };
     const watches = keys.map(({ key }) => this.#client.store.listen(key, options, listener));
@@ -215,6 +259,10 @@ export class Backup {
   ): Promise<{ readonly revision: bigint; readonly results: readonly GetResult[] }> {
     return readTogether(backgroundStore(this.#client.store), reads, { signal: this.#stop.signal });
   }
+}
+
+function turnOf(kv: KeyValue | undefined): Heads['turn'] {
+  return { modRevision: kv?.modRevision ?? 0n, content: kv && ifReadable(() => turnIn(kv)) };
 }
 
 function revisionsOf(kvs: readonly KeyValue[]): string {
