@@ -20,7 +20,7 @@ import { Cancellation, whenAborted } from '../../base/cancellation.js';
 import { chunks, weakMemo } from '../../base/collections.js';
 import { isConclaveError } from '../../base/errors.js';
 import { sleep, type Timer } from '../../base/runtime.js';
-import { commitExactlyOnce } from '../../core/commit/exactly-once.js';
+import { commitExactlyOnce, type ExactlyOnceResult } from '../../core/commit/exactly-once.js';
 import type { ClientContext } from '../../core/context/client-context.js';
 import type { Session } from '../../core/session/session.js';
 import { exclusive } from '../../core/wait-queue/ticket-spec.js';
@@ -324,13 +324,19 @@ export class Worker implements Assignee {
       waitsForBatch: true,
       hasSessionReceipt: this.#hasSessionReceipt,
     };
-    const sentAt = runtime.now();
+    let sentAt = 0;
     this.#inbox = [];
     try {
       if (reads.length > 0) runtime.probe('queue.claim');
-      const result = await inUploadWindow(session, change.bytes, () =>
-        commitExactlyOnce(session, parts, session.signal),
-      );
+      const commit = (): Promise<ExactlyOnceResult> => {
+        sentAt = runtime.now();
+        return inUploadWindow(session, change.bytes, () => commitExactlyOnce(session, parts, session.signal));
+      };
+      // An announcement starts new work, and a client may make one for each of thousands of queues.
+      const { throttle } = this.context.client.store;
+      const result = await (request.isAnnouncement
+        ? throttle.run({ signal: session.signal }, commit)
+        : commit());
       this.#pace.recordRoundTrip(runtime.now() - sentAt);
       this.#wasRefused = !result.isDone;
       if (result.isDone) await this.#onApplied(request, result.revision, result.responses);
