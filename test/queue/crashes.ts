@@ -5,7 +5,7 @@ import type { World } from '../../src/testing/index.js';
 export async function crashWith(
   world: World,
   ids: readonly string[],
-  { name = 'q', ...options }: { name?: string; group?: string } = {},
+  { name = 'q', ...options }: { name?: string; group?: string | undefined } = {},
 ): Promise<void> {
   const doomed = await world.client({ sessionTtlMs: 3_000 });
   const queue = doomed.queue(name);
