@@ -7,6 +7,7 @@ import { JobHistory } from '../history/jobs/job-history.js';
 import { checkClaims } from '../history/limits/check-claims.js';
 import { checkGroupOrder } from '../history/limits/check-order.js';
 import { checkPauses } from '../history/limits/check-pauses.js';
+import { checkRuns } from '../history/limits/check-runs.js';
 import { Clocks } from '../history/limits/clocks.js';
 import { StoredLimits } from '../history/limits/stored-limits.js';
 import type { Disturbance } from '../history/progress/bounds.js';
@@ -43,6 +44,7 @@ export interface FleetOptions {
   /** Whether the services are at unequal distances from etcd, and all keep replacing one job. */
   readonly hasContention: boolean;
   readonly maxJobMs: number;
+  readonly queueFormat: 2 | undefined;
 }
 
 /** The first slots run one script after another, and the others run services. */
@@ -114,6 +116,7 @@ export class FleetRun {
       ttlMs,
       roundTripMs: this.#roundTripMs,
       endedAt: world.now(),
+      isListed: this.#options.queueFormat === 2,
     };
     return {
       violations: [
@@ -134,7 +137,8 @@ export class FleetRun {
 
   /** A fleet has what the rounds of `limited-queue` lack: suspects, deploys and short-lived scripts. */
   #checkLimits({ changes, wallStart }: ProgressHistory, queue: QueueSpec): Violation[] {
-    if (!queue.hasLimits) return [];
+    const isListed = this.#options.queueFormat === 2;
+    if (!queue.hasLimits && !isListed) return [];
     const entries = this.#entries.filter((entry) => entry.kind === 'return' || entry.on === queue.name);
     const history = new JobHistory(entries, changes, `${namespace}/queue/${queue.name}/`);
     const limits = new StoredLimits(changes, history.prefix, queue);
@@ -142,7 +146,7 @@ export class FleetRun {
     return [
       ...checkClaims(history, limits, clocks),
       ...checkPauses(history, limits, clocks),
-      ...checkGroupOrder(history),
+      ...(isListed ? [...history.timeline.violations, ...checkRuns(history)] : checkGroupOrder(history)),
     ];
   }
 
@@ -182,7 +186,7 @@ export class FleetRun {
 
   #open(slot: number, peer: Peer, random: Random): FleetProcess {
     const { name } = peer;
-    const { hasResyncs, hasPoisonJobs, maxJobMs } = this.#options;
+    const { hasResyncs, hasPoisonJobs, maxJobMs, queueFormat } = this.#options;
     const runtime = new (hasResyncs ? ProcessRuntime : RuntimeWithoutResyncs)(peer.runtime, random.split(0));
     const writer = new HistoryWriter(name, { now: this.#now, write: (entry) => this.#entries.push(entry) });
     const conclave = Conclave.over(peer.transport, {
@@ -200,6 +204,7 @@ export class FleetRun {
       name,
       random,
       maxJobMs,
+      ...(queueFormat && { queueFormat }),
       queues: this.#queues,
       signal: this.#quiet.signal,
       conclave,

@@ -36,9 +36,7 @@ const { values } = argumentsOf({
   },
 });
 output.isVerbose = values.verbose || values.long;
-const usual = simulatedWorkloads.filter(
-  (each) => !(values.short && 'runRound' in each && each.skipsShortRun),
-);
+const usual = simulatedWorkloads.filter((each) => !(values.short && each.skipsShortRun));
 const chosen = orUsage(() => values.workload?.map(simulatedWorkloadNamed)) ?? usual;
 const size = orUsage(() => {
   if (values.size !== undefined && values.seed === undefined)

@@ -33,38 +33,50 @@ const longRuns = { ttlMs: 2_000, lengthMs: 12_000, quietMs: 9_000, maxJobMs: 8_0
 /** Short jobs, so that workers are free while another process does no work. */
 const absences = { ...longRuns, quietMs: 5_000, maxJobMs: 1_000, hasLimits: true } as const;
 
-export const progressWorkloads: readonly FleetWorkload[] = [
-  under('progress-steady', { ...shortRuns, deploys: 0 }),
-  under('progress-deploys', { ...shortRuns, deploys: 1 }),
-  under('progress-losses', { ...shortRuns, quietMs: 8_000, deploys: 0.3, drawFaults: drawLosses }),
-  under('progress-crashes', { ...longRuns, hasPoisonJobs: true, drawFaults: drawCrashes }),
-  under('progress-outages', { ...longRuns, drawFaults: drawOutages }),
-  under('progress-limits', { ...shortRuns, deploys: 0.5, hasLimits: true }),
-  under('progress-limits-losses', {
+const conditionsByName: Readonly<Record<string, Conditions>> = {
+  'progress-steady': { ...shortRuns, deploys: 0 },
+  'progress-deploys': { ...shortRuns, deploys: 1 },
+  'progress-losses': { ...shortRuns, quietMs: 8_000, deploys: 0.3, drawFaults: drawLosses },
+  'progress-crashes': { ...longRuns, hasPoisonJobs: true, drawFaults: drawCrashes },
+  'progress-outages': { ...longRuns, drawFaults: drawOutages },
+  'progress-limits': { ...shortRuns, deploys: 0.5, hasLimits: true },
+  'progress-limits-losses': {
     ...shortRuns,
     quietMs: 8_000,
     deploys: 0.3,
     hasLimits: true,
     drawFaults: drawLosses,
-  }),
-  under('progress-limits-crashes', {
+  },
+  'progress-limits-crashes': {
     ...longRuns,
     hasLimits: true,
     hasPoisonJobs: true,
     drawFaults: (random, scope) => (random.next() < 0.7 ? drawCrashes : drawOutages)(random, scope),
-  }),
-  under('progress-threads', { ...absences, hasThreads: true, drawFaults: drawStall }),
-  under('progress-denials', { ...absences, drawFaults: drawDenial }),
-  under('progress-debounce', {
+  },
+  'progress-threads': { ...absences, hasThreads: true, drawFaults: drawStall },
+  'progress-denials': { ...absences, drawFaults: drawDenial },
+  'progress-debounce': {
     ...shortRuns,
     lengthMs: 1_500,
     maxJobMs: 100,
     deploys: 0,
     hasContention: true,
-  }),
-];
+  },
+};
 
-function under(name: string, conditions: Conditions): FleetWorkload {
+export const progressWorkloads: readonly FleetWorkload[] = Object.entries(conditionsByName).map(
+  ([name, conditions]) => under(name, conditions),
+);
+
+/** The same workloads on queue format 2. */
+export const listProgressWorkloads: readonly FleetWorkload[] = Object.entries(conditionsByName).map(
+  ([name, conditions]) => ({
+    ...under(`lists-${name}`, conditions, 2),
+    skipsShortRun: name !== 'progress-limits-crashes',
+  }),
+);
+
+function under(name: string, conditions: Conditions, queueFormat?: 2): FleetWorkload {
   const {
     ttlMs,
     quietMs,
@@ -106,7 +118,17 @@ function under(name: string, conditions: Conditions): FleetWorkload {
       return new FleetRun(
         world,
         { ...plan, seed },
-        { frontend, hasDeploys, hasResyncs, hasPoisonJobs, hasLimits, hasThreads, hasContention, maxJobMs },
+        {
+          frontend,
+          hasDeploys,
+          hasResyncs,
+          hasPoisonJobs,
+          hasLimits,
+          hasThreads,
+          hasContention,
+          maxJobMs,
+          queueFormat,
+        },
       ).run();
     },
   };

@@ -4,15 +4,20 @@ import { sleep } from '../../../src/base/runtime.js';
 import { Conclave, type Delivery, type Queue } from '../../../src/index.js';
 import type { World } from '../../../src/testing/index.js';
 import { Random } from '../../../src/testing/random.js';
-import { checkShares, type Start, withFirstClaims } from '../history/progress/check-shares.js';
+import {
+  checkShares,
+  type Start,
+  withFirstClaims,
+  withFirstOffers,
+} from '../history/progress/check-shares.js';
 import type { Violation } from '../history/record.js';
+import { inQueueFormat } from '../workload/client-context.js';
 import { Dump } from './dump.js';
 import { hashOf, type Plan } from './plan.js';
 import { ProcessRuntime } from './process-runtime.js';
 import type { Outcome } from './run.js';
 import type { FleetWorkload } from './simulated-workload.js';
 
-const name = 'progress-shares';
 /** The jobs per second that the fleet could run. The handlers take as long as that requires. */
 const perSecond = 300;
 const joinMs = 500;
@@ -26,22 +31,27 @@ const fleets = { micro: { workers: 6, periodMs: 3_000 }, full: { workers: 12, pe
  */
 const lowTxnLimit = { slots: 24, roundTripMs: (1_000 * 4) / perSecond };
 
-export const shares: FleetWorkload = {
-  name,
-  weight: 40,
-  draw: (size, seed) => ({
-    workload: name,
-    seed,
-    ttlMs: 10_000,
-    clockRates: Array.from({ length: fleets[size].workers }, () => 1),
-    lengthMs: joinMs + adaptMs + fleets[size].periodMs,
-    faults: [],
-  }),
-  run: runFleet,
-};
+export const shares: FleetWorkload = sharesIn('progress-shares');
+export const listShares: FleetWorkload = { ...sharesIn('lists-progress-shares', 2), skipsShortRun: true };
 
-async function runFleet(world: World, plan: Plan): Promise<Outcome> {
-  const random = new Random(plan.seed ^ hashOf(name));
+function sharesIn(name: string, queueFormat?: 2): FleetWorkload {
+  return {
+    name,
+    weight: 40,
+    draw: (size, seed) => ({
+      workload: name,
+      seed,
+      ttlMs: 10_000,
+      clockRates: Array.from({ length: fleets[size].workers }, () => 1),
+      lengthMs: joinMs + adaptMs + fleets[size].periodMs,
+      faults: [],
+    }),
+    run: (world, plan) => runFleet(world, plan, queueFormat),
+  };
+}
+
+async function runFleet(world: World, plan: Plan, queueFormat?: 2): Promise<Outcome> {
+  const random = new Random(plan.seed ^ hashOf(plan.workload));
   const pick = <T>(choices: readonly T[]): T => choices[Math.floor(random.between(0, choices.length))]!;
   const sizes = pick([[50], [4, 4, 40], [8, 40, 100]]);
   const workers = plan.clockRates.map((_, i) => ({ name: `c${i}`, slots: sizes[i % sizes.length]! }));
@@ -65,7 +75,8 @@ async function runFleet(world: World, plan: Plan): Promise<Outcome> {
     world.latency(peer, { requestMs: oneWayMs, replyMs: oneWayMs });
     const runtime = new ProcessRuntime(peer.runtime, random.split(hashOf(holder)));
     const options = { runtime, holder, sessionTtlMs: plan.ttlMs, process: { host: holder, pid: 1 } };
-    return { queue: Conclave.over(peer.transport, options).queue<number>('q'), runtime };
+    const conclave = Conclave.over(peer.transport, options);
+    return { queue: inQueueFormat({ queueFormat }, () => conclave.queue<number>('q')), runtime };
   }
 
   function work({ name: worker, slots: concurrency }: (typeof workers)[number]): Promise<void> {
@@ -95,8 +106,11 @@ async function runFleet(world: World, plan: Plan): Promise<Outcome> {
   }
   await world.advance(plan.lengthMs - joinMs);
   const period = { from: startedAt + joinMs + adaptMs, to: world.now() };
+  const ordered = queueFormat
+    ? withFirstOffers(starts, changes)
+    : withFirstClaims(starts, changes, batchWorkers);
   return {
-    violations: [...errors, ...checkShares(workers, withFirstClaims(starts, changes, batchWorkers), period)],
+    violations: [...errors, ...checkShares(workers, ordered, period)],
     traceHash: world.traceHash(),
     timeline: world.timeline(),
     entries: [],

@@ -52,8 +52,8 @@ import { validatedGroup } from '../workload/validated-group.js';
 import { typedQueue } from '../workload/typed-queue.js';
 import { strictWorkQueue, workQueue } from '../workload/work-queue.js';
 import type { Workload } from '../workload/workload.js';
-import { progressWorkloads } from './progress.js';
-import { shares } from './shares.js';
+import { listProgressWorkloads, progressWorkloads } from './progress.js';
+import { listShares, shares } from './shares.js';
 import type { SimulatedWorkload } from './simulated-workload.js';
 
 /** The workloads whose clients repeat rounds. */
@@ -122,7 +122,13 @@ export const workloads: readonly Workload[] = [
   ...listWorkloads,
 ];
 
-export const simulatedWorkloads: readonly SimulatedWorkload[] = [...workloads, ...progressWorkloads, shares];
+export const simulatedWorkloads: readonly SimulatedWorkload[] = [
+  ...workloads,
+  ...progressWorkloads,
+  shares,
+  ...listProgressWorkloads,
+  listShares,
+];
 
 /** @throws RangeError if no workload with rounds has this name */
 export function workloadNamed(name: string): Workload {

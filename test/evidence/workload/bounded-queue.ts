@@ -161,7 +161,7 @@ function groupOf(actor: Actor): { readonly group?: string } {
 /** Runs a worker whose jobs often fail, until the queue is empty or some time has passed. */
 async function workUntilEmpty(actor: Actor): Promise<void> {
   const stop = new AbortController();
-  const isBatched = actor.hasAllFeatures && actor.withProbability(0.25);
+  const isBatched = actor.withProbability(0.25);
   const options = { untilEmpty: true, signal: stop.signal, concurrency: 2, drainTimeoutMs: 300 };
   const handle = async (delivery: Delivery): Promise<unknown> => {
     const tag = start(actor, delivery, { isBatched });

@@ -4,6 +4,7 @@ import { InjectedFaults, restored } from '../history/injected-faults.js';
 import { checkDelivery } from '../history/invariants/delivery.js';
 import { checkUnexpectedErrors } from '../history/invariants/reasons.js';
 import { existsAt, type Lifetime, lifetimesOf } from '../history/lifetimes.js';
+import { controlIn } from '../history/limits/stored-limits.js';
 import { permitLossesIn } from '../history/lost-permits.js';
 import { type Note, notesOf, operationsOf, type Operation, type Violation } from '../history/record.js';
 import { checkHandlers } from './check-handlers.js';
@@ -48,8 +49,10 @@ export function checkJobs(
     .filter(({ on }) => on === queue)
     .map((operation) => normalized(operation, tags));
   const lifetimes = lifetimesOf(changes);
-  const { paused } = new QueueLayout(namespace, queue);
-  const pauses = lifetimes.filter(({ key }) => key === paused);
+  const { prefix } = new QueueLayout(namespace, queue);
+  const pauses = lifetimes.filter(
+    ({ key }) => key.startsWith(prefix) && controlIn(key.slice(prefix.length)) === 'paused',
+  );
   const limits = { attempts, maxCrashes, maxRunning, groupConcurrency, strictGroupOrder };
   const faults = new InjectedFaults(entries);
   const all: JobsEvidence = { ...evidence, ...options, ...limits, operations, jobs, pauses, faults };

@@ -72,6 +72,15 @@ export function reachedInLists(evidence: Evidence): string[] {
     dispatcher = next;
   }
 
+  const turns = new Set(
+    changes.flatMap(({ key, revision }) => (key === `${prefix}live/turn` ? revision : [])),
+  );
+  for (const { type, key, value, revision } of changes) {
+    if (key.includes('/live/starts/note/') && value.includes('"refunds":[[')) reached.add('start refunded');
+    if (type === 'delete' && key.endsWith('/paused') && turns.has(revision))
+      reached.add('pause ended by a turn');
+  }
+
   const notes = notesOf(entries);
   const restoredAt = notes.find(({ what }) => what === restored)?.at ?? Infinity;
   const isFar = ({ createdAt, versions }: Lifetime): boolean =>
@@ -82,12 +91,17 @@ export function reachedInLists(evidence: Evidence): string[] {
         createdAt < at + Number(facts['forMs']) &&
         versions[0]?.value.includes(`"c${textOf(facts, 'by')}.`),
     );
+  const edits = new Set(
+    changes.flatMap(({ key, revision }) => (key.startsWith(`${prefix}job/`) ? revision : [])),
+  );
   const listed = listEntries(changes, prefix);
   for (const { body } of storedJobs(changes, namespace, queue)) {
     const own = listed.get(listedName(body.key.slice(`${prefix}job/`.length), body.createRevision)) ?? [];
     for (const [i, { kind, lifetime, claim }] of own.entries()) {
       if (lifetime.deleteRevision > body.deleteRevision) reached.add('entry outlived its job');
       if (kind === 'offer' && own[i + 1] && own[i + 1]?.kind !== 'run') reached.add('offer taken back');
+      if (kind === 'offer' && own[i + 1]?.kind === 'delayed' && !edits.has(lifetime.deleteRevision))
+        reached.add('suspect deferred');
       if (kind === 'run' && own[i - 1]?.kind === 'offer' && isFar(lifetime)) reached.add('claim from afar');
       const isMarked = claim && claim.deleteRevision < lifetime.deleteRevision;
       if (!isMarked || claim.createdAt > restoredAt || claim.deletedAt < restoredAt) continue;

@@ -10,7 +10,7 @@ import { StoredLimits } from '../history/limits/stored-limits.js';
 import type { Violation } from '../history/record.js';
 import { contextOf } from './client-context.js';
 import { checkJobs, historyOf } from './mixed-queue.js';
-import { Actor, queueName, recentOption, retryOptions } from './mixed/actor.js';
+import { Actor, openQueue, queueName, recentOption, retryOptions } from './mixed/actor.js';
 import { completeAll, rate, receiveOne } from './mixed/consume.js';
 import { drawDefaults, pauseScope, removeLimits, resumeScope, setLimits } from './mixed/limit.js';
 import { enqueueAll } from './mixed/produce.js';
@@ -59,8 +59,8 @@ function actorsOf(context: WorkloadContext): Record<'worker' | 'producer', Actor
   const { conclave, random, seed = 0, keepRecent } = context;
   const limits = drawDefaults(new Random(seed));
   const queues = opened.get(conclave) ?? {
-    worker: conclave.queue(queueName, { ...retryOptions, ...limits, ...recentOption(context, keepRecent) }),
-    producer: conclave.queue(queueName, { ...retryOptions, ...drawDefaults(random), keepRecent }),
+    worker: openQueue(context, { ...retryOptions, ...limits, ...recentOption(context, keepRecent) }),
+    producer: openQueue(context, { ...retryOptions, ...drawDefaults(random), keepRecent }),
   };
   if (!opened.has(conclave)) context.note('limited', queueName, { defaults: JSON.stringify(limits) });
   opened.set(conclave, queues);
@@ -71,7 +71,7 @@ function actorsOf(context: WorkloadContext): Record<'worker' | 'producer', Actor
   };
 }
 
-/** Keeps a worker running until the limit keeper has deleted the keys of limits, which takes up to two resyncs. */
+/** Keeps a worker running until the keys of limits are deleted, which takes up to two resyncs. */
 async function awaitCleanup(actor: Actor): Promise<void> {
   const { conclave } = actor.context;
   const start = `${contextOf(conclave).namespace}/queue/${queueName}/`;
@@ -79,7 +79,8 @@ async function awaitCleanup(actor: Actor): Promise<void> {
     (await conclave.store.get(prefix(start + name), { countOnly: true })).count > 0;
   // `workers/limits` stays while the workers have a group rate.
   const hasLeftovers = async (): Promise<boolean> =>
-    (await exists('limits/')) || (!actor.limits?.groupRate && (await exists('workers/limits')));
+    (await Promise.all(['limits/', 'live/controls/', 'live/starts/'].map(exists))).includes(true) ||
+    (!actor.limits?.groupRate && (await exists('workers/limits')));
   const stop = new AbortController();
   const working = completeAll(actor, stop.signal);
   for (let ms = 0; ms < 150_000 && (await hasLeftovers()); ms += 5_000) await actor.context.pause(5_000);
@@ -97,9 +98,10 @@ function check(evidence: Evidence): Violation[] {
   return [
     ...checkJobs(history),
     ...checkClaims(history, limits, clocks),
-    ...checkQueueRate(history, { limits, clocks }, rate),
+    ...(history.timeline.isListed
+      ? []
+      : [...checkQueueRate(history, { limits, clocks }, rate), ...checkGroupOrder(history)]),
     ...checkPauses(history, limits, clocks),
-    ...checkGroupOrder(history),
     ...checkCleanup(history, defaults),
   ];
 }
@@ -108,6 +110,9 @@ function checkCleanup(history: JobHistory, { groupRate }: ReturnType<typeof draw
   const latest = new Map(history.changes.map(({ key, type }) => [key.slice(history.prefix.length), type]));
   if (groupRate) latest.delete('workers/limits'); // the workers still have a limit
   return [...latest]
-    .filter(([key, type]) => type === 'put' && /^(limits\/|workers\/(limits|paused)$)/.test(key))
+    .filter(
+      ([key, type]) =>
+        type === 'put' && /^(limits\/|live\/(controls|starts)\/|workers\/(limits|paused)$)/.test(key),
+    )
     .map(([key]) => ({ rule: 'leftover', what: `${key} remains after all limits were removed` }));
 }

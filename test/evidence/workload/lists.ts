@@ -1,19 +1,22 @@
 import { prefix } from '../../../src/index.js';
 import { restored } from '../history/injected-faults.js';
 import { checkDrained } from '../history/jobs/check-operators.js';
-import { timelineOf } from '../history/jobs/timeline.js';
-import { notesOf } from '../history/record.js';
+import { JobHistory } from '../history/jobs/job-history.js';
+import { checkRuns } from '../history/limits/check-runs.js';
 import { boundedQueue } from './bounded-queue.js';
 import { burstQueue } from './burst-queue.js';
 import { prefixOf, reachedInLists } from './check-lists.js';
 import { editedQueue } from './edited-queue.js';
 import { flowQueue } from './flow-queue.js';
+import { limitedQueue } from './limited-queue.js';
+import { managedQueue } from './managed-queue.js';
 import { historyOf, mixedQueue } from './mixed-queue.js';
 import { priorityQueue } from './priority-queue.js';
 import { queue } from './queue.js';
 import { retryQueue } from './retry-queue.js';
 import { scheduledQueue } from './scheduled-queue.js';
 import { spreadQueue } from './spread.js';
+import { stalledQueue } from './stalled-queue.js';
 import { typedQueue } from './typed-queue.js';
 import {
   quietWorkQueue,
@@ -29,13 +32,14 @@ const maxCleanupMs = 18_000;
 const takeovers = ['takeover', 'takeover from a live worker', 'offer taken back'];
 const faults = ['events dropped', 'mirror reloaded', 'stall begins', 'restored'];
 /** Format 2 has no slots, and no maintenance that promotes jobs. */
-const onlyInFormat1 = ['queue.promoted', 'row takeSlot', 'row yieldSlot'];
+const onlyInFormat1 = ['queue.promoted', 'row takeSlot', 'row yieldSlot', 'row readmit'];
 
 /** The workloads of queues on format 2. */
 export const listWorkloads: readonly Workload[] = [
   { ...onLists(queue, [...takeovers, ...faults, 'revived run', 'claim from afar']), skipsShortRun: false },
   onLists(priorityQueue, takeovers),
   onLists(retryQueue, takeovers),
+  onLists(managedQueue, takeovers),
   onLists(burstQueue, ['entry outlived its job']),
   onLists(spreadQueue, []),
   onLists(workQueue, [...takeovers, ...faults, 'entry outlived its job']),
@@ -45,6 +49,8 @@ export const listWorkloads: readonly Workload[] = [
   onLists(silentWorkQueue, ['events dropped', 'mirror reloaded', 'restored']),
   onLists(flowQueue, takeovers),
   onTimeline(mixedQueue, []),
+  onTimeline(limitedQueue, [...takeovers, 'start refunded', 'pause ended by a turn', 'suspect deferred']),
+  onTimeline(stalledQueue, takeovers),
   onTimeline(boundedQueue, []),
   onTimeline(typedQueue, []),
   onTimeline(scheduledQueue, []),
@@ -62,8 +68,8 @@ function onLists(workload: Workload, sometimes: readonly string[]): Workload {
   return {
     ...inFormat2(workload, sometimes),
     check(evidence) {
-      const { violations } = timelineOf(evidence.changes, prefixOf(evidence));
-      return [...workload.check(evidence), ...violations];
+      const history = new JobHistory(evidence.entries, evidence.changes, prefixOf(evidence));
+      return [...workload.check(evidence), ...history.timeline.violations, ...checkRuns(history)];
     },
   };
 }
@@ -73,12 +79,14 @@ function onTimeline(workload: Workload, sometimes: readonly string[]): Workload 
   return {
     ...inFormat2(workload, sometimes),
     check(evidence) {
-      if (!notesOf(evidence.entries).some(({ what }) => what === restored)) return workload.check(evidence);
       const history = historyOf(evidence);
-      return [...history.timeline.violations, ...checkDrained(history)].map(({ rule, what }) => ({
-        rule,
-        what: `in a run with a restore, ${what}`,
-      }));
+      if (history.notes(restored).length === 0) return [...workload.check(evidence), ...checkRuns(history)];
+      return [...history.timeline.violations, ...checkDrained(history), ...checkRuns(history)].map(
+        ({ rule, what }) => ({
+          rule,
+          what: `in a run with a restore, ${what}`,
+        }),
+      );
     },
   };
 }

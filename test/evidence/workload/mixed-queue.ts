@@ -15,6 +15,9 @@ import {
 } from '../history/jobs/check-workers.js';
 import { finishedStates, floorChangesOf } from '../history/jobs/finished-keys.js';
 import { JobHistory } from '../history/jobs/job-history.js';
+import { checkClaims } from '../history/limits/check-claims.js';
+import { Clocks } from '../history/limits/clocks.js';
+import { StoredLimits } from '../history/limits/stored-limits.js';
 import type { Violation } from '../history/record.js';
 import { Actor, queueName } from './mixed/actor.js';
 import { rate } from './mixed/consume.js';
@@ -62,7 +65,7 @@ export const mixedQueue: Workload = {
   sometimes: [...expectedRows, ...recentEvents],
   runRound: (context) => runRound(new Actor(context, { misusesApi: true })),
   finish: (context) => drain(new Actor(context, { misusesApi: true })),
-  check: (evidence) => check(historyOf(evidence)),
+  check,
   reached: (evidence) => reached(historyOf(evidence)),
 };
 
@@ -81,8 +84,12 @@ export function historyOf({ entries, changes, namespace }: Evidence): JobHistory
   return new JobHistory(entries, changes, `${namespace}/queue/${queueName}/`);
 }
 
-function check(history: JobHistory): Violation[] {
-  return [...checkJobs(history), ...checkRate(history, rate)];
+function check(evidence: Evidence): Violation[] {
+  const history = historyOf(evidence);
+  if (!history.timeline.isListed || !evidence.clocks)
+    return [...checkJobs(history), ...checkRate(history, rate)];
+  const limits = new StoredLimits(history.changes, history.prefix, { groupConcurrency: 1 });
+  return [...checkJobs(history), ...checkClaims(history, limits, new Clocks(history, evidence.clocks))];
 }
 
 /** Checks everything that does not depend on limits. */

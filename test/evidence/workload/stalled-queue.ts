@@ -2,7 +2,7 @@ import { checkClaims } from '../history/limits/check-claims.js';
 import { Clocks, ordinaryLatencyMs } from '../history/limits/clocks.js';
 import { type Defaults, StoredLimits } from '../history/limits/stored-limits.js';
 import { historyOf } from './mixed-queue.js';
-import { Actor, queueName } from './mixed/actor.js';
+import { Actor, openQueue, queueName } from './mixed/actor.js';
 import { completeAll } from './mixed/consume.js';
 import { drain } from './mixed/rounds.js';
 import type { Workload, WorkloadContext } from './workload.js';
@@ -20,7 +20,9 @@ export const stalledQueue: Workload = {
   latencyMs: ordinaryLatencyMs,
   maxStallMs: 6_000,
   skewedShare: 1,
-  leavesKeys: ['limits/', 'workers/limits'].map((key) => `conclave/queue/${queueName}/${key}`),
+  leavesKeys: ['limits/', 'workers/limits', 'live/starts/'].map(
+    (key) => `conclave/queue/${queueName}/${key}`,
+  ),
   sometimes: ['stall'],
 
   async runRound(context) {
@@ -46,6 +48,6 @@ export const stalledQueue: Workload = {
 };
 
 function actorOf(context: WorkloadContext): Actor {
-  const queue = context.conclave.queue(queueName, limits);
+  const queue = openQueue(context, limits);
   return new Actor(context, { misusesApi: false, limits, queue });
 }

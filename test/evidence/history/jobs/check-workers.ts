@@ -1,5 +1,6 @@
 import { numberOf, textOf } from '../facts.js';
 import { latencyOf } from '../injected-faults.js';
+import { controlIn } from '../limits/stored-limits.js';
 import type { Facts, Note, Violation } from '../record.js';
 import { mayBeRevoked } from '../revoked-tokens.js';
 import { describe, type JobHistory } from './job-history.js';
@@ -86,7 +87,9 @@ export function checkAcks(history: JobHistory): Violation[] {
  * Neither a pause nor a clear stops the jobs of a batch that is filling.
  */
 export function checkStarts(history: JobHistory): Violation[] {
-  const pauses = history.changes.filter(({ key }) => key === `${history.prefix}workers/paused`);
+  const pauses = history.changes.filter(
+    ({ key }) => key.startsWith(history.prefix) && controlIn(key.slice(history.prefix.length)) === 'paused',
+  );
   const isPaused = (at: number): boolean => pauses.findLast((change) => change.at < at)?.type === 'put';
   return history.notes('started').flatMap((start) => {
     const claim = claimOf(history, start);

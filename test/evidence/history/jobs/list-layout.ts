@@ -107,15 +107,18 @@ function hasRouting(
 
 /**
  * Checks that the counters of a transaction equal its other changes in `live/`. Only the expiry of a worker's key has no
- * counter, and a deletion over quota, after which `arrivals` must be missing.
+ * counter, and a deletion over quota, after which `arrivals` must be missing. Overrides and pauses are not counted, but
+ * whatever writes them must also write `arrivals` if that exists.
  */
 export function checkCounters(
   changes: readonly Change[],
   { hasArrivals }: { readonly hasArrivals: boolean },
 ): Violation[] {
   const live = changes.filter(({ key }) => key.startsWith('live/'));
-  const others = live.filter(({ key }) => key !== 'live/arrivals' && key !== 'live/moves');
-  const counters = live.filter((each) => each.type === 'put' && !others.includes(each));
+  const isCounter = ({ key }: Change): boolean => key === 'live/arrivals' || key === 'live/moves';
+  const limits = changes.filter(({ key }) => /^(limits|live\/controls)\//.test(key));
+  const others = live.filter((each) => !isCounter(each) && !limits.includes(each));
+  const counters = live.filter((each) => each.type === 'put' && isCounter(each));
   const counted = counters.reduce((sum, { value }) => sum + Number(value), 0);
   const needsNoCounter = ({ type, key }: Change): boolean =>
     type === 'delete' && (key.startsWith('live/worker/') || !hasArrivals);
@@ -130,10 +133,16 @@ export function checkCounters(
       counters.length > 0 ? counted === others.length : others.every(needsNoCounter),
       `the counters state ${counted} of ${others.length} changes`,
     ],
-    // The pruner recreates `arrivals` with an empty value.
+    // The pruner recreates `arrivals` with an empty value, and a `resume` may find no pause.
     [
-      others.length > 0 || counters.every(({ value }) => value === ''),
-      'a counter was written without a change',
+      others.length > 0 || counters.every(({ key }) => key === 'live/arrivals'),
+      'moves was written without a change',
+    ],
+    [
+      !hasArrivals ||
+        limits.every(({ type }) => type === 'delete') ||
+        counters.some(({ key }) => key === 'live/arrivals'),
+      'a limit was written without arrivals',
     ],
     [
       !deletesListedJob || !hasArrivals || counters.some(({ key }) => key === 'live/moves'),

@@ -1,6 +1,7 @@
 /**
  * Replays the keys of queue format 2, and presents each job as the keys that `snapshotOf` decodes. A job that is offered
- * or waits in its group is `ready`, because a dispatcher moves jobs between those lists and runs in any order.
+ * or waits in its group is `ready`, because a dispatcher moves jobs between those lists and runs in any order. A delayed
+ * job that blocks its group has a `slot`.
  */
 import { parseFacts } from '../facts.js';
 import type { Change, Facts, Violation } from '../record.js';
@@ -117,11 +118,14 @@ export class ListedKeys implements QueueKeys {
   #keysFor({ stretch, worker, by, createRevision }: ListEntry, { body, record }: ListedJob): StoredKey[] {
     const fresh = { failures: 0, crashes: 0, ...(body?.json.isRetried && { because: 'retried' }) };
     const json = record ? parseFacts(record.value) : fresh;
-    const { dueAt, lost } = stretch;
+    const { dueAt, lost, isFirst, group } = stretch;
     if (worker === undefined)
       return dueAt === undefined
         ? [storedKey('ready', 'ready', json)]
-        : [storedKey(`delayed/${dueAt.toString(16)}`, 'delayed', json)];
+        : [
+            storedKey(`delayed/${dueAt.toString(16)}`, 'delayed', json),
+            ...(isFirst && group !== undefined ? [storedKey('slot', 'slot', {})] : []),
+          ];
     const active = storedKey(`active/${createRevision}`, 'active', { ...json, ...by });
     const isClaimed = !lost && this.#live.has(worker);
     return isClaimed ? [active, { ...storedKey(worker, 'claim', {}), createRevision }] : [active];

@@ -34,6 +34,9 @@ interface StoredRecord {
   readonly runAt: number;
   readonly since: number;
   readonly holder: { readonly name: string };
+  readonly session: string;
+  readonly maxCrashes: number;
+  readonly losses: { readonly exempt: number };
   readonly delay: { readonly slot?: number };
 }
 

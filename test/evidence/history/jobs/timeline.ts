@@ -20,6 +20,8 @@ export interface Timeline {
   readonly isListed: boolean;
   /** Sorted by revision. */
   readonly transitions: readonly Transition[];
+  /** The revision at which each claim was settled or lost, by the job's id and then by the claim's token. */
+  readonly claimEnds: ReadonlyMap<string, ReadonlyMap<number, number>>;
   /** The violations of the key layout, at any revision. */
   readonly violations: readonly Violation[];
   /** The keys of jobs that exist at the end. */
@@ -50,6 +52,7 @@ export function timelineOf(changes: readonly Change[], prefix: string): Timeline
   const keys: QueueKeys = isListed ? new ListedKeys(prefix) : new JobKeys();
   const snapshots = new Map<string, Snapshot>();
   const transitions: Transition[] = [];
+  const claimEnds = new Map<string, Map<number, number>>();
   const violations: Violation[] = [];
   const lastOf = new Map(changes.map((change) => [change.revision, change]));
   for (const [revision, transaction] of Map.groupBy(own, (change) => change.revision)) {
@@ -58,6 +61,8 @@ export function timelineOf(changes: readonly Change[], prefix: string): Timeline
       const before = snapshots.get(id) ?? absent;
       const after = snapshotOf(keys.of(id));
       snapshots.set(id, after);
+      if (before.token !== undefined && before.token !== after.token)
+        claimEnds.getOrInsert(id, new Map()).set(before.token, revision);
       if (differs(before, after)) transitions.push({ id, revision, at, before, after });
       for (const { rule, what } of keys.checkJob(id, after))
         violations.push({ rule, what: `at revision ${revision}, job ${id} ${what}` });
@@ -66,7 +71,7 @@ export function timelineOf(changes: readonly Change[], prefix: string): Timeline
       violations.push({ rule, what: `at revision ${revision}, ${what}` });
   }
   const remaining = [...snapshots.keys()].flatMap((id) => keys.of(id));
-  return { isListed, transitions, violations, remaining: [...remaining, ...keys.shared] };
+  return { isListed, transitions, claimEnds, violations, remaining: [...remaining, ...keys.shared] };
 }
 
 /** The loss of a claim is not a transition: the job is `running` until maintenance returns it. */

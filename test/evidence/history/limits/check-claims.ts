@@ -1,39 +1,87 @@
 import { numberOf, parseFacts } from '../facts.js';
 import { describe, type JobHistory } from '../jobs/job-history.js';
-import type { Transition } from '../jobs/timeline.js';
 import { permitLossesIn } from '../lost-permits.js';
 import type { Violation } from '../record.js';
 import { mayBeRevoked } from '../revoked-tokens.js';
+import { type Claim, type ListedClaim, listedClaimsIn } from './claims.js';
 import type { Clocks } from './clocks.js';
 import { describeScope, type Limits, type Rate, type Scope, type StoredLimits } from './stored-limits.js';
 
-interface Claim extends Transition {
-  readonly group: Scope;
-  /** The revision at which the job was settled or the claim was lost. */
-  readonly endRevision: number;
-  /** The revision from which the claim no longer counts against the queue's concurrency, because its permit expired. */
-  readonly permitLostAt: number;
-  /** The worker ended the claim. After a loss, the job's record outlives it. */
-  readonly isSettled: boolean;
-  /** The worker's wall-clock time when it prepared the claim. */
-  readonly writtenAt: number;
+interface KeyedClaim extends Claim {
   /** The job had expired, so it did not start. */
   readonly isVoid: boolean;
 }
 
-/** Checks each claim against the pause and concurrency of its queue and group, and the rate of its group. */
+/**
+ * Checks each claim against the pause and concurrency of its queue and group, and the rate of its group. In format 2,
+ * the rate of the queue counts claims too.
+ */
 export function checkClaims(history: JobHistory, limits: StoredLimits, clocks: Clocks): Violation[] {
-  const claims = claimsIn(history);
-  const hasLeftWindow = (start: Claim, rate: Rate | undefined, now: number): boolean =>
-    !rate ||
-    clocks.elapsed(start.at, now) >= rate.perMs ||
-    (clocks.mayBeInherited(start.at, now) && clocks.latestWall(now) >= start.writtenAt + rate.perMs);
+  if (history.timeline.isListed) {
+    const claims = listedClaimsIn(history);
+    const rateOf = (claim: ListedClaim, scope: Scope, rate: Rate | undefined): Rate | undefined =>
+      rate ?? (scope === undefined ? claim.workerRate : undefined);
+    return checkLimits(
+      history,
+      { claims, limits, clocks },
+      {
+        rateOf,
+        counts: (start, { scope, rate, claim }) => {
+          const isRefundable = !start.started && start.endRevision <= claim.revision;
+          const own = [start.revision - 1, start.revision].map((at) =>
+            rateOf(start, scope, limits.at(scope, at).rate),
+          );
+          return (
+            !isRefundable && [rate, ...own].every((each) => !hasLeftWindow(clocks, start, each, claim.at))
+          );
+        },
+      },
+    );
+  }
   /** A start that has left the window of one rate does not return to the longer window of the next. */
   const isForgotten = (start: Claim, now: Claim): boolean =>
     limits
       .overrideChanges(start.group)
       .filter(({ revision }) => start.revision <= revision && revision <= now.revision)
-      .some(({ revision, at }) => hasLeftWindow(start, limits.at(start.group, revision - 1).rate, at));
+      .some(({ revision, at }) =>
+        hasLeftWindow(clocks, start, limits.at(start.group, revision - 1).rate, at),
+      );
+  return checkLimits(
+    history,
+    { claims: keyedClaimsIn(history), limits, clocks },
+    {
+      rateOf: (_claim, scope, rate) => (scope === undefined ? undefined : rate),
+      counts: (start, { rate, claim }) =>
+        !start.isVoid && !hasLeftWindow(clocks, start, rate, claim.at) && !isForgotten(start, claim),
+    },
+  );
+}
+
+/** How one format counts claims against rates. */
+interface Rates<Each extends Claim> {
+  /** Returns the rate that a claim has to obey. @param rate the stored rate of the scope, or the common default */
+  rateOf(claim: Each, scope: Scope, rate: Rate | undefined): Rate | undefined;
+  /** Checks whether a start still counts at a later claim. */
+  counts(start: Each, now: { readonly scope: Scope; readonly rate: Rate; readonly claim: Each }): boolean;
+}
+
+function hasLeftWindow(clocks: Clocks, start: Claim, rate: Rate | undefined, now: number): boolean {
+  return (
+    !rate ||
+    clocks.elapsed(start.at, now) >= rate.perMs ||
+    (clocks.mayBeInherited(start.at, now) && clocks.latestWall(now) >= start.writtenAt + rate.perMs)
+  );
+}
+
+function checkLimits<Each extends Claim>(
+  history: JobHistory,
+  {
+    claims,
+    limits,
+    clocks,
+  }: { readonly claims: readonly Each[]; readonly limits: StoredLimits; readonly clocks: Clocks },
+  rates: Rates<Each>,
+): Violation[] {
   const [timeouts, cleanups] = ['timed out', 'cleaned up'].map((what) => history.notes(what));
   /** Checks whether the worker of a timed-out job still has to wait for its handler. */
   const isCleaningUp = ({ id, revision, isSettled }: Claim, now: number): boolean => {
@@ -44,7 +92,7 @@ export function checkClaims(history: JobHistory, limits: StoredLimits, clocks: C
     return now < to.at && clocks.elapsed(from.at, now) < numberOf(from.facts, 'drainTimeoutMs');
   };
 
-  const check = (claim: Claim, scope: Scope, { pause, concurrency, rate }: Limits): Violation[] => {
+  const check = (claim: Each, scope: Scope, { pause, concurrency, rate: common }: Limits): Violation[] => {
     const violation = (rule: string, what: string): Violation[] => [
       { rule, what: `${describe(claim)} was claimed although ${describeScope(scope)} ${what}` },
     ];
@@ -64,10 +112,9 @@ export function checkClaims(history: JobHistory, limits: StoredLimits, clocks: C
     );
     if (busy.length > concurrency)
       return violation('cleanup', `allowed ${concurrency} of the handlers claimed at ${revisionsOf(busy)}`);
-    if (scope === undefined || !rate) return [];
-    const starts = past.filter(
-      (start) => !start.isVoid && !hasLeftWindow(start, rate, claim.at) && !isForgotten(start, claim),
-    );
+    const rate = rates.rateOf(claim, scope, common);
+    if (!rate) return [];
+    const starts = past.filter((start) => rates.counts(start, { scope, rate, claim }));
     return starts.length > rate.max
       ? violation('rate', `allowed ${rate.max} of the starts at ${revisionsOf(starts)}`)
       : [];
@@ -84,7 +131,7 @@ export function checkClaims(history: JobHistory, limits: StoredLimits, clocks: C
 }
 
 /**
- * Checks the queue's rate, which counts handlers. A handler whose limits changed after its claim may start under
+ * Checks the queue's rate in format 1, which counts handlers. A handler whose limits changed after its claim may start under
  * either rate, so it is omitted.
  *
  * @param ofWorkers the `rate` of the workers that have one
@@ -111,7 +158,7 @@ export function checkQueueRate(
   });
 }
 
-function claimsIn(history: JobHistory): Claim[] {
+function keyedClaimsIn(history: JobHistory): KeyedClaim[] {
   const { changes, prefix, timeline } = history;
   const under = (start: string): typeof changes =>
     changes.filter(({ key }) => key.startsWith(prefix + start));

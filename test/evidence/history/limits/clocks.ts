@@ -1,3 +1,4 @@
+import { parseFacts, textOf } from '../facts.js';
 import { type InjectedFaults, latencyOf } from '../injected-faults.js';
 import type { JobHistory } from '../jobs/job-history.js';
 
@@ -13,8 +14,12 @@ export interface ClockSettings {
 export const ordinaryLatencyMs = 10;
 /** The messages that a new limit keeper may need until it has made its first read. */
 const firstReadMessages = 20;
+/** A worker of format 2 keeps its mirror for at least this long after it opened it or found itself dispatching. */
+const mirrorKeptMs = 60_000;
 /** Stored times are rounded. */
 const roundingMs = 2;
+/** The changes of one transaction are recorded within this time. */
+const momentMs = 0.01;
 
 /** Bounds what the clocks of a run can show, and finds when a limit may depend on their agreement. */
 export class Clocks {
@@ -22,10 +27,15 @@ export class Clocks {
   readonly #faults: InjectedFaults;
   /** Each change of the limit keeper. */
   readonly #keepers: { readonly at: number; readonly name: string | undefined }[] = [];
+  /** In format 2: each turn. */
+  readonly #turns: readonly { readonly at: number; readonly worker: string }[];
 
   constructor({ changes, prefix, faults }: JobHistory, settings: ClockSettings) {
     this.#settings = settings;
     this.#faults = faults;
+    this.#turns = changes
+      .filter(({ key }) => key === `${prefix}live/turn`)
+      .map(({ at, value }) => ({ at, worker: textOf(parseFacts(value), 'worker') }));
     const tickets = new Map<string, string>();
     for (const { key, type, value, at } of changes) {
       if (!key.startsWith(`${prefix}limit-keepers/`)) continue;
@@ -48,12 +58,24 @@ export class Clocks {
     return this.#settings.wallStart + this.elapsed(0, at) + aheadMs;
   }
 
-  /** Checks whether a limit keeper may, by `now`, have found a write in its first read instead of watching it. */
+  /** Checks whether a limit keeper or dispatcher may, by `now`, have found a write in its first read instead of watching it. */
   mayBeInherited(writtenAt: number, now: number): boolean {
+    if (this.#turns.length > 0) return this.#hasNewDispatcher(writtenAt, now);
     const keeper = this.#keepers.findLast(({ at }) => at <= now);
     if (keeper?.name === undefined) return true;
     const faults = this.#faults.delaying({ from: writtenAt, to: writtenAt }, keeper.name);
     const latencyMs = latencyOf(faults.filter(({ what }) => what !== 'jumpWall'));
     return writtenAt < keeper.at + firstReadMessages * Math.max(ordinaryLatencyMs, latencyMs);
+  }
+
+  /** Only an earlier turn proves that a worker had a mirror. The turn that ends a pause is recorded a moment later. */
+  #hasNewDispatcher(from: number, to: number): boolean {
+    const workersBetween = (start: number, end: number): Set<string> =>
+      new Set(this.#turns.filter(({ at }) => start < at && at <= end).map(({ worker }) => worker));
+    const [before, after] = [
+      workersBetween(to - mirrorKeptMs, from + momentMs),
+      workersBetween(from + momentMs, to + momentMs),
+    ];
+    return !after.isSubsetOf(before);
   }
 }

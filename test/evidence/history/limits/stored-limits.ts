@@ -40,8 +40,8 @@ export class StoredLimits {
     this.#defaults = defaults;
     for (const change of changes) {
       const key = change.key.startsWith(prefix) ? change.key.slice(prefix.length) : '';
-      if (/^(workers|limits\/.*)\/(limits|overrides|paused)$/.test(key))
-        this.#changes.set(key, [...(this.#changes.get(key) ?? []), change]);
+      const name = controlIn(key) ?? /^limits\/.*\/(overrides|paused)$/.exec(key)?.[0];
+      if (name !== undefined) this.#changes.getOrInsert(name, []).push(change);
     }
   }
 
@@ -66,12 +66,17 @@ export class StoredLimits {
   }
 
   overrideChanges(scope: Scope): readonly Change[] {
-    return this.#changes.get(scope === undefined ? 'workers/limits' : `limits/${scope}/overrides`) ?? [];
+    return this.#changes.get(scope === undefined ? 'limits' : `limits/${scope}/overrides`) ?? [];
   }
 
   pauseChanges(scope: Scope): readonly Change[] {
-    return this.#changes.get(scope === undefined ? 'workers/paused' : `limits/${scope}/paused`) ?? [];
+    return this.#changes.get(scope === undefined ? 'paused' : `limits/${scope}/paused`) ?? [];
   }
+}
+
+/** Returns which of the queue's own limits a key has, in either format. @param key lacks the queue's prefix */
+export function controlIn(key: string): 'limits' | 'paused' | undefined {
+  return /^(?:workers|live\/controls)\/(limits|paused)$/.exec(key)?.[1] as 'limits' | 'paused' | undefined;
 }
 
 export function describeScope(scope: Scope): string {

@@ -1,4 +1,4 @@
-import { type Defaults, StoredLimits } from '../limits/stored-limits.js';
+import { controlIn, type Defaults, type Scope, StoredLimits } from '../limits/stored-limits.js';
 import type { Change, Operation, Violation } from '../record.js';
 import {
   type Absence,
@@ -41,6 +41,8 @@ export interface ProgressHistory extends Timing {
   /** The wall-clock time of all processes at time 0. */
   readonly wallStart: number;
   readonly endedAt: number;
+  /** Whether the queues have format 2. */
+  readonly isListed?: boolean;
   /** The ids that were passed to `change`, and to `forceRelease`. */
   readonly changedIds: ReadonlySet<string>;
   readonly forcedIds: ReadonlySet<string>;
@@ -124,6 +126,11 @@ class ProgressChecker {
   readonly #limits: CurrentLimits;
   /** The jobs that were claimed since the latest check. */
   readonly #claimed: string[] = [];
+  /** In format 2: the claims that exist, and the starts that they count as. */
+  readonly #counted = new Map<
+    string,
+    { readonly id: string; readonly scopes: Scope[]; readonly at: number }
+  >();
   #lastStartAt = 0;
   readonly #rateTickets = new RateTickets((client) => this.#isAbsent(client));
   #absences: { readonly client: string; readonly what: Absence; readonly until: number }[] = [];
@@ -137,7 +144,7 @@ class ProgressChecker {
   constructor(history: ProgressHistory, queue: CheckedQueue) {
     this.#history = history;
     this.#queue = queue;
-    this.#stored = new StoredQueue(history.changedIds);
+    this.#stored = new StoredQueue(prefixOf(history, queue), history);
     const stored = new StoredLimits(history.changes, prefixOf(history, queue), queue);
     this.#limits = new CurrentLimits(stored, history);
     this.#suspects = new Suspects(queue.maxCrashes, history.forcedIds);
@@ -148,7 +155,7 @@ class ProgressChecker {
     this.#stored.apply(change);
     this.#limits.advanceTo(change.revision);
     this.#rateTickets.apply(change);
-    if (change.key === 'workers/limits' && change.type === 'put') this.#restartBufferedWaits();
+    if (controlIn(change.key) === 'limits' && change.type === 'put') this.#restartBufferedWaits();
     const claimed = change.version === 1 && /^active\/([^/]+)$/.exec(change.key)?.[1];
     if (claimed) this.#claimed.push(decodeURIComponent(claimed));
     // A canceled job can finish without starting. Its next run has the same id, but has not waited yet.
@@ -210,6 +217,7 @@ class ProgressChecker {
       const group = this.#stored.unfinished.get(id)?.group;
       if (group !== undefined) this.#limits.recordStart(group, now);
     }
+    if (this.#history.isListed) this.#countClaims(now);
     // Without a successor, a process that returns has yet to catch up on its roles.
     for (const { client, until } of this.#absences)
       if (until < now) this.#recover({ at: now, client, what: 'stall' }, now);
@@ -224,6 +232,24 @@ class ProgressChecker {
       const from = Math.max(since, freeSince, this.#lastStartAt);
       if (now > this.#deadline(from, excuses))
         this.#report('progress', id, `${name} was free from ${Math.round(from)} to ${Math.round(now)} ms`);
+    }
+  }
+
+  /** In format 2, all rates count claims. A job whose worker settles it before it has started is refunded. */
+  #countClaims(now: number): void {
+    const { unfinished } = this.#stored;
+    for (const [claim, { id, scopes, at }] of this.#counted) {
+      const job = unfinished.get(id);
+      if (claimOf(id, job?.token) === claim) continue;
+      this.#counted.delete(claim);
+      if (this.#started.has(claim) || (job && isOrphan(job))) continue;
+      for (const scope of scopes) this.#limits.refundStart(scope, at);
+    }
+    for (const [id, { token, group }] of unfinished) {
+      if (token === undefined || this.#counted.has(claimOf(id, token))) continue;
+      const scopes = [...new Set([undefined, group])];
+      this.#counted.set(claimOf(id, token), { id, scopes, at: now });
+      for (const scope of scopes) this.#limits.recordStart(scope, now);
     }
   }
 
@@ -257,7 +283,7 @@ class ProgressChecker {
       completed,
       limitsOf: (scope) => (scope === undefined ? queueLimits : this.#limits.of(scope)),
       reservedTokens: [...unfinished].filter(
-        ([id, { token }]) => token && !this.#started.has(claimOf(id, token)),
+        ([id, { token }]) => token && !this.#history.isListed && !this.#started.has(claimOf(id, token)),
       ).length,
     };
     const waits = new Map<string, Wait>();
@@ -343,7 +369,7 @@ class ProgressChecker {
         for (const claim of event.claims) {
           this.#handling.add(claim);
           this.#started.add(claim);
-          this.#limits.recordStart(undefined, at);
+          if (!this.#history.isListed) this.#limits.recordStart(undefined, at);
         }
         this.#lastStartAt = at;
         if (worker) worker.freeSlots--;

@@ -1,3 +1,4 @@
+import { listIn, namesIn } from '../jobs/stretches.js';
 import type { Change, Violation } from '../record.js';
 
 /** A handler's start on a job. Jobs are numbered from 0 in the order of the queue. */
@@ -57,4 +58,17 @@ export function withFirstClaims(
     const first = firstClaims.get(start.id);
     return first && batchWorkers.has(first.worker) ? { ...start, token: first.token } : start;
   });
+}
+
+/** Gives a job the revision at which it first left the ready lists, because in format 2, the order holds for offers. */
+export function withFirstOffers(
+  starts: readonly Start[],
+  changes: readonly Pick<Change, 'key' | 'value' | 'revision'>[],
+): Start[] {
+  const offeredAt = new Map<string, bigint>();
+  for (const { key, value, revision } of changes)
+    for (const name of key.includes('/live/assigned/') ? listIn(value).stretches.flatMap(namesIn) : [])
+      offeredAt.getOrInsert(name, BigInt(revision));
+  // A generated id has three digits before its position.
+  return starts.map((start) => ({ ...start, token: offeredAt.get(`=${start.id.slice(3, 31)}`)! }));
 }

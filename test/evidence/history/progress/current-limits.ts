@@ -2,16 +2,21 @@ import type { Scope, StoredLimits } from '../limits/stored-limits.js';
 import { pauseLeaseMs, type Timing, withWholeBlocks } from './bounds.js';
 import type { ScopeView } from './may-start.js';
 
+interface Conditions extends Timing {
+  readonly wallStart: number;
+  readonly isListed?: boolean;
+}
+
 /** The limits of a queue and its groups during a replay, including the times by which they may end late. */
 export class CurrentLimits {
   readonly #stored: StoredLimits;
-  readonly #timing: Timing & { readonly wallStart: number };
+  readonly #timing: Conditions;
   readonly #starts = new Map<Scope, number[]>();
   readonly #disturbances: { readonly from: number; readonly to: number }[] = [];
   readonly #views = new Map<Scope, ScopeView>();
   #revision = 0;
 
-  constructor(stored: StoredLimits, timing: Timing & { readonly wallStart: number }) {
+  constructor(stored: StoredLimits, timing: Conditions) {
     this.#stored = stored;
     this.#timing = timing;
   }
@@ -23,6 +28,13 @@ export class CurrentLimits {
 
   recordStart(scope: Scope, at: number): void {
     this.#starts.set(scope, [...(this.#starts.get(scope) ?? []), at]);
+    this.#views.clear();
+  }
+
+  /** Forgets a start of `recordStart`, whose job has not used it. */
+  refundStart(scope: Scope, at: number): void {
+    const starts = this.#starts.get(scope) ?? [];
+    this.#starts.set(scope, starts.toSpliced(starts.indexOf(at), 1));
     this.#views.clear();
   }
 
@@ -40,17 +52,17 @@ export class CurrentLimits {
 
   #viewOf(scope: Scope): ScopeView {
     const { concurrency, rate, pause } = this.#stored.at(scope, this.#revision);
-    const isQueue = scope === undefined;
+    const hasTickets = scope === undefined && !this.#timing.isListed;
     const starts = (rate && this.#starts.get(scope)?.slice(-rate.max)) ?? [];
     return {
       concurrency,
-      rate: rate && isQueue ? withWholeBlocks(rate) : rate,
+      rate: rate && hasTickets ? withWholeBlocks(rate) : rate,
       pausedUntil: pause && pause.until + (this.#seenBy(pause.at) > pause.at ? pauseLeaseMs : 0),
-      starts: starts.map((at) => this.#timing.wallStart + (isQueue ? at : this.#seenBy(at))),
+      starts: starts.map((at) => this.#timing.wallStart + (hasTickets ? at : this.#seenBy(at))),
     };
   }
 
-  /** Returns the time by which the limit keeper has seen a write. */
+  /** Returns the time by which the limit keeper or the dispatcher has seen a write. */
   #seenBy(writtenAt: number): number {
     return this.#disturbances.reduce((at, { from, to }) => (from <= at && at < to ? to : at), writtenAt);
   }

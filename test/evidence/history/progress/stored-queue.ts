@@ -1,5 +1,6 @@
+import { ListedKeys } from '../jobs/listed-keys.js';
 import { isUnfinished, snapshotOf, type StoredKey } from '../jobs/snapshot.js';
-import { jobKey, JobKeys } from '../jobs/timeline.js';
+import { JobKeys, type QueueKeys } from '../jobs/timeline.js';
 import type { Change } from '../record.js';
 import type { Job } from './may-start.js';
 
@@ -24,10 +25,14 @@ interface StoredSchedule {
 export class StoredQueue {
   readonly unfinished: Map<string, StoredJob> = new Map();
   readonly completed: Set<string> = new Set();
-  readonly #keys = new JobKeys();
+  readonly #keys: QueueKeys;
   readonly #changedIds: ReadonlySet<string>;
 
-  constructor(changedIds: ReadonlySet<string>) {
+  constructor(
+    prefix: string,
+    { changedIds, isListed }: { readonly changedIds: ReadonlySet<string>; readonly isListed?: boolean },
+  ) {
+    this.#keys = isListed ? new ListedKeys(prefix) : new JobKeys();
     this.#changedIds = changedIds;
   }
 
@@ -35,7 +40,7 @@ export class StoredQueue {
   apply(change: Change): void {
     const { key, type, value } = change;
     if (key.startsWith('schedule/')) this.#set(key, type === 'put' ? nextOccurrence(value) : undefined);
-    else if (jobKey.test(key))
+    else
       for (const id of this.#keys.apply(change))
         this.#set(id, jobOf(this.#keys.of(id), { wasChanged: this.#changedIds.has(id) }));
   }
@@ -64,7 +69,7 @@ function jobOf(
   const delayedUntil = isDelayed ? parseInt(key.slice('delayed/'.length).slice(0, 16), 16) : 0;
   return {
     ...newJob(state, state === 'held' ? heldUntil : delayedUntil, content?.options),
-    hasGroupSlot: keys.some(({ kind }) => kind === 'slot'),
+    hasGroupSlot: state === 'running' || keys.some(({ kind }) => kind === 'slot'),
     after: state === 'held' ? (record.after ?? []) : [],
     crashes: record.crashes ?? 0,
     since: record.since,

@@ -33,8 +33,6 @@ export class Actor {
   readonly limits: Defaults | undefined;
   /** Undefined unless this client uses `keepRecent`, which may be 0, `recent` and `clearFinished`. */
   readonly keepRecent: number | undefined;
-  /** Whether the queue has pauses, rates, `prefetch` and `workBatches`, which format 2 lacks. */
-  readonly hasAllFeatures: boolean;
   readonly #name: string;
 
   constructor(context: WorkloadContext, { misusesApi, queue, name, limits }: ActorOptions) {
@@ -42,7 +40,6 @@ export class Actor {
     this.misusesApi = misusesApi;
     this.#name = name ?? queueName;
     this.limits = limits;
-    this.hasAllFeatures = context.queueFormat === undefined;
     this.keepRecent = context.keepRecent;
     this.queue = queue ?? queues.get(context.conclave) ?? this.#openQueue();
   }

@@ -10,8 +10,8 @@ const drainTimeoutMs = 300;
 
 /** Runs a worker with an erratic handler until `signal` aborts. */
 export async function work(actor: Actor, signal: AbortSignal): Promise<void> {
-  const hasRate = actor.hasAllFeatures && actor.withProbability(0.25);
-  const isBatched = actor.hasAllFeatures && actor.withProbability(0.25);
+  const hasRate = actor.withProbability(0.25);
+  const isBatched = actor.withProbability(0.25);
   const prefetch = hasRate || isBatched ? undefined : prefetchOf(actor);
   const options = {
     signal,
@@ -61,7 +61,7 @@ export async function receiveOne(actor: Actor): Promise<void> {
   const timeoutMs = actor.pick([0, 300]);
   await actor.call('receive', {}, async () => {
     await using delivery = await actor.queue.receive({ timeoutMs });
-    await ack(actor, delivery, start(actor, delivery, {}));
+    await ack(actor, delivery, start(actor, delivery, { isReceived: true }));
   });
 }
 
@@ -75,7 +75,7 @@ export function completeAll(actor: Actor, signal: AbortSignal): Promise<void> {
 
 /** Returns the option for some of the workers. */
 function prefetchOf(actor: Actor): { readonly prefetch: number } | undefined {
-  if (!actor.hasAllFeatures || actor.limits?.groupRate || actor.limits?.maxRunning) return undefined;
+  if (actor.limits?.groupRate || actor.limits?.maxRunning) return undefined;
   return actor.withProbability(0.3) ? { prefetch: actor.integer(1, 6) } : undefined;
 }
 

@@ -1,5 +1,7 @@
+import type { Queue, QueueOptions } from '../../../../src/index.js';
 import type { Random } from '../../../../src/testing/random.js';
 import type { CheckedQueue, WorkerEvent } from '../../history/progress/check-progress.js';
+import { inQueueFormat } from '../client-context.js';
 import { Actor } from '../mixed/actor.js';
 import { drawDefaults } from '../mixed/limit.js';
 import type { WorkloadContext } from '../workload.js';
@@ -51,7 +53,7 @@ export function openQueue(process: FleetProcess, spec: QueueSpec): Actor {
   const validate = (value: unknown): Promise<{ value: unknown }> =>
     process.pause(process.random.between(0, 3)).then(() => ({ value }));
   const schema = { '~standard': { version: 1, vendor: 'test', validate } } as const;
-  const queue = process.conclave.queue(name, {
+  const queue = queueOf(process, name, {
     groupConcurrency,
     strictGroupOrder,
     maxCrashes,
@@ -66,12 +68,16 @@ export function openQueue(process: FleetProcess, spec: QueueSpec): Actor {
 
 /** Opens a queue as the CLI does, which does not know the application's options. */
 export function openQueueAsCli(process: FleetProcess, spec: QueueSpec): Actor {
-  return actorOf(process, spec, process.conclave.queue(spec.name));
+  return actorOf(process, spec, queueOf(process, spec.name));
 }
 
 /** Opens a queue as a producer whose code has other defaults than the workers'. */
 export function openQueueAsProducer(process: FleetProcess, spec: QueueSpec): Actor {
-  return actorOf(process, spec, process.conclave.queue(spec.name, drawDefaults(process.random)));
+  return actorOf(process, spec, queueOf(process, spec.name, drawDefaults(process.random)));
+}
+
+function queueOf(process: FleetProcess, name: string, options?: QueueOptions): Queue {
+  return inQueueFormat(process, () => process.conclave.queue(name, options));
 }
 
 function actorOf(process: FleetProcess, spec: QueueSpec, queue: Actor['queue']): Actor {

@@ -103,6 +103,9 @@ class ReportingWorker {
   async handle(deliveries: readonly Delivery[]): Promise<void> {
     const claims = deliveries.map(({ id, fencingToken }) => claimOf(id, fencingToken));
     this.#process.note(`${this.#kind} start`, this.#names.queue);
+    const isReceived = this.#kind === 'receiving' || this.#kind === 'polling';
+    for (const { id, fencingToken } of deliveries)
+      this.#actor.note('started', { id, token: Number(fencingToken), isReceived });
     this.#process.report({ ...this.#names, what: 'handling', claims });
     const running = deliveries.map((delivery) => this.#run(delivery));
     await Promise.allSettled(running);
