@@ -57,8 +57,8 @@ function* starts({ changes, prefix }: JobHistory, claims: readonly ListedClaim[]
   /** The entries of each note, and their sums by scope and run: in all notes, and in those that a turn has deleted. */
   const notes = new Map<string, (readonly [scope: string, revision: number, count: number])[]>();
   const [noted, folded] = [new Map<string, number>(), new Map<string, number>()];
-  const add = (sums: Map<string, number>, name: string, count: number): number =>
-    sums.set(name, (sums.get(name) ?? 0) + count).get(name)!;
+  const add = (sums: Map<string, number>, name: string, count: number): void =>
+    void sums.set(name, (sums.get(name) ?? 0) + count);
   const own = changes.filter(({ key }) => key.startsWith(folder));
   for (const [revision, transaction] of Map.groupBy(own, (change) => change.revision)) {
     for (const { type, key, value } of transaction.filter((each) => each.key.startsWith(`${folder}note/`))) {
@@ -72,8 +72,9 @@ function* starts({ changes, prefix }: JobHistory, claims: readonly ListedClaim[]
         ...note.refunds.map(([scope, run]) => [scope, run, -1] as const),
       ];
       notes.set(key, entries);
-      for (const [scope, run, count] of entries) {
-        const left = add(noted, `${scope}/${run}`, count);
+      for (const [scope, run, count] of entries) add(noted, `${scope}/${run}`, count);
+      for (const [scope, run] of entries) {
+        const left = noted.get(`${scope}/${run}`) ?? 0;
         const used = (byRun.get(run) ?? []).filter(
           ({ group, started, endRevision }) =>
             [group, ''].includes(scope) && (started ?? revision < endRevision),
