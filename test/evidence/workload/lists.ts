@@ -74,18 +74,20 @@ function onLists(workload: Workload, sometimes: readonly string[]): Workload {
   };
 }
 
-/** Adapts a workload with the checkers of `history/jobs`. After a restore, only their checks of the stored keys apply. */
+/**
+ * Adapts a workload with the checkers of `history/jobs`. After a restore, only their checks of the stored keys apply,
+ * and those of claims against pauses and concurrency.
+ */
 function onTimeline(workload: Workload, sometimes: readonly string[]): Workload {
   return {
     ...inFormat2(workload, sometimes),
     check(evidence) {
       const history = historyOf(evidence);
-      if (history.notes(restored).length === 0) return [...workload.check(evidence), ...checkRuns(history)];
-      return [...history.timeline.violations, ...checkDrained(history), ...checkRuns(history)].map(
-        ({ rule, what }) => ({
-          rule,
-          what: `in a run with a restore, ${what}`,
-        }),
+      const own = workload.check(evidence);
+      if (history.notes(restored).length === 0) return [...own, ...checkRuns(history)];
+      const claims = own.filter(({ rule, what }) => rule === 'concurrency' || what.endsWith('was paused'));
+      return [...history.timeline.violations, ...checkDrained(history), ...claims, ...checkRuns(history)].map(
+        ({ rule, what }) => ({ rule, what: `in a run with a restore, ${what}` }),
       );
     },
   };

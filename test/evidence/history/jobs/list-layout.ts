@@ -133,7 +133,7 @@ export function checkCounters(
       counters.length > 0 ? counted === others.length : others.every(needsNoCounter),
       `the counters state ${counted} of ${others.length} changes`,
     ],
-    // The pruner recreates `arrivals` with an empty value, and a `resume` may find no pause.
+    // The pruner recreates `arrivals` with an empty value, and a change of limits may find nothing to do.
     [
       others.length > 0 || counters.every(({ key }) => key === 'live/arrivals'),
       'moves was written without a change',

@@ -1,5 +1,5 @@
 import { numberOf, textOf } from '../facts.js';
-import { isInProgress, type JobHistory } from '../jobs/job-history.js';
+import { describe, isInProgress, type JobHistory } from '../jobs/job-history.js';
 import type { Transition } from '../jobs/timeline.js';
 import type { Change, Operation, Violation } from '../record.js';
 import type { Clocks } from './clocks.js';
@@ -58,6 +58,18 @@ export function checkPauses(history: JobHistory, limits: StoredLimits, clocks: C
     );
   };
 
+  /** In format 2, the transaction of a settlement usually claims the worker's next job. */
+  const claimsBeside = (call: Operation): Transition[] => {
+    const { revision = 0 } =
+      (history.timeline.isListed && call.call === 'postpone' && settlementOf(call)) || {};
+    const scope = scopeOf(call);
+    if (limits.at(scope, revision).pause?.until !== untilOf(call)) return [];
+    return history.timeline.transitions.filter(
+      ({ after }) =>
+        after.token === revision && (scope === undefined || scope === after.content?.options.group),
+    );
+  };
+
   const problems = limits.scopes.flatMap((scope) =>
     limits.pauseChanges(scope).flatMap((change) => {
       const problem = problemOf(scope, change);
@@ -67,7 +79,10 @@ export function checkPauses(history: JobHistory, limits: StoredLimits, clocks: C
     }),
   );
   const missing = requests.filter(isMissing).map(({ id, call }) => `${id} (${call}) stored no pause`);
-  return [...problems, ...missing].map((what) => ({ rule: 'pause', what }));
+  const beside = requests
+    .flatMap(claimsBeside)
+    .map((claim) => `${describe(claim)} was claimed beside a postponement`);
+  return [...problems, ...missing, ...beside].map((what) => ({ rule: 'pause', what }));
 }
 
 function scopeOf({ input }: Operation): Scope {
