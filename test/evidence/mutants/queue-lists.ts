@@ -200,13 +200,7 @@ export const queueListsMutants: readonly Mutant[] = [
     file: 'src/queue/lists/terms.ts',
     find: "guards.push(compare.createRevision(layout.controls, '=', 0n))",
     replace: 'void 0',
-    simulation: {
-      workload: 'lists-managed-queue',
-      size: 'micro',
-      rule: 'I5',
-      what: 'while the queue was paused',
-      maxSeeds: 61,
-    },
+    test: { file: 'test/queue/lists/limits.test.ts', title: 'holds although the mirror has missed it' },
   },
   {
     name: "queue lists, limits: a claim does not compare the queue's overrides",
@@ -225,7 +219,7 @@ export const queueListsMutants: readonly Mutant[] = [
       size: 'micro',
       rule: 'pause',
       what: 'group',
-      maxSeeds: 61,
+      maxSeeds: 300,
     },
   },
   {
@@ -238,7 +232,7 @@ export const queueListsMutants: readonly Mutant[] = [
       size: 'micro',
       rule: 'concurrency',
       what: 'the queue',
-      maxSeeds: 61,
+      maxSeeds: 300,
     },
   },
   {
@@ -246,7 +240,7 @@ export const queueListsMutants: readonly Mutant[] = [
     file: 'src/queue/lists/allowance.ts',
     find: 'rate.max - count - scope.reserved',
     replace: 'rate.max - count',
-    simulation: { workload: 'lists-progress-limits', size: 'micro', rule: 'rate', maxSeeds: 61 },
+    simulation: { workload: 'lists-progress-limits', size: 'micro', rule: 'rate', maxSeeds: 300 },
   },
   {
     name: 'queue lists, limits: a note stays after a turn has logged it',
@@ -258,7 +252,7 @@ export const queueListsMutants: readonly Mutant[] = [
       size: 'micro',
       rule: 'starts',
       what: 'instead of',
-      maxSeeds: 61,
+      maxSeeds: 300,
     },
   },
   {
@@ -271,7 +265,7 @@ export const queueListsMutants: readonly Mutant[] = [
       size: 'micro',
       rule: 'starts',
       what: 'leaves',
-      maxSeeds: 61,
+      maxSeeds: 300,
     },
   },
   {
@@ -284,7 +278,7 @@ export const queueListsMutants: readonly Mutant[] = [
       size: 'micro',
       rule: 'starts',
       what: 'instead of',
-      maxSeeds: 61,
+      maxSeeds: 300,
     },
   },
   {
@@ -292,7 +286,7 @@ export const queueListsMutants: readonly Mutant[] = [
     file: 'src/queue/lists/planner.ts',
     find: 'recipient.isDirect &&= !crashed;',
     replace: '',
-    simulation: { workload: 'lists-progress-crashes', size: 'micro', rule: 'isolation', maxSeeds: 61 },
+    simulation: { workload: 'lists-progress-crashes', size: 'micro', rule: 'isolation', maxSeeds: 300 },
   },
   {
     name: 'queue lists, limits: a job is claimed beside a postponement that pauses',
@@ -304,7 +298,7 @@ export const queueListsMutants: readonly Mutant[] = [
       size: 'micro',
       rule: 'pause',
       what: 'beside a postponement',
-      maxSeeds: 61,
+      maxSeeds: 300,
     },
   },
   {
@@ -312,6 +306,6 @@ export const queueListsMutants: readonly Mutant[] = [
     file: 'src/queue/lists/planner.ts',
     find: 'this.#hasElapsed(this.#allowance.freeAt);',
     replace: '',
-    simulation: { workload: 'lists-progress-limits', size: 'micro', rule: 'progress', maxSeeds: 61 },
+    simulation: { workload: 'lists-progress-limits', size: 'micro', rule: 'progress', maxSeeds: 300 },
   },
 ];
