@@ -49,15 +49,7 @@ export const listWorkloads: readonly Workload[] = [
   onLists(silentWorkQueue, ['events dropped', 'mirror reloaded', 'restored']),
   onLists(flowQueue, takeovers),
   onTimeline(mixedQueue, []),
-  {
-    ...onTimeline(limitedQueue, [
-      ...takeovers,
-      'start refunded',
-      'pause ended by a turn',
-      'suspect deferred',
-    ]),
-    skipsShortRun: false,
-  },
+  onTimeline(limitedQueue, [...takeovers, 'start refunded', 'pause ended by a turn', 'suspect deferred']),
   onTimeline(stalledQueue, takeovers),
   onTimeline(boundedQueue, []),
   onTimeline(typedQueue, []),
