@@ -158,7 +158,7 @@ export class Frontend {
       });
       return {
         send: (command) => {
-          if (command.kind === 'create' && toText(command.range.key).endsWith('/live/')) {
+          if (command.kind === 'create' && toText(command.range.key).endsWith('/limits/')) {
             mirrors.add(command.watchId);
             if (hasStaleMirror) this.onEventLoss('mirror reloaded');
             hasStaleMirror = false;
