@@ -290,7 +290,7 @@ export const queueListsMutants: readonly Mutant[] = [
   },
   {
     name: 'queue lists, limits: a job is claimed beside a postponement that pauses',
-    file: 'src/queue/lists/worker.ts',
+    file: 'src/queue/lists/claimer.ts',
     find: 'isRecall || settling.pauses.length > 0 ||',
     replace: 'isRecall ||',
     simulation: {
