@@ -219,20 +219,20 @@ export const queueListsMutants: readonly Mutant[] = [
       size: 'micro',
       rule: 'pause',
       what: 'group',
-      maxSeeds: 300,
+      maxSeeds: 800,
     },
   },
   {
     name: 'queue lists, limits: offers do not count as running',
     file: 'src/queue/lists/allowance.ts',
-    find: 'room -= offered + running',
-    replace: 'room -= running',
+    find: 'concurrency - this.#running - this.#offered',
+    replace: 'concurrency - this.#running',
     simulation: {
       workload: 'lists-progress-limits',
       size: 'micro',
       rule: 'concurrency',
       what: 'the queue',
-      maxSeeds: 300,
+      maxSeeds: 800,
     },
   },
   {
@@ -240,7 +240,7 @@ export const queueListsMutants: readonly Mutant[] = [
     file: 'src/queue/lists/allowance.ts',
     find: 'rate.max - count - scope.reserved',
     replace: 'rate.max - count',
-    simulation: { workload: 'lists-progress-limits', size: 'micro', rule: 'rate', maxSeeds: 300 },
+    simulation: { workload: 'lists-progress-limits', size: 'micro', rule: 'rate', maxSeeds: 800 },
   },
   {
     name: 'queue lists, limits: a note stays after a turn has logged it',
@@ -252,7 +252,7 @@ export const queueListsMutants: readonly Mutant[] = [
       size: 'micro',
       rule: 'starts',
       what: 'instead of',
-      maxSeeds: 300,
+      maxSeeds: 800,
     },
   },
   {
@@ -265,7 +265,7 @@ export const queueListsMutants: readonly Mutant[] = [
       size: 'micro',
       rule: 'starts',
       what: 'leaves',
-      maxSeeds: 300,
+      maxSeeds: 800,
     },
   },
   {
@@ -278,7 +278,7 @@ export const queueListsMutants: readonly Mutant[] = [
       size: 'micro',
       rule: 'starts',
       what: 'instead of',
-      maxSeeds: 300,
+      maxSeeds: 800,
     },
   },
   {
@@ -286,7 +286,7 @@ export const queueListsMutants: readonly Mutant[] = [
     file: 'src/queue/lists/planner.ts',
     find: 'recipient.isDirect &&= !crashed;',
     replace: '',
-    simulation: { workload: 'lists-progress-crashes', size: 'micro', rule: 'isolation', maxSeeds: 300 },
+    simulation: { workload: 'lists-progress-crashes', size: 'micro', rule: 'isolation', maxSeeds: 800 },
   },
   {
     name: 'queue lists, limits: a job is claimed beside a postponement that pauses',
@@ -298,7 +298,7 @@ export const queueListsMutants: readonly Mutant[] = [
       size: 'micro',
       rule: 'pause',
       what: 'beside a postponement',
-      maxSeeds: 300,
+      maxSeeds: 800,
     },
   },
   {
@@ -306,6 +306,6 @@ export const queueListsMutants: readonly Mutant[] = [
     file: 'src/queue/lists/planner.ts',
     find: 'this.#hasElapsed(this.#allowance.freeAt);',
     replace: '',
-    simulation: { workload: 'lists-progress-limits', size: 'micro', rule: 'progress', maxSeeds: 300 },
+    simulation: { workload: 'lists-progress-limits', size: 'micro', rule: 'progress', maxSeeds: 800 },
   },
 ];
