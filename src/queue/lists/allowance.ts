@@ -66,8 +66,8 @@ export class Allowance {
     const { concurrency, rate } = this.#queueLimits(entry);
     const groups = [...new Set(stretches.flatMap(({ group }) => group ?? []))]
       .map((group) => {
-        const own = this.#groupLimits(entry, group);
-        return [group, limits.scope(group)?.revision ?? 0, own.rate?.perMs ?? 0, own.concurrency] as const;
+        const { rate: ofGroup } = this.#groupLimits(entry, group);
+        return [group, limits.scope(group)?.revision ?? 0, ofGroup?.perMs ?? 0] as const;
       })
       .filter(([, overrides, perMs]) => overrides + perMs > 0);
     return {

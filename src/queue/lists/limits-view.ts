@@ -75,7 +75,7 @@ export class LimitsView {
   #groupMax = Infinity;
   #hasEmptyOverrides = false;
 
-  /** @param onGroup called when `holdsBack` has a new result for a group */
+  /** @param onGroup called when a group has a new concurrency, or `holdsBack` a new result */
   constructor(keys: ListKeys, clock: RevisionClock, onGroup: (group: string) => void) {
     this.#keys = keys;
     this.#clock = clock;
@@ -202,6 +202,7 @@ export class LimitsView {
   #update(name: string, now: number, change?: (scope: Scope) => void): void {
     const scope = this.#open(name);
     const wasHeldBack = this.holdsBack(name);
+    const { concurrency } = scope.overrides;
     for (const index of [this.byPauseEnd, this.byExpiry, this.#parked]) index.delete(scope);
     change?.(scope);
     const { log, notes, overrides, pause } = scope;
@@ -218,7 +219,7 @@ export class LimitsView {
     if (scope.expiresAt < Infinity) this.byExpiry.add(scope);
     if (scope.parkedUntil !== undefined) this.#parked.add(scope);
     this.#dropIfEmpty(scope);
-    if (wasHeldBack !== this.holdsBack(name)) this.#onGroup(name);
+    if (wasHeldBack !== this.holdsBack(name) || concurrency !== overrides.concurrency) this.#onGroup(name);
   }
 
   #open(name: string): Scope {

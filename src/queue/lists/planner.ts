@@ -332,7 +332,7 @@ class Planner {
     const room = this.#allowance.ofGroup(entry, group);
     const lists: Waiting[] = [];
     for (const list of this.#view.listsOf(group).take(Math.max(0, room))) {
-      if (list.content.dueAt !== undefined) break;
+      if (list.content.dueAt !== undefined) continue;
       // The next plan orders another priority among the other groups.
       if (list.content.priority !== priority || lists.length > this.#budget) {
         this.#hasBacklog = true;
@@ -377,8 +377,10 @@ class Planner {
       else change.change(remove(key));
     }
     for (const group of this.#groups) {
-      const next = this.#view.listsOf(group).find((list) => !this.#taken.has(list));
-      if (!next || next.content.dueAt !== undefined) continue;
+      const next = this.#view
+        .listsOf(group)
+        .find((list) => !this.#taken.has(list) && list.content.dueAt === undefined);
+      if (!next) continue;
       change.expect(next.key, next.modRevision);
       change.wait({ ...next.content, rank: Number(this.#view.revision) + 1 });
     }

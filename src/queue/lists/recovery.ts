@@ -29,11 +29,9 @@ import { nextRecord } from '../model/transition.js';
 import { bodyReads, type WithBody, withBodies } from './bodies.js';
 import { forgetOps, ListChange, type ListedJob } from './change.js';
 import type { Recovery } from './dispatcher.js';
-import type { LimitsView } from './limits-view.js';
 import { fittingIn } from './planner.js';
 import { Pruner } from './pruner.js';
 import { namesOf, slice, type Stretch } from './stretch.js';
-import { queueScope } from './terms.js';
 import type { Run } from './values.js';
 import type { Member, QueueView, Stored } from './view.js';
 
@@ -129,11 +127,7 @@ export class RunRecovery implements Recovery {
   }
 
   /** @returns false if all of the run's orphans have to wait for a marker */
-  async #recover(
-    { keys, limits }: QueueView,
-    { name: worker, entry }: Member,
-    run: StoredRun,
-  ): Promise<boolean> {
+  async #recover({ keys }: QueueView, { name: worker, entry }: Member, run: StoredRun): Promise<boolean> {
     const context = this.#context;
     const { client } = context;
     const { by } = run.content;
@@ -161,7 +155,7 @@ export class RunRecovery implements Recovery {
       const bytes = Math.max(job.job.stretch.bytes, job.body?.value.length ?? 0);
       if (!job.body) change.add(...forgetOps(keys, job.job));
       else if (loss && (!loss.isDead || fittingIn(maxBytes, change.bytes, bytes) > 0))
-        afterwards.push(await this.#addJob(change, job, { loss, run, limits }));
+        afterwards.push(await this.#addJob(change, job, { loss, run }));
       else {
         rest.push({ ...job.job.stretch, bytes });
         continue;
@@ -188,7 +182,7 @@ export class RunRecovery implements Recovery {
   async #addJob(
     change: ListChange,
     { job, body: kv, record: before }: WithBody<ListedJob>,
-    { loss, run, limits }: { readonly loss: Loss; readonly run: StoredRun; readonly limits: LimitsView },
+    { loss, run }: { readonly loss: Loss; readonly run: StoredRun },
   ): Promise<() => Promise<void> | void> {
     const context = this.#context;
     const { by } = run.content;
@@ -221,9 +215,7 @@ export class RunRecovery implements Recovery {
     } else {
       const dueAt = loss.delayMs > 0 ? dueTimeOf(at + loss.delayMs) : undefined;
       // A delayed job would block all of its group's slots, instead of the one that it had.
-      const { concurrency = by.groupConcurrency } =
-        limits.scope(job.stretch.group ?? queueScope)?.overrides ?? {};
-      const isFirst = dueAt === undefined || concurrency === 1 || by.strictGroupOrder;
+      const isFirst = dueAt === undefined || by.groupConcurrency === 1;
       change.move(job, {
         record,
         dueAt,

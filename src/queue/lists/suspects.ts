@@ -69,7 +69,7 @@ export class Suspects {
   /** Moves the suspects out of an offer. @returns the other jobs, and what to do once the change is applied */
   defer(
     change: ListChange,
-    { stretches, terms, isLast }: Offer,
+    { stretches, isLast }: Offer,
   ): { readonly rest: readonly Stretch[]; readonly onApplied: (revision: bigint) => void } {
     const isolation = this.#isolation;
     const suspects = stretches.filter((each) => isolation.isSuspect(each));
@@ -78,10 +78,8 @@ export class Suspects {
     for (const [i, stretch] of suspects.entries()) {
       const { runAt, delayMs, makesRoom } = isolation.deferralOf(stretch, i === 0);
       const job = { stretch, name: namesOf(stretch)[0] ?? '' };
-      // A delayed job would block all of its group's slots, instead of the one that it had.
-      const [, , , concurrency = this.#settings.groupConcurrency] =
-        terms?.groups?.find(([group]) => group === stretch.group) ?? [];
-      const isFirst = concurrency === 1;
+      // With a higher default, a delayed job would block all of its group's slots, instead of the one that it had.
+      const isFirst = this.#settings.groupConcurrency === 1;
       const key = change.move(job, { dueAt: dueTimeOf(runAt), delayMs, isFirst, keepsPosition: true });
       if (makesRoom) next = { ...job, key };
     }

@@ -13,10 +13,8 @@ export interface Terms {
   readonly isLimited?: true | undefined;
   /** The window of the queue's rate. */
   readonly perMs?: number | undefined;
-  /** The groups that have overrides or a rate. The revision or the window is 0 if the group lacks that. */
-  readonly groups?:
-    | readonly (readonly [group: string, revision: number, perMs: number, concurrency: number])[]
-    | undefined;
+  /** The groups that have overrides or a rate. A number is 0 if the group lacks that. */
+  readonly groups?: readonly (readonly [group: string, revision: number, perMs: number])[] | undefined;
 }
 
 /** Jobs that are offered or claimed under the same terms. */

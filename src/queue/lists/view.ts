@@ -142,10 +142,14 @@ export class QueueView {
   /** Makes a change, and updates the group's entry in `heads`. */
   #changeGroup(group: string | undefined, change?: () => void): void {
     if (group === undefined) return change?.();
-    const oldHead = this.listsOf(group).next().value;
+    const firstDue = (): Waiting | undefined =>
+      this.listsOf(group).find(({ content }) => content.dueAt === undefined);
+    const oldHead = firstDue();
     if (oldHead) this.heads.delete(oldHead);
     change?.();
-    const head = this.listsOf(group).next().value;
+    // A delayed job keeps one slot, which is the only one unless the group has an override.
+    const hasMoreSlots = (this.limits.scope(group)?.overrides.concurrency ?? 1) > 1;
+    const head = hasMoreSlots ? firstDue() : this.listsOf(group).next().value;
     if (head && head.content.dueAt === undefined && !this.limits.holdsBack(group)) this.heads.add(head);
   }
 

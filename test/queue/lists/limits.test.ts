@@ -1,6 +1,9 @@
-import { describe, expect, it, vi } from 'vitest';
-import { prefix } from '../../../src/index.js';
-import { Allowance } from '../../../src/queue/lists/allowance.js';
+import { describe, expect, it } from 'vitest';
+import { prefix, toText } from '../../../src/index.js';
+import { RevisionClock } from '../../../src/queue/limits/revision-clock.js';
+import { ListKeys } from '../../../src/queue/lists/keys.js';
+import { QueueView } from '../../../src/queue/lists/view.js';
+import { QueueLayout } from '../../../src/queue/model/keys.js';
 import { Random, World } from '../../../src/testing/index.js';
 import { Frontend } from '../../evidence/simulation/frontend.js';
 import { perHour, perSecond, Tenants, upTo } from '../limits/tenants.js';
@@ -227,6 +230,30 @@ it('a worker keeps its jobs ahead if the rate of an idle worker forbids them', a
   await t.world.advance(2_000);
 });
 
+// guarantees.md: queue-progress
+it('a job that is delayed after crashes keeps only one of the slots of an override', async () => {
+  await using world = await World.open();
+  const queue = (await world.client()).queue('q', { maxCrashes: 9 });
+  await queue.enqueueAll(upTo(3).map((value) => ({ value, id: `${value}`, group: 'a' })));
+  for (const _ of upTo(2)) {
+    await world.run(queue.receive());
+    await world.run(queue.forceRelease('0'));
+  }
+  const started: unknown[] = [];
+  for (const _ of upTo(2))
+    queue.receive().then(
+      ({ value }) => started.push(value),
+      () => {},
+    );
+  await world.advance(50);
+  expect(started).toEqual([]);
+
+  await queue.setLimits({ group: 'a', concurrency: 2 });
+  await world.advance(50);
+
+  expect(started).toEqual([1]);
+});
+
 it('concurrent postponements store their pauses in one request', async () => {
   await using world = await World.open({ trace: false });
   const client = await world.client();
@@ -250,13 +277,13 @@ it.each(['pause', 'rate'])('a plan does not visit the groups that a %s holds bac
   await t.world.run(t.queue.enqueueAll([...groups, ...groups].map((group) => ({ value: 0, group }))));
   await t.worker({ groupRate: perHour(1) }, { concurrency: 50 });
   await t.world.advance(1_000);
-  using visits = vi.spyOn(Allowance.prototype, 'ofGroup');
+  const keys = new ListKeys(new QueueLayout('conclave', 'q'));
+  const view = new QueueView(keys, new RevisionClock(t.world));
 
-  await t.enqueue(1, 'free');
-  await t.world.advance(10);
+  for (const kv of (await t.world.store.get(keys.mirrored)).kvs) view.set(toText(kv.key), kv, t.world.now());
 
-  expect(t.starts.at(-1)?.group).toBe('free');
-  expect(visits.mock.calls.length).toBeLessThan(10);
+  expect(view.waitingLists).toBeGreaterThanOrEqual(groups.length);
+  expect([...view.candidates()]).toEqual([]);
 });
 
 it('a high rate keeps a few small keys', async () => {
@@ -304,9 +331,9 @@ it('two `work` calls of one client each keep to their own rate', async () => {
   await using t = await Tenants.open();
   const counts = [0, 0];
   await t.enqueue(50);
-  void t.queue.work(() => void counts[0]!++, { rate: perHour(2) });
+  void t.queue.work(() => void (counts[0]! += 1), { rate: perHour(2) });
   await t.world.advance(100);
-  void t.queue.work(() => void counts[1]!++, { rate: perSecond(5) });
+  void t.queue.work(() => void (counts[1]! += 1), { rate: perSecond(5) });
   await t.world.advance(3_500);
   expect(counts[0]).toBe(2);
   expect(counts[1]).toBeGreaterThanOrEqual(15);
