@@ -16,7 +16,7 @@ export type LogRules = {
 };
 
 /** Matches the claim on a job, and the holds that a queue acquires for itself. */
-const holdOfQueue = /\/queue\/[^/]+\/(active|keepers|limit-keepers|permits)\//;
+const holdOfQueue = /\/queue\/[^/]+\/(active|live|keepers|limit-keepers|permits)\//;
 
 /**
  * Decides which events of one client are logged, and how. Each rule lists its fields, so that a field that is
@@ -40,7 +40,7 @@ export function logRules(): LogRules {
     'conclave:lost': ({ key, fencingToken, heldMs }) => {
       // A lost session ends dozens of these, which must not use up the lines for the application's locks.
       const area = holdOfQueue.exec(key)?.[1];
-      if (area !== undefined && area !== 'active') return undefined;
+      if (area !== undefined && area !== 'active' && area !== 'live') return undefined;
       const fields = { key, fencingToken: String(fencingToken), heldMs: Math.round(heldMs) };
       return { level: 'error', message: area ? 'job claim lost' : 'hold lost', fields, perMinute: 20 };
     },

@@ -335,7 +335,7 @@ export class Worker implements Assignee {
       // An announcement starts new work, and a client may make one for each of thousands of queues.
       const { throttle } = this.context.client.store;
       const result = await (request.isAnnouncement
-        ? throttle.run({ signal: session.signal }, commit)
+        ? throttle.run({ signal: session.signal }, commit, 'background')
         : commit());
       this.#pace.recordRoundTrip(runtime.now() - sentAt);
       this.#wasRefused = !result.isDone;

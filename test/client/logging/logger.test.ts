@@ -16,6 +16,7 @@ import {
 } from '../../../src/index.js';
 import { packError, unpackError } from '../../../src/queue/worker/processes/packed-error.js';
 import { World } from '../../../src/testing/index.js';
+import { byFormat } from '../../support/queue-format.js';
 import { RecordingLogger } from './recording-logger.js';
 import { deleteClaim } from '../../queue/stored.js';
 
@@ -319,8 +320,10 @@ it('logs a lost lock, however many jobs and holds of queues are lost with it', a
   const keysOf = (message: string) =>
     log.of('lost').flatMap((line) => (line.message === message ? [line['key']] : []));
   expect(keysOf('hold lost')).toEqual([hold.key]);
-  expect(keysOf('job claim lost')).toEqual(Array(20).fill(expect.stringContaining('/active/')));
-  expect(published).toHaveLength(3 * 25 + 1); // each queue has a claim, a permit and its maintenance
+  expect(keysOf('job claim lost')).toEqual(
+    Array(20).fill(expect.stringContaining(byFormat('/active/', '/run/'))),
+  );
+  expect(published).toHaveLength(byFormat(3, 2) * 25 + 1); // a claim, the maintenance and in format 1 a permit
 });
 
 it('gets the events and warnings of its client and its children only', async () => {

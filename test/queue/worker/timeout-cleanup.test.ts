@@ -50,28 +50,27 @@ describe.each<[string, Scenario]>([
   ['a stored concurrency', { storesLimit: 'before' }],
   ['a concurrency that was stored after its start', { storesLimit: 'after' }],
 ])('a timed-out job under %s', (_, scenario) => {
-  if (!scenario.group || scenario.isBatched || scenario.work)
-    it.each([
-      { cleanupMs: 2_000, drainTimeoutMs: undefined, waitMs: 2_000 },
-      { cleanupMs: 30_000, drainTimeoutMs: undefined, waitMs: 10_000 },
-      { cleanupMs: 30_000, drainTimeoutMs: Infinity, waitMs: 10_000 },
-      { cleanupMs: 30_000, drainTimeoutMs: 500, waitMs: 500 },
-      { cleanupMs: 30_000, drainTimeoutMs: 0, waitMs: 0 },
-    ])(
-      'waits $waitMs ms for a cleanup of $cleanupMs ms if drainTimeoutMs is $drainTimeoutMs',
-      async ({ cleanupMs, drainTimeoutMs, waitMs }) => {
-        await using world = await World.open({ trace: false });
-        const { seen } = await timeOut(world, cleanupMs, {
-          ...scenario,
-          work: { ...scenario.work, drainTimeoutMs },
-        });
+  it.each([
+    { cleanupMs: 2_000, drainTimeoutMs: undefined, waitMs: 2_000 },
+    { cleanupMs: 30_000, drainTimeoutMs: undefined, waitMs: 10_000 },
+    { cleanupMs: 30_000, drainTimeoutMs: Infinity, waitMs: 10_000 },
+    { cleanupMs: 30_000, drainTimeoutMs: 500, waitMs: 500 },
+    { cleanupMs: 30_000, drainTimeoutMs: 0, waitMs: 0 },
+  ])(
+    'waits $waitMs ms for a cleanup of $cleanupMs ms if drainTimeoutMs is $drainTimeoutMs',
+    async ({ cleanupMs, drainTimeoutMs, waitMs }) => {
+      await using world = await World.open({ trace: false });
+      const { seen } = await timeOut(world, cleanupMs, {
+        ...scenario,
+        work: { ...scenario.work, drainTimeoutMs },
+      });
 
-        await world.advance(cleanupMs);
+      await world.advance(cleanupMs);
 
-        expect(seen.nextAfterMs).toBe(waitMs);
-        expect(seen.errors).toMatchObject([{ code: 'WAIT_TIMEOUT' }]);
-      },
-    );
+      expect(seen.nextAfterMs).toBe(waitMs);
+      expect(seen.errors).toMatchObject([{ code: 'WAIT_TIMEOUT' }]);
+    },
+  );
 });
 
 it('a timed-out job that excludes no other is retried immediately', async () => {
