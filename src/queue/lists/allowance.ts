@@ -101,7 +101,7 @@ export class Allowance {
   }
 }
 
-/** Returns a string that is the same for workers that have the same default limits. */
+/** Returns a key that is the same for workers that have the same default limits. */
 export function limitsKeyOf({ groupConcurrency, limits }: WorkerEntry): string | number {
   return limits ? JSON.stringify([groupConcurrency, limits]) : groupConcurrency;
 }

@@ -67,7 +67,7 @@ export class ListChange {
   bytes = 0;
   /** It settles or recovers jobs, and so must delete no waiting job. See `settlementMark`. */
   isSettlement = false;
-  /** It also writes `arrivals`, so that a mirror notices a missed enqueue, a backup expects a turn, and a poll finds a job. */
+  /** It also writes `arrivals`: a mirror then notices a missed enqueue, a backup expects a turn, and a poll plans. */
   isArrival = false;
   /** Adds new jobs, also to other queues. The caller passes the operations that it returns to `add`. */
   intake: ListIntake | undefined;

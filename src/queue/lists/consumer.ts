@@ -36,7 +36,7 @@ export function onEnqueued({ client, layout }: QueueContext, revision: bigint): 
   for (const { worker } of sharedOf(client).get(layout.prefix)?.values() ?? []) worker?.onEnqueued(revision);
 }
 
-/** Gets the jobs of one `Queue` object from a worker. All objects of a client with the same settings and limits share one. */
+/** Gets the jobs of one `Queue` object from a worker. A client's objects with the same settings and limits share one. */
 export class ListConsumer implements JobSource {
   readonly #context: CallContext;
   readonly #maintenance: QueueMaintenance;

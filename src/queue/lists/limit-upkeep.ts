@@ -5,7 +5,7 @@ import { encodeLog } from './starts.js';
 import { queueScope } from './terms.js';
 import type { QueueView } from './view.js';
 
-/* The parts of a plan that maintain the keys of limits. Each returns when it next has something to do. */
+/* The parts of a plan that maintain the keys of limits. A result is the time at which that part is next due. */
 
 /** Logs expire at multiples of this time, so that one turn deletes many. */
 const sweepEveryMs = 10_000;

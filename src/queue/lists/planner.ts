@@ -190,8 +190,7 @@ class Planner {
       else this.#offer(member, offer);
     }
     if (!hasMore) this.#takeBackSurplus();
-    // A job in an offer is still waiting, and may be taken back.
-    // The next turn knows when the starts of this one expire (`Turn.limitedForMs`).
+    // A job in an offer is still waiting, and may be taken back. Only the next turn can date the starts of this one.
     const isDrained =
       (countedIn(this.#own).length === 0 || !this.#leavesJobs()) &&
       !hasMore &&
@@ -203,7 +202,7 @@ class Planner {
 
   // 1. Take back
 
-  /** Takes back the offers of a worker that is gone, has lowered its capacity, or has left them unclaimed, and after new limits. */
+  /** Takes back the offers that new limits forbid, or whose worker is gone, has no room, or has left them unclaimed. */
   #takeBackUnusable(): void {
     for (const member of this.#view.members.values()) {
       const { entry, offers, offered, running } = member;

@@ -32,7 +32,7 @@ type Candidate = Pick<Stretch, 'crashed'> & { readonly reserved?: Reserved };
  *     defer   if   the offer is as seen
  *             then move its suspects to the delayed jobs, at their old positions
  *     recall  if   the list of the reserved suspect is as the deferral wrote it
- *             then make the job overdue, and mark it. The dispatcher then offers it to this worker, whatever its priority.
+ *             then make the job overdue and reserved, so that this worker gets it next, whatever its priority
  */
 export class Suspects {
   readonly #isolation: Isolation<Candidate>;

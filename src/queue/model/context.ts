@@ -78,7 +78,7 @@ export interface StoredForm {
     found: AtRevision<RunningLocation>,
     nextRun: NonNullable<Transition['nextRun']>,
   ): Move;
-  /** Returns the operations that accompany every change of a limit or pause. @param deletesKey it is sure to delete one */
+  /** Returns the operations that accompany a change of a limit or pause. @param deletesKey it is sure to delete one */
   limitOps?(layout: QueueLayout, deletesKey: boolean): readonly Op[];
   /** Called after a limit was stored. */
   announceLimits?(context: QueueContext): void;

@@ -1,4 +1,4 @@
-import { txn, get } from '../../store/model/operations.js';
+import { get, txn } from '../../store/model/operations.js';
 import { kvsOf } from '../../store/model/results.js';
 import type { QueueContext } from '../model/context.js';
 import { waitingAt, withBody } from '../model/location.js';

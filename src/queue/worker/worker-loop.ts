@@ -398,7 +398,8 @@ export class Consumer implements JobSource {
   /** Goes idle if the queue is empty or paused. The `immediate` calls, which have `timeoutMs: 0`, then time out. */
   #onFound(found: SearchResult, session: Session, immediate: readonly PendingReceive[]): State {
     this.#pending.clearFailure();
-    const suspect = this.#isolation.nextSuspect as WaitingJob | undefined; // this process has made room for it, so it goes first
+    // This process has made room for it, so it goes first.
+    const suspect = this.#isolation.nextSuspect as WaitingJob | undefined;
     const jobs = suspect ? [suspect] : found.jobs;
     const pause = QueueLimits.of(this.#context).observe(found.revision, found.others[0]?.kvs);
     if (jobs.length > 0 && !pause) return { name: 'claiming', session, jobs };
