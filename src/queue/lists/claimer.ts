@@ -50,7 +50,7 @@ interface Circumstances {
 const nothing: Taken = { parts: [], hasPlan: false, hasOnlyClaims: false };
 
 /** Adds to a worker's settlements what its calls may claim, its plan, and the writes that limits need. */
-export class Claimer {
+export class ListClaimer {
   readonly #worker: Assignee;
   readonly #settings: WorkerSettings;
   readonly #calls: Calls;

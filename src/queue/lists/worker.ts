@@ -51,7 +51,7 @@ import { type Assignee, Assignments } from './assignments.js';
 import type { Calls } from './calls.js';
 import { ListChange, maxCompares } from './change.js';
 import { byKey, withBodies } from './bodies.js';
-import { Claimer, type Claiming } from './claimer.js';
+import { ListClaimer, type Claiming } from './claimer.js';
 import { type ListKeys, listKeysOf } from './keys.js';
 import { Pace } from './pace.js';
 import { Role } from './role.js';
@@ -89,7 +89,7 @@ export class Worker implements Assignee {
   readonly #settings: WorkerSettings;
   readonly #limits: WorkerLimits | undefined;
   readonly #calls: Calls;
-  readonly #claimer: Claimer;
+  readonly #claimer: ListClaimer;
   readonly #key: string;
   readonly #assignments = new Assignments(this);
   readonly #pace = new Pace();
@@ -138,7 +138,7 @@ export class Worker implements Assignee {
     this.#settings = settings;
     this.#limits = limits;
     this.#calls = calls;
-    this.#claimer = new Claimer(this, { settings, calls, assignments: this.#assignments });
+    this.#claimer = new ListClaimer(this, { settings, calls, assignments: this.#assignments });
     this.#key = keys.worker(this.name);
     this.isRegistered = compare.createRevision(this.#key, '=', 0n);
     this.#ownReads = [
