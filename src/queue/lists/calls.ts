@@ -61,6 +61,8 @@ export class Calls {
   #hasOnlyRunners = true;
   /** The transient error of the latest request, if it failed. */
   #failure: unknown;
+  /** Why the queue cannot be converted yet. */
+  #blockedBy: string | undefined;
 
   constructor(context: QueueContext) {
     this.#context = context;
@@ -113,6 +115,7 @@ export class Calls {
       if (this.#failure) noteRetry(call, this.#context.layout.title, this.#failure);
       this.#hasOnlyRunners = runner !== undefined;
       this.#link(call, this.#pending.add(call));
+      if (this.#blockedBy !== undefined) this.#explainBlock(call);
     });
   }
 
@@ -188,6 +191,19 @@ export class Calls {
       noteRetry(call, layout.title, error);
       if (call.poll !== undefined && !isConclaveError(error, 'SESSION_LOST')) this.#timeOut(call);
     }
+  }
+
+  /** Explains the wait for a conversion, and times out the calls with `timeoutMs: 0`. @param why undefined at its end */
+  onBlocked(why: string | undefined): void {
+    if (why === this.#blockedBy) return;
+    this.#blockedBy = why;
+    for (const call of this.#receives) this.#explainBlock(call);
+  }
+
+  #explainBlock(call: Call): void {
+    if (this.#blockedBy === undefined) return call.wait?.clearReason();
+    call.wait?.setReason(this.#blockedBy);
+    if (call.poll !== undefined) this.#timeOut(call);
   }
 
   clearFailure(): void {

@@ -150,6 +150,7 @@ export class ListChange {
       attemptsMade: to.record ? to.record.failures + to.record.crashes : stretch.attemptsMade,
       crashed: to.record ? crashesIn(to.record) : stretch.crashed,
       isMoved: true,
+      isConverted: stretch.isConverted,
       dueAt: to.dueAt,
       delayMs: to.delayMs,
       isFirst: (to.isFirst && group !== undefined) || undefined,
@@ -214,5 +215,6 @@ export function deleteOps(keys: ListKeys, job: ListedJob, isKept = false): reado
 /** Returns the operations that delete the pointer and the record of a job, which also works if its body is gone. */
 export function forgetOps(keys: ListKeys, { stretch, name }: ListedJob): readonly Op[] {
   if (!stretch.isMoved) return [];
-  return [remove(keys.pointer(name, stretch.born)), remove(keys.record(name, stretch.born))];
+  const old = stretch.isConverted ? [remove(keys.oldPointer(name))] : [];
+  return [remove(keys.pointer(name, stretch.born)), remove(keys.record(name, stretch.born)), ...old];
 }

@@ -18,6 +18,7 @@ import type { Runner } from '../worker/receive-call.js';
 import type { JobSource } from '../worker/run-jobs.js';
 import { type CallContext, Calls } from './calls.js';
 import { listKeysOf } from './keys.js';
+import { untilConverted } from './migration/migration.js';
 import { isStillEmpty, turnIn, type WorkerLimits, type WorkerSettings } from './values.js';
 import { Worker } from './worker.js';
 
@@ -47,6 +48,7 @@ export class ListConsumer implements JobSource {
     { readonly limits: WorkerLimits | undefined; readonly key: string }
   >();
   #shared: Shared | undefined;
+  #hasWarned = false;
 
   constructor(context: Omit<CallContext, 'pending'>, maintenance: QueueMaintenance) {
     const size = (): number => this.#shared?.calls.size ?? 0;
@@ -132,7 +134,8 @@ export class ListConsumer implements JobSource {
     let failures = 0;
     do {
       try {
-        const session = await client.session();
+        const [session, isConverted] = await Promise.all([client.session(), this.#untilConverted(calls)]);
+        if (!isConverted) continue;
         const worker = new Worker(this.#context, session, { settings: this.#settings, limits, calls });
         shared.worker = worker;
         calls.onChange = (): void => worker.onCallsChanged();
@@ -149,6 +152,31 @@ export class ListConsumer implements JobSource {
     } while (calls.size > 0);
     unregister();
     endUse();
+  }
+
+  /** Keeps a worker off a queue that has format 1. @returns false if the calls have ended first */
+  async #untilConverted(calls: Calls): Promise<boolean> {
+    const stop = new AbortController();
+    let isBlocked = false;
+    const stopIfUnused = (): void => {
+      if (isBlocked && calls.size === 0) stop.abort();
+    };
+    calls.onChange = stopIfUnused;
+    const onBlocked = (why: string): void => {
+      if (!this.#hasWarned) this.#context.client.reporter.warn(`${this.#context.layout.title}: ${why}`);
+      this.#hasWarned = true;
+      isBlocked = true;
+      calls.onBlocked(why);
+      stopIfUnused();
+    };
+    try {
+      await untilConverted(this.#context, stop.signal, onBlocked);
+    } catch (error) {
+      if (!stop.signal.aborted) throw error;
+    } finally {
+      calls.onBlocked(undefined);
+    }
+    return !stop.signal.aborted;
   }
 }
 

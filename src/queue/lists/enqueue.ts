@@ -13,6 +13,7 @@ import type { PreparedJob } from '../model/prepared-job.js';
 import { onEnqueued } from './consumer.js';
 import { ListIntake } from './intake.js';
 import { listKeysOf } from './keys.js';
+import { hasCurrentFormat, hasNoLaterFormat, readFormatKeys } from './stored-format.js';
 import { offsetOf } from './stretch.js';
 import { listIn } from './values.js';
 
@@ -37,7 +38,17 @@ class ListEnqueue<Batch extends JobBatch> extends EnqueueTransaction<Batch> {
       (job.body.isNamed ? chosen : generated).push(op);
     }
     const rest = packed([...generated, ...intake.close().then], packedLength);
-    return { if: this.sizeGuard.if, then: [...chosen, ...rest, ...this.sizeGuard.then], waitsForBatch: true };
+    return {
+      if: [hasNoLaterFormat(layout), ...this.sizeGuard.if],
+      then: [...chosen, ...rest, ...this.sizeGuard.then],
+      else: [readFormatKeys(layout)],
+      waitsForBatch: true,
+    };
+  }
+
+  /** @throws ConflictError if the queue has a later format */
+  override recordConflict({ responses }: ExactlyOnceResult): void {
+    hasCurrentFormat(this.context.layout, responses?.[0] as GetResult | undefined);
   }
 
   /** Whether a job is running shows only in the runs, so a taken id costs a read at the revision of the transaction. */

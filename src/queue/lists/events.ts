@@ -11,6 +11,7 @@
  * valid, and while `arrivals` exists, `moves` shows whether the deleted jobs were running.
  */
 import { toText } from '../../base/bytes.js';
+import { encodeName } from '../../base/keys.js';
 import { get } from '../../store/model/operations.js';
 import type { KeyValue, StoreEvent } from '../../store/model/results.js';
 import type { LastState, QueueContext } from '../model/context.js';
@@ -22,6 +23,7 @@ import { validJobs, validSince } from './bodies.js';
 import { settlementMark } from './change.js';
 import { type ListKeys, listKeysOf } from './keys.js';
 import { readWithAssigned } from './locate.js';
+import { OldKeys } from './migration/old-keys.js';
 import { namesOf, offsetOf, type Stretch } from './stretch.js';
 import { listIn, type Run } from './values.js';
 
@@ -85,8 +87,11 @@ export function lastState(context: QueueContext, id: string, revision: bigint): 
     reads: [
       ...[keys.moves, keys.arrivals].map((key) => get(key, { revision })),
       get(keys.layout.heldOf(id), { revision: revision - 1n, keysOnly: true }),
+      // Until the conversion, workers of format 1 finish its jobs.
+      get(new OldKeys(keys.layout).active + encodeName(id), { revision: revision - 1n, keysOnly: true }),
     ],
-    async decide(body, [moves, arrivals, held], signal) {
+    async decide(body, [moves, arrivals, held, oldRun], signal) {
+      if (oldRun) return 'running';
       if (held?.createRevision === body.createRevision) return 'waiting';
       if (arrivals) return leftIn(moves?.modRevision === revision ? moves : undefined);
       const name = toText(body.key).slice(keys.layout.jobs.length);

@@ -12,6 +12,7 @@ import { ListIntake } from './intake.js';
 import { limitDeleted, listKeysOf } from './keys.js';
 import { locate } from './locate.js';
 import { forceRelease, requestStop, setNextRun } from './marks.js';
+import { convertIfOld, converting, untilConverted } from './migration/migration.js';
 import { identify } from './positions.js';
 import { rewriteWaiting } from './rewrite.js';
 import { untilMoved } from './watch-job.js';
@@ -30,8 +31,10 @@ const form: StoredForm = {
     ];
   },
   lanesOf: listKeysOf,
-  locate,
-  inspector: (context, group) => (signal) => inspect(context, group, signal),
+  migration: { converting, convertIfOld, untilConverted },
+  locate: (context, id, options) => converting(context, () => locate(context, id, options), options?.signal),
+  inspector: (context, group) => (signal) =>
+    converting(context, () => inspect(context, group, signal), signal),
   cancelWaiting,
   rewriteWaiting,
   setNextRun,

@@ -18,6 +18,7 @@ import { type Dependency, encode, type HeldRecord, placeholderBody } from '../mo
 import { bodyAfter, departure, transition, type Transition } from '../model/transition.js';
 import { type ListKeys, listKeysOf } from './keys.js';
 import { positionsFor } from './positions.js';
+import { hasNoLaterFormat } from './stored-format.js';
 import { positionAt, type StoredStretch, type Stretch } from './stretch.js';
 import { encodeValue, isStretch } from './values.js';
 
@@ -96,7 +97,7 @@ export class ListIntake implements Intake {
       const all = [...lists, ...joined(plain).map((each) => listOp(keys, each))];
       return [...all, put(keys.arrivals, String(conditional + all.length))];
     });
-    return { if: [], then };
+    return { if: [...this.#queues.values()].map(({ keys }) => hasNoLaterFormat(keys.layout)), then };
   }
 
   /** Checks whether `close` writes the `arrivals` of a queue. */

@@ -157,6 +157,11 @@ export class ListKeys {
     return `${this.pointers}${name}/${hex(born, revisionDigits)}`;
   }
 
+  /** Returns the pointer of format 1. Without it, a process of 0.5 would take a converted job for one of its own. */
+  oldPointer(name: string): string {
+    return this.pointers + name;
+  }
+
   /** Returns the key of the `JobRecord` of a job that has left a run. */
   record(name: string, born: number): string {
     return `${this.records}${name}/${hex(born, revisionDigits)}`;

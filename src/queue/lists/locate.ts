@@ -26,6 +26,7 @@ import type { WaitingState } from '../model/state.js';
 import { byKey } from './bodies.js';
 import type { ListedJob } from './change.js';
 import { type ListKeys, listKeysOf } from './keys.js';
+import { checkConverted, formatReads, hasCurrentFormat, readFormatKeys } from './stored-format.js';
 import { blockIn, entryAmong, type Stretch } from './stretch.js';
 import { type List, listIn, type Run } from './values.js';
 
@@ -63,10 +64,16 @@ async function locateOnce(
   const keys = listKeysOf(layout);
   const names = namesFor(id);
   const ofJob = names.flatMap((name) => [keys.body(name), prefix(`${keys.pointers}${name}/`)]);
-  const reads = [...ofJob.map((each) => get(each)), ...finishedReads(layout, id), ...also];
+  const reads = [
+    ...ofJob.map((each) => get(each)),
+    ...finishedReads(layout, id),
+    readFormatKeys(layout),
+    ...also,
+  ];
   client.closing.throwIfAborted();
   const first = await readFor(context, reads, signal);
   const read = { revision: first.revision, also: kvsOf(first.results.slice(reads.length - also.length))[0] };
+  const isConverted = hasCurrentFormat(layout, first.results.at(-1 - also.length));
   const stored = byKey(first.results.slice(0, reads.length - also.length));
   const name = names.find((each) => stored.has(keys.body(each))) ?? '';
   const body = stored.get(keys.body(name));
@@ -82,6 +89,10 @@ async function locateOnce(
     return { ...read, location: withBody({ ...waiting, entry }, body) };
   }
   const found = await locateEntry(context, job, { revision: read.revision, signal });
+  if (!found && !isConverted) {
+    const past = formatReads(layout).map((op) => ({ ...op, revision: read.revision }));
+    checkConverted(layout, (await readFor(context, past, signal)).results);
+  }
   if (!found) return { ...read, location: withBody(unlisted(name, body), body) };
   return {
     ...read,

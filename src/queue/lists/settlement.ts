@@ -255,7 +255,10 @@ export class RunSettlement {
     const { body } = this.#job;
     if (verdict.kind === 'dead') return context.keepDeadMs !== Infinity;
     if (!this.finishes) return false;
-    const isRead = verdict.kind !== 'completed' || stretch.cancel !== undefined || hasReader(verdict, body);
+    const isRead =
+      verdict.kind !== 'completed' ||
+      (stretch.cancel ?? stretch.isConverted) !== undefined ||
+      hasReader(verdict, body);
     return isRead && context.retention.select(body).keepMs > 0;
   }
 

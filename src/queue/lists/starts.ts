@@ -45,7 +45,7 @@ function rowsOf(rows: unknown): readonly (readonly unknown[])[] {
 }
 
 /** No start is later than its key, even if that was copied from a cluster with higher revisions. */
-function entryOf({ modRevision }: KeyValue, fields: readonly unknown[]): readonly Starts[] {
+export function entryOf({ modRevision }: KeyValue, fields: readonly unknown[]): readonly Starts[] {
   const [count, revision, at, perMs] = fields as [number, number, number, number];
   if (![count, revision].every(Number.isSafeInteger) || ![at, perMs].every(Number.isFinite)) return [];
   return [{ count, revision: revision < modRevision ? BigInt(revision) : modRevision, at, perMs }];

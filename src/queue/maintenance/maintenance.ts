@@ -8,6 +8,7 @@ import { backgroundClient } from '../../core/context/background-client.js';
 import type { ClientContext } from '../../core/context/client-context.js';
 import type { Rate } from '../../core/rate-tokens/rate.js';
 import { exclusive, withSpecFields } from '../../core/wait-queue/ticket-spec.js';
+import { restartBackoff, retry } from '../../store/request/retry.js';
 import { isSameRate } from '../limits/limits.js';
 import { QueueLimits } from '../limits/queue-limits.js';
 import type { QueueContext } from '../model/context.js';
@@ -112,9 +113,10 @@ export class QueueMaintenance {
       this.#campaign(candidacy, {
         prefix: layout.maintenance,
         spec: exclusive,
-        work: (signal) => {
+        work: async (signal) => {
           const context = inTerm(shared, signal);
-          return Promise.all([
+          if (context.form.migration && !(await this.#untilConverted(signal))) return;
+          await Promise.all([
             ...[...(context.groups ? keyedTasks : [trimRecent]), ...tasks].map((task) =>
               reconcile(context, task, loops),
             ),
@@ -160,6 +162,23 @@ export class QueueMaintenance {
   async sweepBeforeExit(): Promise<void> {
     if (this.#context.client.stopping.aborted) return; // `close` sweeps
     if (this.#maintainsFlows) await this.#sweep();
+  }
+
+  /** Until the conversion, the processes of format 1 run the maintenance. @returns false if the signal aborted */
+  async #untilConverted(signal: AbortSignal): Promise<boolean> {
+    const { client, form } = this.#context;
+    const shouldRetry = (error: unknown): boolean => {
+      this.#resignIfRejected(error);
+      return !signal.aborted;
+    };
+    const convert = async (): Promise<void> => form.migration?.untilConverted(this.#context, signal);
+    await retry(client.runtime, convert, {
+      signal,
+      shouldRetry,
+      backoff: restartBackoff,
+      isBackground: true,
+    }).catch(() => {});
+    return !signal.aborted;
   }
 
   get #maintainsFlows(): boolean {

@@ -7,7 +7,7 @@ import { checkName } from '../../base/keys.js';
 import { namedCall } from '../../base/name-call.js';
 import { checkDelay, checkIntegerRange } from '../../base/numbers.js';
 import type { PointInTime } from '../../base/runtime.js';
-import { checkOptions, checkSignal } from '../../base/wait.js';
+import { checkOptions, checkSignal, type Wait } from '../../base/wait.js';
 import { commitExactlyOnceAcrossSessions, removeAllExactlyOnce } from '../../core/commit/exactly-once.js';
 import { writeInOrder } from '../../core/commit/write-in-order.js';
 import { checkRate, type Rate } from '../../core/rate-tokens/rate.js';
@@ -87,7 +87,7 @@ export class LimitControl {
     const end = checkPauseEnd(options ?? {}, client.runtime.wallNow(), what);
     const key = layout.pauseOf(group);
     const version = expectedVersion(options);
-    await writeInOrder(client, { key, what, signal }, async (wait) => {
+    await this.#write({ key, what, signal }, async (wait) => {
       const commit = async (): Promise<unknown> => {
         const guards = version === undefined ? [] : [await this.#pauseGuard(key, version, wait.signal)];
         const pause = await wait.race(preparePause(this.#context, { group, ...end }));
@@ -119,23 +119,35 @@ export class LimitControl {
     const scope = checkScope(options, what, []);
     const key = layout.pauseOf(scope.group);
     const version = expectedVersion(options);
-    await writeInOrder(client, { key, what, signal: scope.signal }, ({ signal }) =>
+    await this.#write({ key, what, signal: scope.signal }, ({ signal }) =>
       removeKey(client, { key, version, check: checkPauseVersion, also: this.#limitOps(true) }, signal),
     );
     this.#onGroup(scope.group);
   }
 
   async set(changes: LimitChanges): Promise<void> {
-    const { client, layout } = this.#context;
+    const { layout } = this.#context;
     const what = `${layout.title}: setLimits`;
     const checked = checkChanges(changes, what);
     const group = groupToChange(changes, what);
     const call = { key: layout.overridesOf(group), what, signal: checkSignal(changes, what) };
-    await writeInOrder(client, call, async (wait) => {
+    await this.#write(call, async (wait) => {
       while (!(await this.#tryToSet(group, checked, wait.signal))) wait.conflicts++;
     });
     this.#context.form.announceLimits?.(this.#context);
     this.#onGroup(group);
+  }
+
+  /** Runs a write in call order. The workers of format 1 would not see it, so such a queue is converted first. */
+  #write(
+    call: Parameters<typeof writeInOrder>[1],
+    write: (wait: Wait) => Promise<unknown>,
+  ): Promise<unknown> {
+    const { client, form } = this.#context;
+    return writeInOrder(client, call, async (wait) => {
+      if (form.migration) await form.migration.convertIfOld(this.#context, wait.signal);
+      return write(wait);
+    });
   }
 
   #limitOps(deletesKey: boolean): readonly Op[] {
@@ -176,6 +188,10 @@ export class LimitControl {
     const signal = checkSignal(scope, what);
     client.closing.throwIfAborted();
     const reads = [get(layout.overridesOf(group)), get(layout.pauseOf(group))] as const;
+    const { migration } = this.#context.form;
+    // The keys of a group are the same in both formats.
+    if (migration && group === undefined)
+      await namedCall(what, migration.convertIfOld(this.#context, signal), signal);
     const { results } = await namedCall(what, readTogether(client.store, reads), signal);
     return storedLimits(results[0].kvs[0], results[1].kvs[0]);
   }

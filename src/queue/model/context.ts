@@ -47,6 +47,8 @@ export interface StoredForm {
    * @param sequence the same object for all jobs that may share a transaction
    */
   identify?(context: QueueContext, jobs: readonly PreparedJob[], sequence: object): readonly PreparedJob[];
+  /** Set if queues of an earlier format have to be converted. */
+  readonly migration?: Migration;
   planIntake(client: ClientContext, jobs: readonly RoutedJob[]): IntakePlan;
   /**
    * Finds a job at one revision, with its body and its pending next run.
@@ -108,6 +110,13 @@ export interface StoredForm {
     from: AtRevision<JobLocation>,
     signal: AbortSignal,
   ): AsyncGenerator<KeyValue | AtRevision<MovedTo>, void, undefined>;
+}
+
+/** See `lists/migration/migration.ts`. `locate` and `inspector` convert a queue themselves. */
+interface Migration {
+  converting<T>(context: QueueContext, read: () => Promise<T>, signal: AbortSignal | undefined): Promise<T>;
+  convertIfOld(context: QueueContext, signal: AbortSignal | undefined): Promise<void>;
+  untilConverted(context: QueueContext, signal: AbortSignal): Promise<void>;
 }
 
 /** The keys that are written when ungrouped jobs become ready. */

@@ -2,6 +2,7 @@ import type { WorkerLosses, JobRecord, JobRun } from './records.js';
 
 type OrphanRecord = JobRecord & Partial<JobRun>;
 
+export const defaultMaxCrashes = 3;
 /** After this many losses in a row, each counts, in case the job itself causes the outages or shutdowns. */
 const maxExempt = 20;
 /** The number of recent losses that can still become exempt. */

@@ -1,4 +1,6 @@
 import { type KeyRange, prefix, range } from '../../store/model/operations.js';
+import { maxBatchOps } from '../../store/request/txn-limit.js';
+import type { Store } from '../../store/store.js';
 
 /** The first hex digits of a generated id are evenly spread below `idSpace`, like those of a random number of 63 bits. */
 export const idPrefixDigits = 3;
@@ -26,4 +28,14 @@ export function slicesById(start: string, count = 8): readonly KeyRange[] {
   );
   const { end = start } = prefix(start);
   return [start, ...cuts].map((from, i) => range(from, cuts[i] ?? end));
+}
+
+/**
+ * Returns as many slices of a prefix of job ids as one read can have. A longer list would be nested, and etcd runs a
+ * nested transaction like a write, which blocks all others.
+ *
+ * @param sharedBy the number of prefixes whose slices are in the same read
+ */
+export function finestSlices({ txnLimit }: Store, start: string, sharedBy: number): readonly KeyRange[] {
+  return slicesById(start, txnLimit.scale(maxBatchOps / sharedBy));
 }

@@ -7,6 +7,7 @@ import { tagOf } from '../../base/tag.js';
 import { checkOptions, checkTimeout } from '../../base/wait.js';
 import type { WithDefaults } from '../../base/with-defaults.js';
 import { checkRate, type Rate } from '../../core/rate-tokens/rate.js';
+import { defaultMaxCrashes } from './crashes.js';
 import { type JobId, toJobId } from './job-id.js';
 import { checkJobTypes, type JobTypes, schemaOfTypes } from './job-types.js';
 import type { Backoff } from './records.js';
@@ -246,7 +247,12 @@ export const defaultBackoff: WithDefaults<Backoff> = { minMs: 1_000, maxMs: 3_60
 /** @throws TypeError, RangeError */
 export function checkQueueOptions(options: AnyQueueOptions, what: string): CheckedQueueOptions {
   checkOptions(options, queueOptionNames, what);
-  const { attempts, maxCrashes = 3, groupConcurrency = 1, strictGroupOrder = false } = options;
+  const {
+    attempts,
+    maxCrashes = defaultMaxCrashes,
+    groupConcurrency = 1,
+    strictGroupOrder = false,
+  } = options;
   const { timeoutMs = Infinity, maxSize = Infinity, maxRunning = Infinity, keepMs } = options;
   const { keepDeadMs = Infinity, keepRecent = 0 } = options;
   const schema = schemaIn(options, what);

@@ -11,6 +11,7 @@ import { tryDecode } from '../../read/try-decode.js';
 import { byKey, validJobs, validSince } from '../bodies.js';
 import type { ListKeys } from '../keys.js';
 import type { Entry } from '../locate.js';
+import { checkConverted, formatReads } from '../stored-format.js';
 import { countOf, hex, inOrder, namesOf, revisionDigits, slice } from '../stretch.js';
 import { isPending, type List, listIn, turnIn, workerIn } from '../values.js';
 
@@ -35,14 +36,21 @@ export function snapshotReads(keys: ListKeys): readonly GetOp[] {
   return [prefix(assigned), prefix(workers), arrivals, stale, moves, turn].map((each) => get(each));
 }
 
-/** @param also further reads for the same request @throws ConflictError if a newer version wrote an offer or a run */
+/**
+ * @param also further reads for the same request
+ * @throws ConflictError if a newer version wrote an offer or a run
+ * @throws UnconvertedError
+ */
 export async function readSnapshot(
   source: Source,
   also: readonly GetOp[] = [],
 ): Promise<readonly [Snapshot, readonly GetResult[]]> {
   const { store, keys, signal } = source;
   const reads = snapshotReads(keys);
-  const { revision, results } = await readTogether(store, [...reads, ...also], { signal });
+  const format = formatReads(keys.layout);
+  const { revision, results: all } = await readTogether(store, [...format, ...reads, ...also], { signal });
+  checkConverted(keys.layout, all.slice(0, format.length));
+  const results = all.slice(format.length);
   return [new Snapshot(source, { revision, results }, listIn), results.slice(reads.length)];
 }
 

@@ -1,0 +1,168 @@
+/*
+ * Converts a queue from format 1, which 0.5 and earlier releases store. Any process may start or resume it:
+ *
+ * 1. Wait until no old worker is left (old-workers.ts). Until then, each version enqueues in its own format.
+ * 2. Seal the queue against old processes (seal.ts).
+ * 3. Convert the jobs (old-jobs.ts) and the used rates (old-limits.ts), and delete what is obsolete.
+ * 4. Move the queue's limits, and write the format key. No worker registers before that.
+ *
+ * A queue without keys of format 1 gets the seal and the format key in one transaction, from its first worker.
+ */
+import { toText } from '../../../base/bytes.js';
+import { detached } from '../../../base/callback-context.js';
+import { weakMemo } from '../../../base/collections.js';
+import { isConclaveError } from '../../../base/errors.js';
+import { sleep } from '../../../base/runtime.js';
+import { errorMessage } from '../../../base/thrown.js';
+import { raceSignal } from '../../../base/wait.js';
+import type { ClientContext } from '../../../core/context/client-context.js';
+import { put, range, remove } from '../../../store/model/operations.js';
+import type { KeyValue } from '../../../store/model/results.js';
+import { readTogether } from '../../../store/read/read-together.js';
+import { scan } from '../../../store/read/scan.js';
+import { isSpaceExceeded } from '../../../store/request/outcome.js';
+import { isDenied } from '../../../store/request/rejections.js';
+import { backoffMs } from '../../../store/request/retry.js';
+import { combineMoves } from '../../model/batch.js';
+import type { QueueContext } from '../../model/context.js';
+import {
+  checkConverted,
+  formatIn,
+  formatKey,
+  formatReads,
+  unconverted,
+  UnconvertedError,
+} from '../stored-format.js';
+import { convertHeld, convertJobs } from './old-jobs.js';
+import { OldKeys } from './old-keys.js';
+import { controlsMove, convertGroupRates, convertQueueRate } from './old-limits.js';
+import { describeWorker, findOldWorker, untilProcessLeaves } from './old-workers.js';
+import { endOldMaintenance, newerValue, seal, sealUnused } from './seal.js';
+import { overtaken, Steps } from './steps.js';
+
+type Context = Pick<QueueContext, 'client' | 'layout'>;
+
+/** How long a conversion may make no step before another process continues it. */
+const takeoverMs = 250;
+/** How often a process checks for an old worker that has stopped although its process remains. */
+const recheckBackoff = { minMs: 250, maxMs: 10_000, jitter: 'half' } as const;
+
+/** The attempts in progress, by the prefix of the queue. */
+const attemptsOf = weakMemo<ClientContext, Map<string, Promise<KeyValue | undefined>>>(() => new Map());
+
+/**
+ * Runs a read. If that finds format 1, it converts the queue and repeats the read.
+ *
+ * @throws UnavailableError if an old worker is on the queue, or if this client cannot write
+ */
+export async function converting<T>(
+  context: Context,
+  read: () => Promise<T>,
+  signal: AbortSignal | undefined,
+): Promise<T> {
+  try {
+    return await read();
+  } catch (error) {
+    if (!(error instanceof UnconvertedError)) throw error;
+  }
+  const worker = await raceSignal(attempt(context), signal).catch((cause: unknown) => {
+    if (!isDenied(cause) && !isSpaceExceeded(cause)) throw cause;
+    throw new UnconvertedError(context.layout, `This client cannot convert it: ${errorMessage(cause)}`, {
+      cause,
+    });
+  });
+  if (worker) throw new UnconvertedError(context.layout, adviceOn(worker));
+  return read();
+}
+
+/** Converts the queue if it has format 1, for a call whose own reads would not show that. See `converting`. */
+export function convertIfOld(context: Context, signal: AbortSignal | undefined): Promise<void> {
+  const { client, layout } = context;
+  const check = async (): Promise<void> =>
+    checkConverted(layout, (await readTogether(client.store, formatReads(layout), { signal })).results);
+  return converting(context, check, signal);
+}
+
+/** Waits until the queue has the format key. @param onBlocked called each time that an old worker is found */
+export async function untilConverted(
+  context: Context,
+  signal: AbortSignal,
+  onBlocked?: (why: string) => void,
+): Promise<void> {
+  const { client, layout } = context;
+  for (let checks = 0; ; checks++) {
+    const worker = await raceSignal(attempt(context), signal);
+    if (!worker) return;
+    onBlocked?.(`${unconverted}. ${adviceOn(worker)}`);
+    const stop = new AbortController();
+    const either = AbortSignal.any([signal, stop.signal]);
+    const delayMs = backoffMs(client.runtime, checks, recheckBackoff);
+    await Promise.race([
+      sleep(client.runtime, delayMs, { signal: either, background: true }),
+      untilProcessLeaves(client.store, new OldKeys(layout), either),
+    ]).finally(() => stop.abort());
+  }
+}
+
+function adviceOn(worker: KeyValue): string {
+  return `That needs all old workers to be upgraded or stopped, including ${describeWorker(worker)}.`;
+}
+
+/** Shares one attempt among the calls of a client. @returns a key of the old worker that prevents the conversion */
+function attempt(context: Context): Promise<KeyValue | undefined> {
+  const attempts = attemptsOf(context.client);
+  const key = context.layout.prefix;
+  return attempts.getOrInsertComputed(key, () => {
+    const converted = detached(() => convert(context)).finally(() => attempts.delete(key));
+    converted.catch(() => {}); // its callers may all have aborted
+    return converted;
+  });
+}
+
+async function convert({ client, layout }: Context): Promise<KeyValue | undefined> {
+  const { store, runtime, closing: signal } = client;
+  for (let seen: bigint | undefined; ;) {
+    const { results } = await readTogether(store, formatReads(layout), { signal });
+    const format = formatIn(layout, results);
+    if (format === 'current') return undefined;
+    const step = results[0]?.kvs.find(({ key }) => toText(key) === formatKey(layout, 1));
+    const steps = new Steps(client, layout, step?.modRevision ?? 0n);
+    if (step && step.modRevision !== seen) {
+      seen = step.modRevision;
+      await sleep(runtime, takeoverMs, { signal });
+      continue;
+    }
+    try {
+      if (format === 'unused' && seen === undefined) {
+        seen = 0n;
+        if (await sealUnused(steps)) return undefined;
+        continue;
+      }
+      const worker = step ? undefined : await findOldWorker(steps);
+      if (worker) return worker;
+      if (step || (await seal(steps))) return await convertSealed(steps);
+    } catch (error) {
+      const mayResume =
+        error === overtaken || isConclaveError(error, 'COMPACTED', 'FUTURE_REVISION', 'OUTCOME_UNKNOWN');
+      if (!mayResume || isSpaceExceeded(error)) throw error;
+    }
+  }
+}
+
+async function convertSealed(steps: Steps): Promise<KeyValue | undefined> {
+  const { client, keys, old, signal } = steps;
+  await endOldMaintenance(steps);
+  const claim = await convertJobs(steps);
+  if (claim) return claim;
+  await convertHeld(steps);
+  await convertQueueRate(steps);
+  await convertGroupRates(steps);
+  for (const obsolete of old.obsolete)
+    for await (const page of scan(client.store, obsolete, { pageSize: 256, keysOnly: true, signal })) {
+      const [first = '', last = first] = [page[0], page.at(-1)].map((kv) => kv && toText(kv.key));
+      await steps.commit({ if: [], then: [remove(range(first, `${last}\0`))] });
+    }
+  const finish = { if: [], then: [put(formatKey(keys.layout, 2), newerValue)] };
+  while (!(await steps.commit(combineMoves([await controlsMove(steps), finish]), remove(steps.key))));
+  return undefined;
+}

@@ -1,0 +1,239 @@
+/*
+ * Converts the jobs of format 1, in which each has a small record whose key gives its state. No body is rewritten.
+ *
+ *     if   each record is as read
+ *     then delete it, put a list or a run for its job, its history, and a pointer in each format
+ */
+import { toText } from '../../../base/bytes.js';
+import { chunks } from '../../../base/collections.js';
+import { decodeName, encodeName } from '../../../base/keys.js';
+import { messageOf } from '../../../core/hold/request-release.js';
+import { compare, get, type KeyRange, prefix, put, range, remove } from '../../../store/model/operations.js';
+import type { KeyValue } from '../../../store/model/results.js';
+import { ReadPacer } from '../../../store/read/read-pacer.js';
+import { scanSlices, type Slice } from '../../../store/read/read-sliced.js';
+import { combineMoves, jobsPerTransaction, type Move } from '../../model/batch.js';
+import { defaultMaxCrashes } from '../../model/crashes.js';
+import { cutAt, distances, slicesByDueTime } from '../../model/due-slices.js';
+import { slicesById } from '../../model/id-slices.js';
+import { ifReadable } from '../../model/if-readable.js';
+import { priorities } from '../../model/keys.js';
+import {
+  bodyIn,
+  decode,
+  encode,
+  freshRecord,
+  type HeldRecord,
+  type JobRecord,
+  type JobRun,
+  type NextRunRecord,
+  recordIn,
+} from '../../model/records.js';
+import { transitions } from '../../model/table.js';
+import { nextRecord } from '../../model/transition.js';
+import { ListChange } from '../change.js';
+import { hex, revisionDigits, type Stretch } from '../stretch.js';
+import { nameIn } from './old-keys.js';
+import { readActive } from './old-workers.js';
+import { floorIn } from './seal.js';
+import type { Steps } from './steps.js';
+
+const pageSize = 400;
+/** A lane has this many slices from each end, where a burst is most likely. */
+const slicesPerEnd = 32;
+const revisions = { even: 256, minWidth: 16 };
+
+/** The old record of a job, and what the conversion needs from its other keys. */
+interface OldJob {
+  readonly kv: KeyValue;
+  readonly record: JobRecord & Partial<JobRun>;
+  /** Undefined if another application has deleted it. */
+  readonly body:
+    | (Pick<Stretch, 'born' | 'bytes' | 'priority' | 'group'> & { readonly place: string })
+    | undefined;
+  /** The cancel marker of an orphan, or the slot that a delayed job may have kept. */
+  readonly other: KeyValue | undefined;
+}
+
+/**
+ * Converts all jobs that are not held. An old producer can still delay a job, and an old claim may be in flight, so
+ * this repeats until one revision has no record. No process can create another then.
+ *
+ * @returns the claim of an old worker, if that is all that is left
+ */
+export async function convertJobs(steps: Steps): Promise<KeyValue | undefined> {
+  const { client, old, signal } = steps;
+  const { store, runtime } = client;
+  const pacer = new ReadPacer(store);
+  for (;;) {
+    const { header, kvs: floors } = await store.get(prefix(old.floors), { signal });
+    const { revision } = header;
+    const now = runtime.wallNow();
+    const ranges = [
+      ...floors.flatMap((floor) => laneSlices(old.ready + nameIn(floor), floorIn(floor), Number(revision))),
+      prefix(old.grouped),
+      ...slicesByDueTime(old.delayed, now, now),
+    ];
+    let found = 0;
+    const convert = async (kvs: readonly KeyValue[]): Promise<void> => {
+      found += kvs.length;
+      for (const some of chunks(kvs, jobsPerTransaction))
+        await steps.commitEach(await readJobs(steps, some, pacer), (jobs) => conversionOf(steps, jobs));
+    };
+    const slices = ranges.map((keys): Slice => ({ keys, isLikelyEmpty: true }));
+    for await (const { kvs } of scanSlices(store, slices, { pageSize, revision, signal })) await convert(kvs);
+    const { claims, orphans } = await readActive(steps, revision);
+    await convert(orphans);
+    if (found === 0) return claims[0];
+  }
+}
+
+function laneSlices(lane: string, floor: number | undefined, revision: number): readonly KeyRange[] {
+  if (floor === undefined) return [];
+  const keyAt = (each: number): string => `${lane}/${hex(each, 16)}`;
+  const cuts = distances((revision - floor) / 2, slicesPerEnd, revisions).flatMap((distance) => [
+    floor + distance,
+    revision - distance,
+  ]);
+  return cutAt(range(keyAt(floor), `${lane}/g`), cuts.map(keyAt));
+}
+
+/** Reads the bodies, because etcd reports neither the size nor a field of a value. */
+async function readJobs(
+  steps: Steps,
+  kvs: readonly KeyValue[],
+  pacer: ReadPacer,
+): Promise<readonly OldJob[]> {
+  const { keys, old, signal } = steps;
+  const jobs = kvs.map((kv) => ({ kv, record: ifReadable(() => recordIn(kv)) ?? freshRecord }));
+  const reads = jobs.map(({ kv, record: { delay } }) => {
+    const body = get(keys.body(nameIn(kv)));
+    if (toText(kv.key).startsWith(old.active)) return [body, get(keys.layout.cancels + nameIn(kv))];
+    const group = delay?.slot === undefined ? undefined : ifReadable(() => encodeName(delay.group ?? ''));
+    return group === undefined ? [body] : [body, get(`${old.slots}${group}/${delay?.slot}`)];
+  });
+  const results = await pacer.readAll(reads, { signal });
+  return jobs.map((job, i) => {
+    const [kv, other] = results[i]?.kvs ?? [];
+    const { priority = 0, group, place = '' } = ifReadable(() => bodyIn(kv)) ?? {};
+    const body = kv && {
+      born: Number(kv.createRevision),
+      bytes: kv.value.length,
+      priority: priorities.includes(priority) ? priority : 0,
+      group: ifReadable(() => encodeName(group ?? '')) && group,
+      place: String(place),
+    };
+    return { ...job, body, other };
+  });
+}
+
+function conversionOf(steps: Steps, jobs: readonly OldJob[]): Move {
+  const { keys, old, client } = steps;
+  const change = new ListChange(keys);
+  change.isArrival = true;
+  for (const [index, { kv, record: stored, body, other }] of jobs.entries()) {
+    const key = toText(kv.key);
+    const name = nameIn(kv);
+    change.if.push(compare.modRevision(kv.key, '=', kv.modRevision));
+    change.add(
+      remove(kv.key),
+      body ? put(keys.oldPointer(name), old.converted) : remove(keys.oldPointer(name)),
+    );
+    if (!body) continue;
+    const { place, ...ofBody } = body;
+    const isOrphan = key.startsWith(old.active);
+    const dueAt = key.startsWith(old.delayed)
+      ? Number.parseInt(key.slice(old.delayed.length), 16) || 0
+      : undefined;
+    // A job that has lost its worker returns to its first position.
+    const keepsPosition = dueAt !== undefined && stored.losses?.at !== undefined;
+    const delay = stored.delay?.until === dueAt ? stored.delay : undefined;
+    const [revision, inRevision] =
+      dueAt === undefined || keepsPosition
+        ? positionIn(isOrphan || keepsPosition ? place : key)
+        : [Number(kv.createRevision) - 1, Number(delay?.index) || 0];
+    // Steps follow each other in key order, so their revisions break ties and make the position unique.
+    const position =
+      hex(revision, revisionDigits) + hex(inRevision, 4) + hex(steps.revision, 10) + hex(index, 2);
+    const stretch = { position, count: 1, name, ...ofBody, order: revision + 1, isConverted: true } as const;
+    const history = nextRecord(transitions.becomeDue, stored, {});
+    const record = history === freshRecord ? undefined : history;
+    if (isOrphan) {
+      const cancel = other && messageOf(client, 'cancelled');
+      change.expect(keys.layout.cancels + name, other?.modRevision ?? 0n);
+      addOrphan(change, { ...stretch, cancel }, { record, by: runIn(stored) });
+      continue;
+    }
+    // A ready job of a group has a slot, and so precedes the group's other jobs. A delayed job may have kept the only one.
+    const hasOnlySlot =
+      other && toText(other.value) === decodeName(name) && (delay?.groupConcurrency ?? 1) === 1;
+    const isFirst = key.startsWith(old.ready) || (delay && hasOnlySlot);
+    change.move({ stretch, name }, { dueAt, isFirst, keepsPosition, record });
+  }
+  return change.toMove();
+}
+
+/** Returns the revision and the index in the key of a lane. A job that was moved to the front has the index 0. */
+function positionIn(key: string): readonly [number, number] {
+  const [, revision = '0', index = '0'] = /\/0000([\da-f]{12})-([\da-f]{4})[^/]*\/[^/]*$/.exec(key) ?? [];
+  return [Number.parseInt(revision, 16), Number.parseInt(index, 16)];
+}
+
+/** Stores a job as the run of a worker that is gone, so that recovery counts the crash and decides what follows. */
+function addOrphan(
+  change: ListChange,
+  job: Stretch & { readonly name: string },
+  { record, by }: { readonly record: JobRecord | undefined; readonly by: JobRun },
+): void {
+  const { keys } = change;
+  const { name, born, position } = job;
+  const attemptsMade = record && record.failures + record.crashes;
+  change.rewrite(keys.run(position, 0), { by, stretches: [{ ...job, attemptsMade, isMoved: true }] });
+  change.add(
+    put(keys.pointer(name, born), ''),
+    ...(record ? [put(keys.record(name, born), encode(record))] : []),
+  );
+}
+
+/** The first release stored fewer of the worker's options, and another application may have overwritten all. */
+function runIn(stored: Partial<JobRun>): JobRun {
+  const { holder = { name: 'unknown', host: '', pid: 0, ns: '' }, session = '', since = 0 } = stored;
+  const {
+    maxCrashes = defaultMaxCrashes,
+    groupConcurrency = 1,
+    workerAttempts,
+    strictGroupOrder,
+    keepDeadMs,
+  } = stored;
+  const options = {
+    ...(strictGroupOrder && { strictGroupOrder }),
+    ...(keepDeadMs !== undefined && { keepDeadMs }),
+  };
+  return { holder, session, since, maxCrashes, groupConcurrency, workerAttempts, ...options };
+}
+
+/** Adds what format 2 stores about held records: the size of a held job, and a marker for a pending next run. */
+export async function convertHeld(steps: Steps): Promise<void> {
+  const { client, keys, signal } = steps;
+  const { layout } = keys;
+  const pacer = new ReadPacer(client.store);
+  const slices = slicesById(layout.held).map((each) => ({ keys: each }));
+  for await (const page of scanSlices(client.store, slices, { pageSize, signal })) {
+    const records = page.kvs.flatMap((kv) => {
+      const record: Partial<HeldRecord & NextRunRecord> = ifReadable(() => decode(kv)) ?? {};
+      return record.next || (record.after && record.bytes === undefined) ? [{ kv, record }] : [];
+    });
+    for (const some of chunks(records, jobsPerTransaction)) {
+      const reads = some.map(({ kv, record }) => [get(keys.body(nameIn(kv)), { keysOnly: !record.after })]);
+      const bodies = await pacer.readAll(reads, { signal });
+      const moves = some.map(({ kv, record }, i) => {
+        const bytes = bodies[i]?.kvs[0]?.value.length;
+        const write = record.next
+          ? put(layout.nextRuns + nameIn(kv), '')
+          : put(kv.key, encode({ ...record, bytes }));
+        return { if: [compare.modRevision(kv.key, '=', kv.modRevision)], then: [write] };
+      });
+      await steps.commitEach(moves, combineMoves);
+    }
+  }
+}

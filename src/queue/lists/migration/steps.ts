@@ -1,0 +1,67 @@
+import { chunks } from '../../../base/collections.js';
+import type { ClientContext } from '../../../core/context/client-context.js';
+import { compare, get, put } from '../../../store/model/operations.js';
+import { jobsPerTransaction, type Move } from '../../model/batch.js';
+import type { QueueLayout } from '../../model/keys.js';
+import { encode } from '../../model/records.js';
+import { type ListKeys, listKeysOf } from '../keys.js';
+import { formatKey } from '../stored-format.js';
+import { OldKeys } from './old-keys.js';
+
+/** Thrown by a step if another process has made one since this process last did. */
+export const overtaken: Error = new Error('another process is converting the queue');
+
+/**
+ * One process's part in a conversion. Each transaction compares and rewrites the key of format 1, so only one process
+ * continues, a duplicate request has no effect, and the others see whether the conversion advances.
+ */
+export class Steps {
+  readonly client: ClientContext;
+  readonly keys: ListKeys;
+  readonly old: OldKeys;
+  readonly signal: AbortSignal;
+  /** The mod revision of that key, which is 0 before the seal. */
+  revision: bigint;
+  readonly key: string;
+
+  constructor(client: ClientContext, layout: QueueLayout, revision: bigint) {
+    this.client = client;
+    this.keys = listKeysOf(layout);
+    this.old = new OldKeys(layout);
+    this.signal = client.closing;
+    this.revision = revision;
+    this.key = formatKey(layout, 1);
+  }
+
+  /**
+   * @param progress the operation on the key of format 1
+   * @returns false if a comparison of the move failed
+   * @throws `overtaken`
+   */
+  async commit(move: Move, progress: Move['then'][number] = put(this.key, encode({}))): Promise<boolean> {
+    const { key, signal } = this;
+    const parts = {
+      if: [compare.modRevision(key, '=', this.revision), ...move.if],
+      then: [progress, ...move.then],
+      else: [get(key, { keysOnly: true })],
+    } as const;
+    const result = await this.client.store.commitAlone(parts, { signal });
+    if (result.succeeded) this.revision = result.header.revision;
+    else if ((result.responses[0].kvs[0]?.modRevision ?? 0n) !== this.revision) throw overtaken;
+    return result.succeeded;
+  }
+
+  /** Commits a move for each few items. If a comparison fails, it omits only the item that has changed. */
+  async commitEach<Item>(items: readonly Item[], moveOf: (some: readonly Item[]) => Move): Promise<void> {
+    const { txnLimit } = this.client.store;
+    for (let done = 0; done < items.length;) {
+      const { some, isDone } = await txnLimit.adapt(async () => {
+        const next = items.slice(done, done + txnLimit.scale(jobsPerTransaction));
+        return { some: next, isDone: await this.commit(moveOf(next)) };
+      });
+      if (!isDone && some.length > 1)
+        for (const half of chunks(some, Math.ceil(some.length / 2))) await this.commitEach(half, moveOf);
+      done += some.length;
+    }
+  }
+}

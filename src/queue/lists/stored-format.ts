@@ -1,0 +1,63 @@
+/* Finds out which format the keys of a queue have. `migration/` converts those of format 1. */
+import { toText } from '../../base/bytes.js';
+import { UnavailableError } from '../../base/errors.js';
+import { compare, type Compare, get, type GetOp, prefix, range } from '../../store/model/operations.js';
+import type { GetResult } from '../../store/model/results.js';
+import type { QueueLayout } from '../model/keys.js';
+import { decodeValue } from './values.js';
+
+/** `unused`: no worker has used the queue, and it has no keys of format 1. `old`: it awaits or is in its conversion. */
+export type StoredFormat = 'current' | 'unused' | 'old';
+
+export const unconverted = 'the queue has the format of Conclave 0.5, and is waiting for its conversion';
+
+/** The error of a read that needs the conversion. A `Queue` catches it, and converts the queue. */
+export class UnconvertedError extends UnavailableError {
+  override readonly name = 'UnavailableError';
+
+  constructor({ title }: QueueLayout, advice = 'Start a worker of this version.', options?: ErrorOptions) {
+    super(`${title}: ${unconverted}. ${advice}`, options);
+  }
+}
+
+/** Returns the key that shows that a queue has a format. That of format 1 exists only during the conversion. */
+export function formatKey(layout: QueueLayout, format: number | ''): string {
+  return `${layout.prefix}format/${format}`;
+}
+
+/** Compares that no later version has started to convert the queue. */
+export function hasNoLaterFormat(layout: QueueLayout): Compare {
+  return compare.createRevision(
+    range(formatKey(layout, 3), formatKey(layout, '').replace(/\/$/, '0')),
+    '=',
+    0n,
+  );
+}
+
+export function readFormatKeys(layout: QueueLayout): GetOp {
+  return get(prefix(formatKey(layout, '')));
+}
+
+/** @param result the response to `readFormatKeys` @throws ConflictError if the queue has a later format */
+export function hasCurrentFormat(layout: QueueLayout, result: GetResult | undefined): boolean {
+  const kvs = result?.kvs ?? [];
+  for (const kv of kvs) decodeValue(kv);
+  return kvs.some(({ key }) => toText(key) === formatKey(layout, 2));
+}
+
+/** Returns the reads for `formatIn`. In format 1, each job has a floor, and pauses and limits are under `workers/`. */
+export function formatReads(layout: QueueLayout): readonly GetOp[] {
+  const old = ['floor/ready/', 'workers/'].map((each) => prefix(layout.prefix + each));
+  return [readFormatKeys(layout), ...old.map((each) => get(each, { countOnly: true }))];
+}
+
+/** @throws ConflictError if the queue has a later format */
+export function formatIn(layout: QueueLayout, [format, ...old]: readonly GetResult[]): StoredFormat {
+  if (hasCurrentFormat(layout, format)) return 'current';
+  return old.some(({ count }) => count > 0) ? 'old' : 'unused';
+}
+
+/** @param results the responses to `formatReads` @throws UnconvertedError, or the error of `formatIn` */
+export function checkConverted(layout: QueueLayout, results: readonly GetResult[]): void {
+  if (formatIn(layout, results) === 'old') throw new UnconvertedError(layout);
+}
