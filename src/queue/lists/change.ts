@@ -35,6 +35,8 @@ export interface Destination {
   readonly keepsPosition?: boolean | undefined;
   /** See `Stretch.reservedBy`. */
   readonly reservedBy?: string | undefined;
+  /** See `Stretch.rank`. */
+  readonly rank?: number | undefined;
   /** Replaces the stored record. @default the job keeps it */
   readonly record?: JobRecord | undefined;
   /** The size of the body, which steps may have changed. @default the old bound */
@@ -150,12 +152,13 @@ export class ListChange {
       attemptsMade: to.record ? to.record.failures + to.record.crashes : stretch.attemptsMade,
       crashed: to.record ? crashesIn(to.record) : stretch.crashed,
       isMoved: true,
-      isConverted: stretch.isConverted,
+      hasOldPlace: stretch.hasOldPlace,
       dueAt: to.dueAt,
       delayMs: to.delayMs,
       isFirst: (to.isFirst && group !== undefined) || undefined,
       keepsPosition: to.keepsPosition || undefined,
       reservedBy: to.reservedBy,
+      rank: to.rank,
     } as const;
     const key = this.keys.listOf(moved);
     this.wait(moved);
@@ -215,6 +218,6 @@ export function deleteOps(keys: ListKeys, job: ListedJob, isKept = false): reado
 /** Returns the operations that delete the pointer and the record of a job, which also works if its body is gone. */
 export function forgetOps(keys: ListKeys, { stretch, name }: ListedJob): readonly Op[] {
   if (!stretch.isMoved) return [];
-  const old = stretch.isConverted ? [remove(keys.oldPointer(name))] : [];
+  const old = stretch.hasOldPlace ? [remove(keys.oldPointer(name))] : [];
   return [remove(keys.pointer(name, stretch.born)), remove(keys.record(name, stretch.born)), ...old];
 }

@@ -48,7 +48,6 @@ export class ListConsumer implements JobSource {
     { readonly limits: WorkerLimits | undefined; readonly key: string }
   >();
   #shared: Shared | undefined;
-  #hasWarned = false;
 
   constructor(context: Omit<CallContext, 'pending'>, maintenance: QueueMaintenance) {
     const size = (): number => this.#shared?.calls.size ?? 0;
@@ -134,8 +133,9 @@ export class ListConsumer implements JobSource {
     let failures = 0;
     do {
       try {
-        const [session, isConverted] = await Promise.all([client.session(), this.#untilConverted(calls)]);
-        if (!isConverted) continue;
+        client.session().catch(() => {}); // opens it during the read
+        if (!(await this.#untilConverted(calls))) continue;
+        const session = await client.session();
         const worker = new Worker(this.#context, session, { settings: this.#settings, limits, calls });
         shared.worker = worker;
         calls.onChange = (): void => worker.onCallsChanged();
@@ -163,8 +163,6 @@ export class ListConsumer implements JobSource {
     };
     calls.onChange = stopIfUnused;
     const onBlocked = (why: string): void => {
-      if (!this.#hasWarned) this.#context.client.reporter.warn(`${this.#context.layout.title}: ${why}`);
-      this.#hasWarned = true;
       isBlocked = true;
       calls.onBlocked(why);
       stopIfUnused();

@@ -12,7 +12,7 @@ import { ListIntake } from './intake.js';
 import { limitDeleted, listKeysOf } from './keys.js';
 import { locate } from './locate.js';
 import { forceRelease, requestStop, setNextRun } from './marks.js';
-import { convertIfOld, converting, untilConverted } from './migration/migration.js';
+import { convertIfOld, converting, untilConverted, warnOfWait } from './migration/migration.js';
 import { identify } from './positions.js';
 import { rewriteWaiting } from './rewrite.js';
 import { untilMoved } from './watch-job.js';
@@ -31,7 +31,7 @@ const form: StoredForm = {
     ];
   },
   lanesOf: listKeysOf,
-  migration: { converting, convertIfOld, untilConverted },
+  migration: { converting, convertIfOld, untilConverted, warnOfWait },
   locate: (context, id, options) => converting(context, () => locate(context, id, options), options?.signal),
   inspector: (context, group) => (signal) =>
     converting(context, () => inspect(context, group, signal), signal),

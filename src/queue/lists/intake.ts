@@ -113,7 +113,10 @@ export class ListIntake implements Intake {
     const name = encodeName(arrival.from.id);
     const stretch = { position, count: 1, name, priority, group, bytes: 0, ...this.#dueOf(arrival) };
     const write = put(keys.body(name), encode({ ...body, place: keys.listOf(stretch) }));
-    return this.#list(layout, arrival, { stretch: { ...stretch, bytes: write.value.length }, write });
+    return this.#list(layout, arrival, {
+      stretch: { ...stretch, bytes: write.value.length },
+      writes: [write],
+    });
   }
 
   #release(layout: QueueLayout, arrival: Arrival & { readonly from: WaitingLocation }): TxnOp {
@@ -131,18 +134,22 @@ export class ListIntake implements Intake {
       born,
       bytes,
       isMoved: true,
+      hasOldPlace: true,
       ...this.#dueOf(arrival),
     } as const;
     return this.#list(layout, arrival, {
       stretch,
-      write: put(keys.pointer(name, born), keys.listOf(stretch)),
+      writes: [
+        put(keys.pointer(name, born), keys.listOf(stretch)),
+        put(keys.oldPointer(name), keys.oldTarget),
+      ],
     });
   }
 
   #list(
     layout: QueueLayout,
     arrival: Arrival,
-    { stretch, write }: { stretch: StoredStretch; write: Op },
+    { stretch, writes }: { stretch: StoredStretch; writes: readonly Op[] },
   ): TxnOp {
     // No mirror would accept such a list. Only a record or a schedule that another application wrote can cause it.
     if (!isStretch(stretch) || !priorities.includes(stretch.priority))
@@ -155,7 +162,7 @@ export class ListIntake implements Intake {
     additions.conditional++;
     return txn({
       if: compares,
-      then: [...then, write, listOp(keys, stretch)],
+      then: [...then, ...writes, listOp(keys, stretch)],
       else: [put(keys.duplicate(conditional), '')],
     });
   }

@@ -39,6 +39,8 @@ export class ListKeys {
   readonly pointers: string;
   readonly records: string;
   readonly progress: string;
+  /** What each `oldPointer` names. To 0.5, it is the record of a newer version, so a `cancel` or `change` rejects. */
+  readonly oldTarget: string;
 
   constructor(layout: QueueLayout) {
     const live = `${layout.prefix}live/`;
@@ -59,6 +61,7 @@ export class ListKeys {
     this.pointers = `${layout.prefix}place/`;
     this.records = `${layout.prefix}record/`;
     this.progress = `${layout.prefix}progress/`;
+    this.oldTarget = `${layout.prefix}ready/converted`;
   }
 
   /** Returns the prefix of the ready lists of one priority. Higher priorities sort first. */
@@ -157,7 +160,7 @@ export class ListKeys {
     return `${this.pointers}${name}/${hex(born, revisionDigits)}`;
   }
 
-  /** Returns the pointer of format 1. Without it, a process of 0.5 would take a converted job for one of its own. */
+  /** Returns the pointer of format 1. See `Stretch.hasOldPlace`. */
   oldPointer(name: string): string {
     return this.pointers + name;
   }

@@ -257,7 +257,7 @@ export class RunSettlement {
     if (!this.finishes) return false;
     const isRead =
       verdict.kind !== 'completed' ||
-      (stretch.cancel ?? stretch.isConverted) !== undefined ||
+      (stretch.cancel ?? stretch.hasOldPlace) !== undefined ||
       hasReader(verdict, body);
     return isRead && context.retention.select(body).keepMs > 0;
   }

@@ -33,8 +33,11 @@ export interface Stretch {
   readonly crashed?: Crashes | undefined;
   /** The job has a pointer to its list. */
   readonly isMoved?: true | undefined;
-  /** The job had format 1. A process of 0.5 may still wait for it, and needs its outcome and its `oldPointer`. */
-  readonly isConverted?: true | undefined;
+  /**
+   * The `place` in the job's body is a key of format 1, as in every job that was converted or held. A process of 0.5
+   * may wait for it or look for it there, so the job stores its outcome and has an `oldPointer`.
+   */
+  readonly hasOldPlace?: true | undefined;
   /** The wall-clock time before which the job must not start. */
   readonly dueAt?: number | undefined;
   /** The delay from which `dueAt` was computed, until a dispatcher has corrected it. */

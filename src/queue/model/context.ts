@@ -117,6 +117,7 @@ interface Migration {
   converting<T>(context: QueueContext, read: () => Promise<T>, signal: AbortSignal | undefined): Promise<T>;
   convertIfOld(context: QueueContext, signal: AbortSignal | undefined): Promise<void>;
   untilConverted(context: QueueContext, signal: AbortSignal): Promise<void>;
+  warnOfWait(context: QueueContext, error: unknown): void;
 }
 
 /** The keys that are written when ungrouped jobs become ready. */

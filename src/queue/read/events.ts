@@ -3,8 +3,7 @@ import { encodeName } from '../../base/keys.js';
 import { serializable } from '../../base/serializable.js';
 import { checkOptions, Wait } from '../../base/wait.js';
 import { prefix } from '../../store/model/operations.js';
-import { isUnreachable, retry } from '../../store/request/retry.js';
-import { type JobStreamEvent, watchJob } from './watch-job.js';
+import { type JobStreamEvent, watchJob, whenReadable } from './watch-job.js';
 import { type QueueChange, eventsIn } from './job-events.js';
 import type { QueueContext } from '../model/context.js';
 import { type JobId, toJobId } from '../model/job-id.js';
@@ -63,9 +62,7 @@ async function* untilAborted<Event>(
 async function* watchQueue(context: QueueContext, signal: AbortSignal): Stream<QueueEvent> {
   const { client, layout, form } = context;
   const { migration } = form;
-  const shouldRetry = (error: unknown): boolean => !signal.aborted && isUnreachable(error);
-  if (migration)
-    await retry(client.runtime, () => migration.convertIfOld(context, signal), { signal, shouldRetry });
+  if (migration) await whenReadable(context, () => migration.convertIfOld(context, signal), signal);
   let startRevision = 0n;
   while (true) {
     signal.throwIfAborted();

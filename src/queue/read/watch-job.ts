@@ -34,10 +34,7 @@ export async function* watchJob(
   signal: AbortSignal,
 ): AsyncGenerator<JobStreamEvent, void, undefined> {
   while (true) {
-    const found = await retry(context.client.runtime, () => context.form.locate(context, id, { signal }), {
-      signal,
-      shouldRetry: (error) => !signal.aborted && isUnreachable(error),
-    });
+    const found = await whenReadable(context, () => context.form.locate(context, id, { signal }), signal);
     const { generation } = context.client.store;
     yield serializable({ revision: found.revision, id, kind: 'state', job: jobAt(found.location) });
     if ((yield* eventsAfter(context, { ...found, generation }, signal)) === 'finished') return;
@@ -72,4 +69,17 @@ function eventBetween(from: JobLocation, to: MovedTo, revision: bigint): JobStre
   if (to.state === 'running') return from.state === 'running' ? undefined : { revision, ...startEvent(to) };
   if (from.state === 'running') return { revision, ...requeueEvent(to) };
   return isWaiting(from) ? undefined : { revision, ...enqueueEvent(to.id, to.body, to) };
+}
+
+/** Repeats the first read of a stream while etcd is unreachable, or the queue is waiting for its conversion. */
+export function whenReadable<T>(
+  context: QueueContext,
+  read: () => Promise<T>,
+  signal: AbortSignal,
+): Promise<T> {
+  const shouldRetry = (error: unknown): boolean => {
+    context.form.migration?.warnOfWait(context, error);
+    return !signal.aborted && isUnreachable(error);
+  };
+  return retry(context.client.runtime, read, { signal, shouldRetry });
 }

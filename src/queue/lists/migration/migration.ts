@@ -23,6 +23,7 @@ import { scan } from '../../../store/read/scan.js';
 import { isSpaceExceeded } from '../../../store/request/outcome.js';
 import { isDenied } from '../../../store/request/rejections.js';
 import { backoffMs } from '../../../store/request/retry.js';
+import type { Store } from '../../../store/store.js';
 import { combineMoves } from '../../model/batch.js';
 import type { QueueContext } from '../../model/context.js';
 import {
@@ -33,7 +34,8 @@ import {
   unconverted,
   UnconvertedError,
 } from '../stored-format.js';
-import { convertHeld, convertJobs } from './old-jobs.js';
+import { convertHeld } from './old-held.js';
+import { convertJobs } from './old-jobs.js';
 import { OldKeys } from './old-keys.js';
 import { controlsMove, convertGroupRates, convertQueueRate } from './old-limits.js';
 import { describeWorker, findOldWorker, untilProcessLeaves } from './old-workers.js';
@@ -42,13 +44,16 @@ import { overtaken, Steps } from './steps.js';
 
 type Context = Pick<QueueContext, 'client' | 'layout'>;
 
-/** How long a conversion may make no step before another process continues it. */
+/** How long a conversion may make no step before another process continues it. It doubles if that was too early. */
 const takeoverMs = 250;
+const maxTakeoverMs = 8_000;
 /** How often a process checks for an old worker that has stopped although its process remains. */
 const recheckBackoff = { minMs: 250, maxMs: 10_000, jitter: 'half' } as const;
 
 /** The attempts in progress, by the prefix of the queue. */
 const attemptsOf = weakMemo<ClientContext, Map<string, Promise<KeyValue | undefined>>>(() => new Map());
+
+const warnedOf = weakMemo<Store, Set<string>>(() => new Set());
 
 /**
  * Runs a read. If that finds format 1, it converts the queue and repeats the read.
@@ -93,6 +98,7 @@ export async function untilConverted(
   for (let checks = 0; ; checks++) {
     const worker = await raceSignal(attempt(context), signal);
     if (!worker) return;
+    warnOfWait(context, new UnconvertedError(layout, adviceOn(worker)));
     onBlocked?.(`${unconverted}. ${adviceOn(worker)}`);
     const stop = new AbortController();
     const either = AbortSignal.any([signal, stop.signal]);
@@ -102,6 +108,14 @@ export async function untilConverted(
       untilProcessLeaves(client.store, new OldKeys(layout), either),
     ]).finally(() => stop.abort());
   }
+}
+
+/** Warns once per client and queue, if an error after which a call keeps waiting is due to the conversion. */
+export function warnOfWait({ client, layout }: Context, error: unknown): void {
+  const warned = warnedOf(client.store);
+  if (!(error instanceof UnconvertedError) || warned.has(layout.prefix)) return;
+  warned.add(layout.prefix);
+  client.reporter.warn(error.message);
 }
 
 function adviceOn(worker: KeyValue): string {
@@ -121,7 +135,9 @@ function attempt(context: Context): Promise<KeyValue | undefined> {
 
 async function convert({ client, layout }: Context): Promise<KeyValue | undefined> {
   const { store, runtime, closing: signal } = client;
-  for (let seen: bigint | undefined; ;) {
+  let seen: bigint | undefined;
+  let patienceMs = takeoverMs;
+  for (;;) {
     const { results } = await readTogether(store, formatReads(layout), { signal });
     const format = formatIn(layout, results);
     if (format === 'current') return undefined;
@@ -129,7 +145,7 @@ async function convert({ client, layout }: Context): Promise<KeyValue | undefine
     const steps = new Steps(client, layout, step?.modRevision ?? 0n);
     if (step && step.modRevision !== seen) {
       seen = step.modRevision;
-      await sleep(runtime, takeoverMs, { signal });
+      await sleep(runtime, patienceMs, { signal });
       continue;
     }
     try {
@@ -145,6 +161,7 @@ async function convert({ client, layout }: Context): Promise<KeyValue | undefine
       const mayResume =
         error === overtaken || isConclaveError(error, 'COMPACTED', 'FUTURE_REVISION', 'OUTCOME_UNKNOWN');
       if (!mayResume || isSpaceExceeded(error)) throw error;
+      if (error === overtaken && step) patienceMs = Math.min(2 * patienceMs, maxTakeoverMs);
     }
   }
 }

@@ -5,35 +5,24 @@
  *     then delete it, put a list or a run for its job, its history, and a pointer in each format
  */
 import { toText } from '../../../base/bytes.js';
-import { chunks } from '../../../base/collections.js';
+import { chunks, without } from '../../../base/collections.js';
 import { decodeName, encodeName } from '../../../base/keys.js';
 import { messageOf } from '../../../core/hold/request-release.js';
 import { compare, get, type KeyRange, prefix, put, range, remove } from '../../../store/model/operations.js';
 import type { KeyValue } from '../../../store/model/results.js';
 import { ReadPacer } from '../../../store/read/read-pacer.js';
 import { scanSlices, type Slice } from '../../../store/read/read-sliced.js';
-import { combineMoves, jobsPerTransaction, type Move } from '../../model/batch.js';
+import { jobsPerTransaction, type Move } from '../../model/batch.js';
 import { defaultMaxCrashes } from '../../model/crashes.js';
 import { cutAt, distances, slicesByDueTime } from '../../model/due-slices.js';
-import { slicesById } from '../../model/id-slices.js';
 import { ifReadable } from '../../model/if-readable.js';
 import { priorities } from '../../model/keys.js';
-import {
-  bodyIn,
-  decode,
-  encode,
-  freshRecord,
-  type HeldRecord,
-  type JobRecord,
-  type JobRun,
-  type NextRunRecord,
-  recordIn,
-} from '../../model/records.js';
+import { bodyIn, encode, freshRecord, type JobRecord, type JobRun, recordIn } from '../../model/records.js';
 import { transitions } from '../../model/table.js';
 import { nextRecord } from '../../model/transition.js';
-import { ListChange } from '../change.js';
+import { type Destination, ListChange } from '../change.js';
 import { hex, revisionDigits, type Stretch } from '../stretch.js';
-import { nameIn } from './old-keys.js';
+import { nameIn, type OldKeys } from './old-keys.js';
 import { readActive } from './old-workers.js';
 import { floorIn } from './seal.js';
 import type { Steps } from './steps.js';
@@ -109,8 +98,9 @@ async function readJobs(
   const reads = jobs.map(({ kv, record: { delay } }) => {
     const body = get(keys.body(nameIn(kv)));
     if (toText(kv.key).startsWith(old.active)) return [body, get(keys.layout.cancels + nameIn(kv))];
-    const group = delay?.slot === undefined ? undefined : ifReadable(() => encodeName(delay.group ?? ''));
-    return group === undefined ? [body] : [body, get(`${old.slots}${group}/${delay?.slot}`)];
+    const { group, slot } = delay ?? {};
+    const name = group === undefined || slot === undefined ? undefined : ifReadable(() => encodeName(group));
+    return name === undefined ? [body] : [body, get(`${old.slots}${name}/${slot}`)];
   });
   const results = await pacer.readAll(reads, { signal });
   return jobs.map((job, i) => {
@@ -120,7 +110,7 @@ async function readJobs(
       born: Number(kv.createRevision),
       bytes: kv.value.length,
       priority: priorities.includes(priority) ? priority : 0,
-      group: ifReadable(() => encodeName(group ?? '')) && group,
+      group: group === undefined ? undefined : ifReadable(() => encodeName(group)) && group,
       place: String(place),
     };
     return { ...job, body, other };
@@ -131,46 +121,63 @@ function conversionOf(steps: Steps, jobs: readonly OldJob[]): Move {
   const { keys, old, client } = steps;
   const change = new ListChange(keys);
   change.isArrival = true;
-  for (const [index, { kv, record: stored, body, other }] of jobs.entries()) {
-    const key = toText(kv.key);
+  for (const [index, job] of jobs.entries()) {
+    const { kv, body, other } = job;
     const name = nameIn(kv);
     change.if.push(compare.modRevision(kv.key, '=', kv.modRevision));
     change.add(
       remove(kv.key),
-      body ? put(keys.oldPointer(name), old.converted) : remove(keys.oldPointer(name)),
+      body ? put(keys.oldPointer(name), keys.oldTarget) : remove(keys.oldPointer(name)),
     );
     if (!body) continue;
-    const { place, ...ofBody } = body;
-    const isOrphan = key.startsWith(old.active);
-    const dueAt = key.startsWith(old.delayed)
-      ? Number.parseInt(key.slice(old.delayed.length), 16) || 0
-      : undefined;
-    // A job that has lost its worker returns to its first position.
-    const keepsPosition = dueAt !== undefined && stored.losses?.at !== undefined;
-    const delay = stored.delay?.until === dueAt ? stored.delay : undefined;
-    const [revision, inRevision] =
-      dueAt === undefined || keepsPosition
-        ? positionIn(isOrphan || keepsPosition ? place : key)
-        : [Number(kv.createRevision) - 1, Number(delay?.index) || 0];
+    const {
+      at: [revision, inRevision],
+      ...destination
+    } = placementOf(old, job, body);
     // Steps follow each other in key order, so their revisions break ties and make the position unique.
     const position =
       hex(revision, revisionDigits) + hex(inRevision, 4) + hex(steps.revision, 10) + hex(index, 2);
-    const stretch = { position, count: 1, name, ...ofBody, order: revision + 1, isConverted: true } as const;
-    const history = nextRecord(transitions.becomeDue, stored, {});
+    const stretch = {
+      position,
+      count: 1,
+      name,
+      ...without(body, 'place'),
+      order: revision + 1,
+      hasOldPlace: true,
+    } as const;
+    const history = nextRecord(transitions.becomeDue, job.record, {}); // drops the fields of its state
     const record = history === freshRecord ? undefined : history;
-    if (isOrphan) {
+    if (toText(kv.key).startsWith(old.active)) {
       const cancel = other && messageOf(client, 'cancelled');
       change.expect(keys.layout.cancels + name, other?.modRevision ?? 0n);
-      addOrphan(change, { ...stretch, cancel }, { record, by: runIn(stored) });
-      continue;
-    }
-    // A ready job of a group has a slot, and so precedes the group's other jobs. A delayed job may have kept the only one.
-    const hasOnlySlot =
-      other && toText(other.value) === decodeName(name) && (delay?.groupConcurrency ?? 1) === 1;
-    const isFirst = key.startsWith(old.ready) || (delay && hasOnlySlot);
-    change.move({ stretch, name }, { dueAt, isFirst, keepsPosition, record });
+      addOrphan(change, { ...stretch, cancel }, { record, by: runIn(job.record) });
+    } else change.move({ stretch, name }, { ...destination, record });
   }
   return change.toMove();
+}
+
+/** Decides where a job waits. `at` is the revision and the index that order it. */
+function placementOf(
+  old: OldKeys,
+  { kv, record, other: slot }: OldJob,
+  { place, group }: NonNullable<OldJob['body']>,
+): Omit<Destination, 'position'> & { readonly at: readonly [number, number] } {
+  const key = toText(kv.key);
+  // A job that has lost its worker returns to its first position.
+  if (key.startsWith(old.active)) return { at: positionIn(place) };
+  if (key.startsWith(old.delayed)) {
+    const dueAt = Number.parseInt(key.slice(old.delayed.length), 16) || 0;
+    const delay = record.delay?.until === dueAt ? record.delay : undefined;
+    const hasSlot = delay && slot && toText(slot.value) === decodeName(nameIn(kv));
+    const isFirst = hasSlot && (delay.groupConcurrency ?? 1) === 1;
+    if (record.losses?.at !== undefined)
+      return { at: positionIn(place), dueAt, isFirst, keepsPosition: true };
+    return { at: [Number(kv.createRevision) - 1, Number(delay?.index) || 0], dueAt, isFirst };
+  }
+  if (group === undefined || key.startsWith(old.grouped)) return { at: positionIn(key) };
+  // The job has a slot, so it is at the front of its group. Only one that has started keeps it against a higher priority.
+  const isFirst = (record.because ?? 'retried') !== 'retried';
+  return { at: positionIn(place), rank: positionIn(key)[0] + 1, isFirst };
 }
 
 /** Returns the revision and the index in the key of a lane. A job that was moved to the front has the index 0. */
@@ -210,30 +217,4 @@ function runIn(stored: Partial<JobRun>): JobRun {
     ...(keepDeadMs !== undefined && { keepDeadMs }),
   };
   return { holder, session, since, maxCrashes, groupConcurrency, workerAttempts, ...options };
-}
-
-/** Adds what format 2 stores about held records: the size of a held job, and a marker for a pending next run. */
-export async function convertHeld(steps: Steps): Promise<void> {
-  const { client, keys, signal } = steps;
-  const { layout } = keys;
-  const pacer = new ReadPacer(client.store);
-  const slices = slicesById(layout.held).map((each) => ({ keys: each }));
-  for await (const page of scanSlices(client.store, slices, { pageSize, signal })) {
-    const records = page.kvs.flatMap((kv) => {
-      const record: Partial<HeldRecord & NextRunRecord> = ifReadable(() => decode(kv)) ?? {};
-      return record.next || (record.after && record.bytes === undefined) ? [{ kv, record }] : [];
-    });
-    for (const some of chunks(records, jobsPerTransaction)) {
-      const reads = some.map(({ kv, record }) => [get(keys.body(nameIn(kv)), { keysOnly: !record.after })]);
-      const bodies = await pacer.readAll(reads, { signal });
-      const moves = some.map(({ kv, record }, i) => {
-        const bytes = bodies[i]?.kvs[0]?.value.length;
-        const write = record.next
-          ? put(layout.nextRuns + nameIn(kv), '')
-          : put(kv.key, encode({ ...record, bytes }));
-        return { if: [compare.modRevision(kv.key, '=', kv.modRevision)], then: [write] };
-      });
-      await steps.commitEach(moves, combineMoves);
-    }
-  }
 }

@@ -24,8 +24,6 @@ export class OldKeys {
   readonly waitQueues: readonly KeyRange[];
   /** What is of no use once the jobs are converted. */
   readonly obsolete: readonly KeyRange[];
-  /** A record of a newer version, to which the old pointer of each converted job leads. It is in no lane. */
-  readonly converted: string;
 
   constructor({ prefix: start }: QueueLayout) {
     this.ready = `${start}ready/`;
@@ -39,12 +37,11 @@ export class OldKeys {
     this.paused = `${this.workers}paused`;
     this.keepers = `${start}keepers/`;
     this.rate = `${start}rate/`;
-    this.waitQueues = ['workers/t/', 'permits/t/', 'limit-keepers/'].map((each) => prefix(start + each));
+    this.waitQueues = ['workers/t/', 'permits/t/'].map((each) => prefix(start + each));
     this.obsolete = [
       ...['slot/', 'floor/group/', 'pin/'].map((each) => prefix(start + each)),
       range(`${this.workers}alert`, `${this.workers}alert\0`),
     ];
-    this.converted = `${this.ready}converted`;
   }
 }
 

@@ -1,19 +1,21 @@
 /* Converts the limits of format 1, and what counts against its rates. The overrides and pauses of groups stay. */
 import { toText } from '../../../base/bytes.js';
+import { without } from '../../../base/collections.js';
 import { weightOf } from '../../../core/wait-queue/rules.js';
-import { compare, get, prefix, put, remove, txn } from '../../../store/model/operations.js';
+import { compare, get, prefix, put, remove } from '../../../store/model/operations.js';
 import type { KeyValue } from '../../../store/model/results.js';
 import { readTogether } from '../../../store/read/read-together.js';
 import { readAll, scan } from '../../../store/read/scan.js';
 import { fieldsIn, overridesIn, validRate } from '../../limits/limits.js';
 import { merged, type Starts } from '../../limits/starts.js';
-import { combineMoves, type Move } from '../../model/batch.js';
+import type { Move } from '../../model/batch.js';
 import { ifReadable } from '../../model/if-readable.js';
+import { encode } from '../../model/records.js';
 import { ListChange } from '../change.js';
 import { encodeLog, entryOf } from '../starts.js';
 import { queueScope } from '../terms.js';
 import { nameIn } from './old-keys.js';
-import { noLimits } from './seal.js';
+import { newerValue, noLimits } from './seal.js';
 import type { Steps } from './steps.js';
 
 /** The tokens of the queue's rate are tickets. They do not record their use, so each counts until its lease expires. */
@@ -95,27 +97,22 @@ function addLog(change: ListChange, scope: string, starts: readonly Starts[]): v
 }
 
 /** Returns the move of the queue's overrides and its pause, which keeps its lease. */
-export async function controlsMove({ client, keys, old, signal }: Steps): Promise<Move> {
-  const pairs = [
-    [old.limits, keys.layout.limits],
-    [old.paused, keys.layout.paused],
-  ] as const;
-  const { results } = await readTogether(
-    client.store,
-    pairs.map(([from]) => get(from)),
-    { signal },
-  );
-  return combineMoves(
-    pairs.map(([from, to], i) => {
-      const kv = results[i]?.kvs[0];
-      const isUnchanged = compare.modRevision(from, '=', kv?.modRevision ?? 0n);
-      if (!kv || toText(kv.value) === noLimits) return { if: [isUnchanged], then: [remove(from)] };
-      // A call of this version may have stored one before any old process used the queue.
-      const copy = txn({
-        if: [compare.createRevision(to, '=', 0n)],
-        then: [put(to, kv.value, { lease: kv.lease })],
-      });
-      return { if: [isUnchanged], then: [remove(from), copy] };
-    }),
-  );
+export async function controlsMove({ client, keys: { layout }, old, signal }: Steps): Promise<Move> {
+  const reads = [old.limits, old.paused, layout.limits].map((key) => get(key));
+  const { results } = await readTogether(client.store, reads, { signal });
+  // A call of this version may have stored limits before any old process used the queue.
+  const [limits, pause, earlier] = results.map(({ kvs }) => kvs[0]);
+  const fields = { ...fieldsIn(earlier), ...without(fieldsIn(limits), 'isSeal') };
+  const hasLimits = limits && toText(limits.value) !== noLimits;
+  return {
+    if: [
+      compare.modRevision(old.limits, '=', limits?.modRevision ?? 0n),
+      compare.modRevision(old.paused, '=', pause?.modRevision ?? 0n),
+    ],
+    then: [
+      put(old.limits, newerValue),
+      ...(hasLimits ? [put(layout.limits, encode(fields))] : []),
+      ...(pause ? [remove(old.paused), put(layout.paused, pause.value, { lease: pause.lease })] : []),
+    ],
+  };
 }

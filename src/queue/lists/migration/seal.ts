@@ -2,15 +2,17 @@
  * A process of format 1 ignores the format key. The *seal* stops it by the keys that it does read:
  *
  *     the floors          are no numbers, so every enqueue fails its comparison, and every search throws
- *     the limits          are rewritten, which fails the claims in flight
+ *     the limits          are rewritten, which fails the claims in flight. In the end, a newer format fails `setLimits`.
  *     a permanent ticket  is the first candidate for maintenance, which would misread how jobs have finished
  */
 import { toText } from '../../../base/bytes.js';
+import type { Wait } from '../../../base/wait.js';
 import { withStoreTimeout } from '../../../core/context/with-store-timeout.js';
 import { messageOf, revokeTicket } from '../../../core/hold/request-release.js';
 import { encodeTicket } from '../../../core/wait-queue/ticket-value.js';
-import { compare, type Op, prefix, put, txn } from '../../../store/model/operations.js';
+import { compare, type Op, prefix, put, remove, txn } from '../../../store/model/operations.js';
 import type { KeyValue } from '../../../store/model/results.js';
+import { isDenied } from '../../../store/request/rejections.js';
 import { priorities } from '../../model/keys.js';
 import { encode } from '../../model/records.js';
 import { formatKey } from '../stored-format.js';
@@ -30,7 +32,11 @@ export async function sealUnused(steps: Steps): Promise<boolean> {
   const absent = [formatKey(keys.layout, ''), old.floors, old.workers, old.keepers];
   const parts = {
     if: absent.map((each) => compare.createRevision(prefix(each), '=', 0n)),
-    then: [put(formatKey(keys.layout, 2), newerValue), ...sealOps(steps, new Map())],
+    then: [
+      put(formatKey(keys.layout, 2), newerValue),
+      put(old.limits, newerValue),
+      ...sealOps(steps, new Map()),
+    ],
   };
   return (await client.store.txn(parts, { signal })).succeeded;
 }
@@ -50,11 +56,11 @@ export async function seal(steps: Steps): Promise<boolean> {
       compare.createRevision(prefix(formatKey(keys.layout, '')), '=', 0n),
       compare.createRevision(prefix(old.floors), '<', header.revision + 1n),
     ],
-    then: [...sealOps(steps, floors), limits, put(old.converted, newerValue)],
+    then: [...sealOps(steps, floors), limits],
   });
 }
 
-function sealOps({ client, old }: Steps, floors: ReadonlyMap<string, number>): readonly Op[] {
+function sealOps({ client, keys, old }: Steps, floors: ReadonlyMap<string, number>): readonly Op[] {
   const holder = { ...client.options.holder, name: message };
   return [
     ...priorities.map(String).map((lane) => {
@@ -62,6 +68,7 @@ function sealOps({ client, old }: Steps, floors: ReadonlyMap<string, number>): r
       // "x" sorts after all digits.
       return put(old.floors + lane, `x: ${message}${floor === undefined ? '' : `. ${hex(floor, 16)}`}`);
     }),
+    put(keys.oldTarget, newerValue),
     put(old.keepers + ticketName, encodeTicket(holder, client.runtime.wallNow())),
   ];
 }
@@ -73,14 +80,21 @@ export function floorIn({ value }: KeyValue): number | undefined {
 }
 
 /** Force-releases the tickets for maintenance that precede the permanent one, newest first, so that none gets a turn. */
-export async function endOldMaintenance({ client, keys, old, signal }: Steps): Promise<void> {
+export async function endOldMaintenance(steps: Steps): Promise<void> {
+  const { client, keys, old, signal } = steps;
   const { kvs } = await client.store.get(prefix(old.keepers), { sort: ['create', 'descend'], signal });
   const notice = { message: messageOf(client, message) };
   for (const kv of kvs.slice(kvs.findIndex((each) => nameIn(each) === ticketName) + 1)) {
     // The notice goes to the session, whose lease is in the name. The ticket may be on a role lease.
     const lease = BigInt(`0x${/^[\da-f]*/.exec(nameIn(kv))?.[0] || 0}`);
-    await withStoreTimeout(client, `${keys.layout.title}: conversion`, (wait) =>
-      revokeTicket(client, { ...kv, lease }, notice, wait),
-    );
+    const revoke = (wait: Wait): Promise<boolean> => revokeTicket(client, { ...kv, lease }, notice, wait);
+    await withStoreTimeout(client, `${keys.layout.title}: conversion`, revoke).catch((error: unknown) => {
+      if (!isDenied(error)) throw error;
+      // A worker's role may lack receipts. The owner's periodic resync then finds the loss.
+      return steps.commit({
+        if: [compare.createRevision(kv.key, '=', kv.createRevision)],
+        then: [remove(kv.key)],
+      });
+    });
   }
 }

@@ -1,12 +1,15 @@
 import { chunks } from '../../../base/collections.js';
 import type { ClientContext } from '../../../core/context/client-context.js';
-import { compare, get, put } from '../../../store/model/operations.js';
+import { compare, get, type Op, put, putBytesOf, txn } from '../../../store/model/operations.js';
 import { jobsPerTransaction, type Move } from '../../model/batch.js';
 import type { QueueLayout } from '../../model/keys.js';
 import { encode } from '../../model/records.js';
 import { type ListKeys, listKeysOf } from '../keys.js';
 import { formatKey } from '../stored-format.js';
 import { OldKeys } from './old-keys.js';
+
+/** Leaves most of a request for the keys, which repeat the names of jobs and groups. */
+const maxValueBytesPerStep = 128 * 1024;
 
 /** Thrown by a step if another process has made one since this process last did. */
 export const overtaken: Error = new Error('another process is converting the queue');
@@ -38,7 +41,7 @@ export class Steps {
    * @returns false if a comparison of the move failed
    * @throws `overtaken`
    */
-  async commit(move: Move, progress: Move['then'][number] = put(this.key, encode({}))): Promise<boolean> {
+  async commit(move: Move, progress: Op = put(this.key, encode({}))): Promise<boolean> {
     const { key, signal } = this;
     const parts = {
       if: [compare.modRevision(key, '=', this.revision), ...move.if],
@@ -57,7 +60,9 @@ export class Steps {
     for (let done = 0; done < items.length;) {
       const { some, isDone } = await txnLimit.adapt(async () => {
         const next = items.slice(done, done + txnLimit.scale(jobsPerTransaction));
-        return { some: next, isDone: await this.commit(moveOf(next)) };
+        const move = moveOf(next);
+        const fits = next.length === 1 || putBytesOf(txn(move)) <= maxValueBytesPerStep;
+        return { some: next, isDone: fits && (await this.commit(move)) };
       });
       if (!isDone && some.length > 1)
         for (const half of chunks(some, Math.ceil(some.length / 2))) await this.commitEach(half, moveOf);
