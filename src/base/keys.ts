@@ -246,7 +246,7 @@ const persistentKeyPatterns: readonly RegExp[] = [
   // next round.
   /\/(cyclic|double)-barrier\/[^/]+\/((leave\/[^/]+\/)?out(\/|$)|left$)/,
   /\/shards\/[^/]+$/,
-  /\/queue\/[^/]+\/(?!workers\/t\/|keepers\/|upkeep\/|permits\/t\/|active\/)/,
+  /\/queue\/[^/]+\/(?!workers\/t\/|keepers\/(?!sealed$)|maintainers\/|upkeep\/|permits\/t\/|active\/)/,
 ];
 
 /**

@@ -11,7 +11,7 @@ const dialTimeoutMs = 5_000;
 const graceMs = 5_000;
 const outageMs = 25_000;
 /** The leased keys that are meant to outlive a call. */
-const longLivedKeys = /\/(session|did|keepers|result|interrupted|gate)\//;
+const longLivedKeys = /\/(session|did|keepers|maintainers|result|interrupted|gate)\//;
 
 const partitions: Record<Outage['network'], PartitionOptions> = {
   'refuses connections': { refuses: true },

@@ -13,8 +13,9 @@ const noSignal: NotApplicable = { notApplicable: 'No method that writes accepts 
 const interchangeableParties: NotApplicable = {
   notApplicable: 'Every call is a party of its own, and no call overwrites another.',
 };
-/** A consumer also stays a candidate for maintenance (`keepers`) until its client closes. */
-const jobKeys = /\/queue\/x\/(job|ready|place|floor|result|keepers|record|live)\//;
+/** A consumer also stays a candidate for maintenance until its client closes. */
+const jobKeys =
+  /\/queue\/x\/((job|ready|place|floor|result|keepers|maintainers|record|live|format)\/|workers\/limits$)/;
 
 /** Every public primitive. A primitive with several ways of use has several rows. */
 export const rows: readonly Row[] = [

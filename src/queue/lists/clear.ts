@@ -28,6 +28,7 @@ import { listKeysOf } from './keys.js';
 import type { Listed } from './locate.js';
 import { maxJobsPerList } from './planner.js';
 import { Snapshot, snapshotReads } from './read/snapshot.js';
+import { checkConverted, formatReads } from './stored-format.js';
 import { endsOf, namesOf, type Stretch } from './stretch.js';
 import { listIn } from './values.js';
 import { type Waiting, waitingIn } from './view.js';
@@ -46,6 +47,20 @@ const evenSlices = 60;
  */
 export class ListClearing extends Clearing {
   readonly #keys = listKeysOf(this.context.layout);
+
+  /** @throws UnconvertedError before it removes a job */
+  override async run(): Promise<void> {
+    const { client, layout } = this.context;
+    const { results } = await this.scan.read((revision) => {
+      const reads = formatReads(layout).map((read) => ({ ...read, revision }));
+      return readTogether(client.store, reads, { signal: this.options.signal }).then((read) => ({
+        ...read,
+        revision: revision || read.revision,
+      }));
+    });
+    checkConverted(layout, results);
+    await super.run();
+  }
 
   protected async clearUnblocked(): Promise<void> {
     const keys = this.#keys;

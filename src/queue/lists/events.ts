@@ -24,6 +24,7 @@ import { settlementMark } from './change.js';
 import { type ListKeys, listKeysOf } from './keys.js';
 import { readWithAssigned } from './locate.js';
 import { OldKeys } from './migration/old-keys.js';
+import { formatKey } from './stored-format.js';
 import { namesOf, offsetOf, type Stretch } from './stretch.js';
 import { listIn, type Run } from './values.js';
 
@@ -35,9 +36,12 @@ interface Past {
 /** See `StoredForm.changeDecoder`. */
 export function changeDecoder(context: QueueContext, signal: AbortSignal): ChangeDecoder {
   const keys = listKeysOf(context.layout);
+  const stepKey = formatKey(context.layout, 1);
   /** The latest values of the counters, as far as they are known. */
   const marks = new Map<string, KeyValue | undefined>();
   return async (revision, events) => {
+    // A step of the conversion writes records and runs, but nothing happens to their jobs.
+    if (events.some(({ kv }) => toText(kv.key) === stepKey)) return new Map();
     const { jobs, runs, counters } = classify(keys, events);
     const moves = counters.get(keys.moves)?.kv;
     // The watch has dropped a change, which may have written `stale`.

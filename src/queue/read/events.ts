@@ -61,8 +61,6 @@ async function* untilAborted<Event>(
 
 async function* watchQueue(context: QueueContext, signal: AbortSignal): Stream<QueueEvent> {
   const { client, layout, form } = context;
-  const { migration } = form;
-  if (migration) await whenReadable(context, () => migration.convertIfOld(context, signal), signal);
   let startRevision = 0n;
   while (true) {
     signal.throwIfAborted();
@@ -77,6 +75,7 @@ async function* watchQueue(context: QueueContext, signal: AbortSignal): Stream<Q
           const changes = jobs ? eventsIn(layout, notice.events, jobs) : [{ kind: 'missed' } as const];
           for (const change of changes) yield serializable({ revision, ...change });
         } else if (startRevision === 0n) {
+          if (await waitedForConversion(context, signal)) break; // the events until then have format 1
           startRevision = revision + 1n;
           yield serializable({ revision, kind: 'watching' });
         }
@@ -87,4 +86,15 @@ async function* watchQueue(context: QueueContext, signal: AbortSignal): Stream<Q
       yield serializable({ revision: error.compactRevision, kind: 'missed' });
     }
   }
+}
+
+async function waitedForConversion(context: QueueContext, signal: AbortSignal): Promise<boolean> {
+  const { migration } = context.form;
+  let reads = 0;
+  const convert = async (): Promise<void> => {
+    reads++;
+    await migration?.convertIfOld(context, signal);
+  };
+  await whenReadable(context, convert, signal);
+  return reads > 1;
 }

@@ -15,6 +15,7 @@ import { isConclaveError } from '../../../base/errors.js';
 import { sleep } from '../../../base/runtime.js';
 import { errorMessage } from '../../../base/thrown.js';
 import { raceSignal } from '../../../base/wait.js';
+import { backgroundClient } from '../../../core/context/background-client.js';
 import type { ClientContext } from '../../../core/context/client-context.js';
 import { put, range, remove } from '../../../store/model/operations.js';
 import type { KeyValue } from '../../../store/model/results.js';
@@ -26,6 +27,7 @@ import { backoffMs } from '../../../store/request/retry.js';
 import type { Store } from '../../../store/store.js';
 import { combineMoves } from '../../model/batch.js';
 import type { QueueContext } from '../../model/context.js';
+import type { QueueLayout } from '../../model/keys.js';
 import {
   checkConverted,
   formatIn,
@@ -127,13 +129,15 @@ function attempt(context: Context): Promise<KeyValue | undefined> {
   const attempts = attemptsOf(context.client);
   const key = context.layout.prefix;
   return attempts.getOrInsertComputed(key, () => {
-    const converted = detached(() => convert(context)).finally(() => attempts.delete(key));
+    const converted = detached(() => convert(backgroundClient(context.client), context.layout)).finally(() =>
+      attempts.delete(key),
+    );
     converted.catch(() => {}); // its callers may all have aborted
     return converted;
   });
 }
 
-async function convert({ client, layout }: Context): Promise<KeyValue | undefined> {
+async function convert(client: ClientContext, layout: QueueLayout): Promise<KeyValue | undefined> {
   const { store, runtime, closing: signal } = client;
   let seen: bigint | undefined;
   let patienceMs = takeoverMs;
