@@ -2,6 +2,7 @@ import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { describe, expect, it } from 'vitest';
 import { prefix } from '../../src/index.js';
 import { World } from '../../src/testing/world.js';
+import { maintainers } from './stored.js';
 
 describe('a queue', () => {
   it('delivers jobs in the order in which they were enqueued', async () => {
@@ -171,7 +172,7 @@ describe('many objects for the same queue in one process', () => {
       await (await client.queue('q').receive()).ack();
     }
     await world.settle();
-    expect((await world.store.get(prefix('conclave/queue/q/keepers/'))).count).toBe(1);
+    expect((await world.store.get(prefix(`conclave/queue/q/${maintainers()}`))).count).toBe(1);
   });
 });
 

@@ -278,6 +278,7 @@ describe.each(restoreKinds)('after a restore (%s)', (kind) => {
   });
 
   it('a worker runs the jobs below the floor that it knew', async () => {
+    assertsFormat1('floors');
     const ran = startWorker();
     await soon(queue.enqueue('first'));
     await save();

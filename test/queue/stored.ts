@@ -80,3 +80,16 @@ async function kvsBelow(world: Pick<World, 'store'>, start: string): Promise<rea
 async function keysBelow(world: World, start: string): Promise<string[]> {
   return (await kvsBelow(world, start)).map(({ key }) => toText(key).slice(queuePrefix.length));
 }
+
+/** Returns the prefix, within a queue, of the candidates for its maintenance. */
+export function maintainers(): string {
+  return isFormat2() ? 'maintainers/' : 'keepers/';
+}
+
+/** Checks whether a key is the format key of a queue, or one of those that keep processes of 0.5 out of it. */
+export function isOfSeal(key: string): boolean {
+  return (
+    isFormat2() &&
+    /(^|\/)(format\/2|floor\/ready\/\d|ready\/converted|keepers\/sealed|workers\/limits)$/.test(key)
+  );
+}

@@ -4,6 +4,7 @@ import { AuthError, type Hold, isConclaveError, prefix } from '../../src/index.j
 import { pollOptions } from '../support/rig/timeouts.js';
 import { Proxy } from '../support/rig/proxy.js';
 import { Secured } from './fixture.js';
+import { maintainers } from '../queue/stored.js';
 
 let etcd: Secured;
 
@@ -61,7 +62,7 @@ describe('revoking access', () => {
     const denied = await etcd.as('old', { namespace: 'jobs', sessionTtlMs: 3_000 });
     const healthy = await etcd.as('new', { namespace: 'jobs' });
     await denied.queue('q').schedule('s', { everyMs: 3_600_000 }, 'later');
-    const candidates = async () => (await healthy.store.get(prefix('jobs/queue/q/keepers/'))).count;
+    const candidates = async () => (await healthy.store.get(prefix(`jobs/queue/q/${maintainers()}`))).count;
     await expect.poll(candidates, pollOptions).toBe(1);
 
     await etcd.admin.userRevokeRole({ name: 'old', role: 'old' });

@@ -11,6 +11,7 @@ import { type Method, type Transport, TransportError } from '../../../src/store/
 import { World } from '../../../src/testing/index.js';
 import { ManualRuntime } from '../../store/manual-runtime.js';
 import { isFormat2 } from '../../support/queue-format.js';
+import { maintainers } from '../../queue/stored.js';
 
 const sweepMs = 15_000;
 let runtime: ManualRuntime;
@@ -74,7 +75,7 @@ function keys(start = ''): string[] {
 
 /** Omits the ticket of a queue's maintenance, which outlasts the worker. */
 const tickets = (): string[] =>
-  keys().filter((key) => !key.includes('/keepers/') && /\/[0-9a-f]+-[\d.]+$/.test(key));
+  keys().filter((key) => !key.includes(`/${maintainers()}`) && /\/[0-9a-f]+-[\d.]+$/.test(key));
 
 /** Runs `act` once, before etcd receives the next request of this method. */
 function beforeNext(method: Method, act: () => unknown): void {
@@ -109,7 +110,7 @@ describe('after a restore that the session survives', () => {
 
   it('a ticket on the role lease is removed, and one that is in use stays', async () => {
     client = Conclave.over(transport, { runtime, mayBeRejected: true });
-    const keepers = (): string[] => keys().filter((key) => key.includes('/keepers/'));
+    const keepers = (): string[] => keys().filter((key) => key.includes(`/${maintainers()}`));
     await soon(waiting((signal) => client.queue('kept').work(() => {}, { signal })));
     const kept = keepers();
     const worker = await soon(waiting((signal) => client.queue('q').work(() => {}, { signal })));

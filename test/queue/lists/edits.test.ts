@@ -8,7 +8,7 @@ import { World } from '../../../src/testing/index.js';
 import { outcome } from '../../lock/observe.js';
 import { expectNothing } from '../pair.js';
 import { isCancel, isCancelled, isEnqueue } from '../requests.js';
-import { leftoverKeys } from '../stored.js';
+import { isOfSeal, leftoverKeys } from '../stored.js';
 import { drain, enqueue, mirrorLoads, sizesOf, upTo } from './stretches.js';
 
 const hourMs = 3_600_000;
@@ -554,8 +554,13 @@ it('edits of grouped jobs write no key of format 1', async () => {
   await queue.deadLetters.retry('a');
   await world.settle();
   const { kvs } = await world.store.get(prefix('conclave/queue/q/'));
-  const areas = new Set(kvs.map(({ key }) => toText(key).split('/')[3]));
-  expect([...areas]).toEqual(['cancelled', 'job', 'keepers', 'live']);
+  const areas = new Set(
+    kvs
+      .map(({ key }) => toText(key))
+      .filter((key) => !isOfSeal(key))
+      .map((key) => key.split('/')[3]),
+  );
+  expect([...areas]).toEqual(['cancelled', 'job', 'live', 'maintainers']);
 });
 
 it.each([1, 22, 23])('edits beside three busy workers finish each job once (seed %i)', async (seed) => {

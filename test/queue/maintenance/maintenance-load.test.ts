@@ -6,6 +6,7 @@ import { World } from '../../../src/testing/index.js';
 import { assertsFormat1, byFormat } from '../../support/queue-format.js';
 import { keepMaintenance } from '../pair.js';
 import { isRelease } from '../requests.js';
+import { maintainers } from '../stored.js';
 
 const base = 'conclave/queue/q/';
 
@@ -429,7 +430,7 @@ it('checks whether a queue is empty only after a minute without use', async () =
 
   await world.advance(byFormat(11_000, 71_000)); // in format 2, the unused worker stays for a minute
 
-  expect([check.hasFired, await count(world, 'keepers/')]).toEqual([true, 0]);
+  expect([check.hasFired, await count(world, maintainers())]).toEqual([true, 0]);
 });
 
 describe('many held jobs', () => {

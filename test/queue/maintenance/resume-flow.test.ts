@@ -4,6 +4,7 @@ import { type Conclave, prefix, type Queue, type QueueOptions, toText } from '..
 import { type RequestTo, World } from '../../../src/testing/index.js';
 import { jobsOf, named } from '../crashes.js';
 import { isDependencyUpdate, isEnqueue, isRelease } from '../requests.js';
+import { maintainers } from '../stored.js';
 
 const minute = 60_000;
 const start = 'conclave/queue/q/';
@@ -114,7 +115,7 @@ describe('a flow whose outcomes have expired resumes', () => {
       await queue.deadLetters.retryAll();
       await forgetOutcomes(world);
     }
-    const { kvs } = await world.store.get(prefix(`${start}keepers/`));
+    const { kvs } = await world.store.get(prefix(`${start}${maintainers()}`));
     world.crash(leader);
     await world.store.lease.revoke(kvs[0]!.lease);
     await maintain(world);

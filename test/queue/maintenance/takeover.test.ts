@@ -2,6 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { Conclave, prefix, type Queue } from '../../../src/index.js';
 import { type ClientOptions, World } from '../../../src/testing/index.js';
 import { assertsFormat1, byFormat, isFormat2 } from '../../support/queue-format.js';
+import { maintainers } from '../stored.js';
 
 const sessionTtlMs = 3_000;
 const takeoverMs = sessionTtlMs + 500;
@@ -34,7 +35,7 @@ async function cancelAll(queue: Queue, jobs: readonly { readonly id: string }[])
 }
 
 async function candidatesIn({ store }: Conclave): Promise<number> {
-  return (await store.get(prefix('conclave/queue/q/keepers/'))).count;
+  return (await store.get(prefix(`conclave/queue/q/${maintainers()}`))).count;
 }
 
 /** Each makes the job `due` depend on a role, one second later. */
@@ -400,7 +401,7 @@ it('keeps the session, and replaces the role lease, if a ticket finds that lease
   const client = await fleet.client();
   const lock = await client.mutex('m').acquire();
   await fleet.join(client, 'other');
-  const [ticket] = (await client.store.get(prefix('conclave/queue/other/keepers/'))).kvs;
+  const [ticket] = (await client.store.get(prefix(`conclave/queue/other/${maintainers()}`))).kvs;
   await client.store.lease.revoke(ticket!.lease);
 
   await fleet.join(client);

@@ -3,6 +3,7 @@ import { openOverview } from '../../../../src/dashboard/overview/open-overview.j
 import type { QueueRequest } from '../../../../src/dashboard/overview/views.js';
 import { prefix, toText } from '../../../../src/index.js';
 import { listKeysOf } from '../../../../src/queue/lists/keys.js';
+import { formatReads } from '../../../../src/queue/lists/stored-format.js';
 import { snapshotReads } from '../../../../src/queue/lists/read/snapshot.js';
 import { QueueLayout } from '../../../../src/queue/model/keys.js';
 import { toRange } from '../../../../src/store/model/operations.js';
@@ -135,9 +136,10 @@ describe('a long search', () => {
     };
     viewer.store.txn = async (parts, options) => {
       const reads = parts.then ?? [];
-      const [first] = reads;
+      const layout = new QueueLayout('conclave', 'mails');
+      const [first, ...rest] = reads.slice(formatReads(layout).length);
       // A page of matches reads their lists in the same request.
-      const isAlone = reads.length === snapshotReads(listKeysOf(new QueueLayout('conclave', 'mails'))).length;
+      const isAlone = rest.length + 1 === snapshotReads(listKeysOf(layout)).length;
       if (isAlone && first?.kind === 'get' && toText(first.range.key).endsWith('/assigned/'))
         await startListing();
       return txn(parts, options);

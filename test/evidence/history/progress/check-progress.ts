@@ -162,7 +162,7 @@ class ProgressChecker {
     const canceled = change.type === 'delete' && /^cancel\/([^/]+)$/.exec(change.key)?.[1];
     if (canceled) this.#waits.delete(decodeURIComponent(canceled));
     this.#permits.delete(change.key);
-    if (!/^(keepers|permits)\//.test(change.key) || change.type !== 'put') return;
+    if (!/^(keepers(?!\/sealed)|maintainers|permits)\//.test(change.key) || change.type !== 'put') return;
     const { holder } = JSON.parse(change.value) as { readonly holder: { readonly name: string } };
     if (change.key.startsWith('permits/')) {
       if (change.version > 1) this.#permits.set(change.key, holder.name);
