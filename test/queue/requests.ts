@@ -18,7 +18,8 @@ function keysOf(kind: 'put' | 'remove', ops: readonly Op[]): readonly string[] {
 }
 
 const text = (bytes: Uint8Array): string => Buffer.from(bytes).toString();
-const puts = ({ then }: Txn, part: string): boolean => keysOf('put', then).some((key) => key.includes(part));
+export const puts = ({ then }: Txn, part: string): boolean =>
+  keysOf('put', then).some((key) => key.includes(part));
 const removes = ({ then }: Txn, part: string): boolean =>
   keysOf('remove', then).some((key) => key.includes(part));
 const isWrite = ({ then }: Txn): boolean => flat(then).some(({ kind }) => kind !== 'get');

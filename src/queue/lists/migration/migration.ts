@@ -38,9 +38,8 @@ import {
 } from '../stored-format.js';
 import { convertHeld } from './old-held.js';
 import { convertJobs } from './old-jobs.js';
-import { OldKeys } from './old-keys.js';
 import { controlsMove, convertGroupRates, convertQueueRate } from './old-limits.js';
-import { describeWorker, findOldWorker, untilProcessLeaves } from './old-workers.js';
+import { describeWorker, findOldWorker, untilWorkerMayBeGone } from './old-workers.js';
 import { endOldMaintenance, newerValue, seal, sealUnused } from './seal.js';
 import { overtaken, Steps } from './steps.js';
 
@@ -49,7 +48,7 @@ type Context = Pick<QueueContext, 'client' | 'layout'>;
 /** How long a conversion may make no step before another process continues it. It doubles if that was too early. */
 const takeoverMs = 250;
 const maxTakeoverMs = 8_000;
-/** How often a process checks for an old worker that has stopped although its process remains. */
+/** How often a process checks whether busy old workers have stopped although their processes remain. */
 const recheckBackoff = { minMs: 250, maxMs: 10_000, jitter: 'half' } as const;
 
 /** The attempts in progress, by the prefix of the queue. */
@@ -102,13 +101,9 @@ export async function untilConverted(
     if (!worker) return;
     warnOfWait(context, new UnconvertedError(layout, adviceOn(worker)));
     onBlocked?.(`${unconverted}. ${adviceOn(worker)}`);
-    const stop = new AbortController();
-    const either = AbortSignal.any([signal, stop.signal]);
     const delayMs = backoffMs(client.runtime, checks, recheckBackoff);
-    await Promise.race([
-      sleep(client.runtime, delayMs, { signal: either, background: true }),
-      untilProcessLeaves(client.store, new OldKeys(layout), either),
-    ]).finally(() => stop.abort());
+    await untilWorkerMayBeGone(context, worker, { delayMs, signal });
+    signal.throwIfAborted();
   }
 }
 

@@ -1,15 +1,17 @@
 /* Finds the workers of format 1, which must be gone before a queue is converted. */
 import { toText } from '../../../base/bytes.js';
-import { untilAborted } from '../../../base/cancellation.js';
+import { sleep } from '../../../base/runtime.js';
 import { raceSignal } from '../../../base/wait.js';
 import { contentOf } from '../../../core/wait-queue/ticket-value.js';
-import { get, prefix } from '../../../store/model/operations.js';
+import { get, prefix, type RangeLike, toRange } from '../../../store/model/operations.js';
 import { type KeyValue, kvsOf } from '../../../store/model/results.js';
 import { scanSlices } from '../../../store/read/read-sliced.js';
 import { readTogether } from '../../../store/read/read-together.js';
-import type { Store } from '../../../store/store.js';
+import { watchKeys } from '../../limits/watch-keys.js';
+import type { QueueContext } from '../../model/context.js';
 import { finestSlices } from '../../model/id-slices.js';
-import type { OldKeys } from './old-keys.js';
+import { formatKey } from '../stored-format.js';
+import { OldKeys } from './old-keys.js';
 import type { Steps } from './steps.js';
 
 /** A busy worker has no key of its own between two jobs. It counts as gone if it claims none for this long. */
@@ -57,7 +59,7 @@ async function nextClaim({ client: { store, runtime }, old, signal }: Steps): Pr
       },
       resumed: () => {},
       events: (_, events) => {
-        const put = events.findLast(({ type }) => type === 'put');
+        const put = events.find(({ type, kv }) => type === 'put' && kv.lease !== 0n);
         if (put) resolve(put.kv);
       },
       ended: reject,
@@ -89,12 +91,29 @@ export function describeWorker(kv: KeyValue): string {
   return holder ? JSON.stringify(holder.name) : `the one that wrote ${toText(kv.key)}`;
 }
 
-/** Resolves when an old process leaves the queue or a conversion removes it, and when the signal aborts. */
-export async function untilProcessLeaves(store: Store, old: OldKeys, signal: AbortSignal): Promise<void> {
-  try {
-    for await (const notice of store.watch(prefix(old.keepers), { signal }))
-      if (notice.kind === 'events' && notice.events.some(({ type }) => type === 'delete')) return;
-  } catch {
-    await untilAborted(signal);
-  }
+/**
+ * Waits until an old worker may be gone, or the signal aborts. The keys of a busy worker change all the time, so it
+ * also waits for `delayMs`, unless an old process leaves the queue. Never rejects.
+ *
+ * @param worker a key that it has written
+ */
+export async function untilWorkerMayBeGone(
+  { client, layout }: Pick<QueueContext, 'client' | 'layout'>,
+  worker: KeyValue,
+  { delayMs, signal: outer }: { readonly delayMs: number; readonly signal: AbortSignal },
+): Promise<void> {
+  const stop = new AbortController();
+  const signal = AbortSignal.any([outer, stop.signal]);
+  const until = (keys: RangeLike, isDone: (kvs: readonly KeyValue[]) => boolean): Promise<void> =>
+    watchKeys(client, { range: toRange(keys), signal }, ({ kvs }) => isDone(kvs));
+  let most = 0;
+  const hasLeft = until(prefix(new OldKeys(layout).keepers), ({ length }) => {
+    most = Math.max(most, length);
+    return length < most;
+  });
+  const delay = sleep(client.runtime, delayMs, { signal, background: true }).catch(() => {});
+  const hasChanged = until(worker.key, ([kv]) => kv?.modRevision !== worker.modRevision);
+  const isConverted = until(formatKey(layout, 2), ({ length }) => length > 0);
+  await Promise.race([Promise.all([hasChanged, Promise.race([hasLeft, delay])]), isConverted]);
+  stop.abort();
 }
