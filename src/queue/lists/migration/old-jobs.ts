@@ -111,7 +111,7 @@ async function readJobs(
       bytes: kv.value.length,
       priority: priorities.includes(priority) ? priority : 0,
       group: group === undefined ? undefined : ifReadable(() => encodeName(group)) && group,
-      place: String(place),
+      place,
     };
     return { ...job, body, other };
   });
