@@ -16,7 +16,7 @@ export type LogRules = {
 };
 
 /** Matches the claim on a job, and the holds that a queue acquires for itself. */
-const holdOfQueue = /\/queue\/[^/]+\/(active|live|keepers|limit-keepers|permits)\//;
+const holdOfQueue = /\/queue\/[^/]+\/(active|live|keepers|maintainers|limit-keepers|permits)\//;
 
 /**
  * Decides which events of one client are logged, and how. Each rule lists its fields, so that a field that is

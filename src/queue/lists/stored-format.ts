@@ -15,7 +15,11 @@ export const unconverted = 'the queue has the format of Conclave 0.5, and is wai
 export class UnconvertedError extends UnavailableError {
   override readonly name = 'UnavailableError';
 
-  constructor({ title }: QueueLayout, advice = 'Start a worker of this version.', options?: ErrorOptions) {
+  constructor(
+    { title }: QueueLayout,
+    advice = 'Upgrade its workers, which convert it when the last old one is gone.',
+    options?: ErrorOptions,
+  ) {
     super(`${title}: ${unconverted}. ${advice}`, options);
   }
 }
@@ -48,7 +52,7 @@ export function hasCurrentFormat(layout: QueueLayout, result: GetResult | undefi
 /** Returns the reads for `formatIn`. In format 1, each job has a floor, and pauses and limits are under `workers/`. */
 export function formatReads(layout: QueueLayout): readonly GetOp[] {
   const old = ['floor/ready/', 'workers/'].map((each) => prefix(layout.prefix + each));
-  return [readFormatKeys(layout), ...old.map((each) => get(each, { countOnly: true }))];
+  return [readFormatKeys(layout), ...old.map((each) => get(each, { limit: 1, keysOnly: true }))];
 }
 
 /** @throws ConflictError if the queue has a later format */

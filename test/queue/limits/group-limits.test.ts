@@ -293,7 +293,7 @@ it('the keeper fills a group whose resuming process is lost', async () => {
   await t.enqueue(1, 'a');
   await t.worker();
   t.world.delayRequest(t.operator, { method: 'txn', where: isRead, ms: 1_000, isSilent: true });
-  await t.queue.resume({ group: 'a' });
+  await t.world.run(t.queue.resume({ group: 'a' }));
   await t.world.advance(50);
   expect(t.values).toEqual([0]);
 });

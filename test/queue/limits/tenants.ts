@@ -8,6 +8,7 @@ import {
 } from '../../../src/index.js';
 import { prefix } from '../../../src/store/model/operations.js';
 import { World } from '../../../src/testing/index.js';
+import { isOfSeal } from '../stored.js';
 
 export interface Start {
   readonly value: unknown;
@@ -77,7 +78,10 @@ export class Tenants {
   async storedKeys(): Promise<string[]> {
     const start = 'conclave/queue/q/';
     const { kvs } = await this.operator.store.get(prefix(start));
-    return kvs.filter(({ lease }) => lease === 0n).map(({ key }) => toText(key).slice(start.length));
+    return kvs
+      .filter(({ lease }) => lease === 0n)
+      .map(({ key }) => toText(key).slice(start.length))
+      .filter((key) => !isOfSeal(key));
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

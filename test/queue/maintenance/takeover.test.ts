@@ -395,6 +395,20 @@ it('only a client with the thread or a user pays for a role lease, and with no o
   expect(await callsOf({ mayBeRejected: true })).toEqual({ ...plain, leases: 2, keepAlive: 24 });
 });
 
+it('loses its ticket on the role lease if a test expires the session', async () => {
+  await using world = await World.open({ trace: false });
+  const fleet = new Fleet(world);
+  const client = await fleet.client();
+  await fleet.join(client, 'other');
+  const [ticket] = (await client.store.get(prefix(`conclave/queue/other/${maintainers()}`))).kvs;
+
+  world.partition(client); // or it would revoke the lease itself
+  await world.expireSession(client);
+
+  expect((await world.store.lease.list()).leases).not.toContain(ticket!.lease);
+  world.heal(client);
+});
+
 it('keeps the session, and replaces the role lease, if a ticket finds that lease revoked', async () => {
   await using world = await World.open({ trace: false });
   const fleet = new Fleet(world);
