@@ -4,7 +4,7 @@ import { pastedName } from '../../base/pasted-text.js';
 import { checkOptions } from '../../base/wait.js';
 import { describeOwner } from '../../core/wait-queue/ticket-value.js';
 import type { Conclave, WaitQueueKind } from '../../index.js';
-import { ifVersion, isNextRunVersion } from '../../queue/read/index.js';
+import { ifVersion, isNextRunVersion, whyUnread } from '../../queue/read/index.js';
 import { ownerName } from '../overview/diagnosis/finding.js';
 import { isBulk, type UiAction, type UiTargetKind } from './action.js';
 import { HttpError } from './responses.js';
@@ -92,6 +92,12 @@ export function checkIsConditional(action: UiAction): void {
     throw new TypeError(
       `${field} is required, so that the action applies only to what was shown. Reload the page.`,
     );
+}
+
+/** Keeps an action from converting a queue. @throws HttpError with status 409 if the queue has another format */
+export async function checkQueueFormat({ store }: Conclave, { thing }: UiAction): Promise<void> {
+  const why = thing.kind === 'queue' && (await whyUnread(store, thing));
+  if (why) throw new HttpError(409, `Nothing was changed: ${why}`);
 }
 
 /**

@@ -38,6 +38,7 @@ export type { Outcome, StoredJob } from './stored-job.js';
 
 // Whole queues
 export { observeQueue, type QueueProgress, remaining } from './observe.js';
+export { formatNotice, type UnreadQueue, whyUnread } from './other-format.js';
 export { groupNames, hasActiveJobs, isGroupInUse, isQueueInUse } from './presence.js';
 export { readSchedules, type VersionedSchedule } from './schedules.js';
 export { estimateQueues, type QueueUsage } from './usage.js';

@@ -37,10 +37,14 @@ export async function isGroupInUse(store: Store, queue: QueueId, group: string):
   );
 }
 
-/** Checks whether a group has ready, grouped or running jobs. */
+/** Checks whether a group has ready, grouped or running jobs. In another format, any group may have some. */
 export async function hasActiveJobs(store: Store, queue: QueueId, group: string): Promise<boolean> {
-  const { reads, finish } = openReader(store, layoutOf(queue)).prepareGroups([group]);
-  return finish(await readInBatches(store, reads)).some(({ grouped, slots }) => grouped + slots > 0);
+  const reader = openReader(store, layoutOf(queue));
+  const { formatCheck } = reader;
+  const { reads, finish } = reader.prepareGroups([group]);
+  const results = await readInBatches(store, [...formatCheck.reads, ...reads]);
+  if (formatCheck.finish(results.splice(0, formatCheck.reads.length))) return true;
+  return finish(results).some(({ grouped, slots }) => grouped + slots > 0);
 }
 
 /** Lists the groups that have waiting jobs, until it has read `maxKeys` keys. */

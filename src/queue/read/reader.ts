@@ -16,6 +16,8 @@ export interface QueueReader {
   readonly usedMark: string;
   /** The prefix under which each group with waiting jobs has a prefix. */
   readonly groups: string;
+  /** Finds out whether the queue has a format in which the other reads miss or miscount its jobs. */
+  readonly formatCheck: Pending<OtherFormat | undefined>;
   /** Lists up to `limit` jobs. @throws TypeError or RangeError for an invalid cursor, before any I/O */
   list(scope: ListScope, limit: number): Promise<Listing>;
   /** Returns the jobs at the `key` of earlier items, or undefined for those that are known to have moved. */
@@ -38,6 +40,8 @@ export interface QueueReader {
   /** Only in format 1: the prefix that has keys for a while after a group has had jobs. */
   floorsOf?(group: string): string;
 }
+
+export type OtherFormat = 'older' | 'newer';
 
 /** Reads that can share a request with others, and the function that takes their responses. */
 export interface Pending<Result> {

@@ -50,7 +50,7 @@ export class Namespaces {
   get shown(): readonly NamespaceState[] {
     return [...this.#watched.values()]
       .filter((each) => each.cache.isReady && !isFullyDenied(each))
-      .map(({ cache, queues }) => ({ cache, queues: queues.states }))
+      .map(({ cache, queues }) => ({ cache, queues: queues.states, unreadQueues: queues.unread }))
       .sort((a, b) => (a.cache.name < b.cache.name ? -1 : 1));
   }
 

@@ -1,10 +1,10 @@
 import type { FirstSeen } from '../../../base/first-seen.js';
-import type { QueueSample } from '../../../queue/read/index.js';
+import type { QueueSample, UnreadQueue } from '../../../queue/read/index.js';
 import type { GateView, GroupView, WaitCycle } from '../views.js';
 import { checkBarrier, checkGate } from './barriers.js';
 import type { Finding } from './finding.js';
 import { checkLocks } from './locks.js';
-import { checkQueues } from './queues.js';
+import { checkQueues, formatFinding } from './queues.js';
 import { checkRateLimiter } from './rate-limiters.js';
 import { type Diagnosis, groupFindings } from './root-causes.js';
 import { type StalledJob, stalledJobs } from './stalled-jobs.js';
@@ -15,6 +15,7 @@ import { type Waits, waitsByProcess, type WaitTargets } from './waits.js';
 /** The resources of one namespace, or of all. */
 export interface Resources extends WaitTargets {
   readonly queues: readonly QueueSample[];
+  readonly unreadQueues: readonly UnreadQueue[];
   readonly groups: readonly GroupView[];
   readonly gates: readonly GateView[];
 }
@@ -36,7 +37,7 @@ export function diagnose(
   etcd: readonly Finding[],
   { firstSeen, now }: { readonly firstSeen: FirstSeen; readonly now: number },
 ): FullDiagnosis {
-  const { waitQueues, queues, barriers, rateLimiters, groups, gates } = resources;
+  const { waitQueues, queues, unreadQueues, barriers, rateLimiters, groups, gates } = resources;
   const cycles = findCycles(waitQueues, now);
   const waits = waitsByProcess(resources);
   const stalled = stalledJobs(queues, waits, now);
@@ -49,6 +50,7 @@ export function diagnose(
     ...rateLimiters.map((limiter) => checkRateLimiter(limiter, now)),
     ...groups.map((group) => checkShards(group, firstSeen, now)),
     ...gates.map((gate) => checkGate(gate, now)),
+    ...unreadQueues.map(formatFinding),
   ].filter((finding) => finding !== undefined);
   return { ...groupFindings(findings), cycles: cycles.map(({ links }) => ({ links })), waits, stalled };
 }

@@ -8,6 +8,7 @@ import {
   jobsPerPage,
   type QueueSample,
   readJobGroup,
+  whyUnread,
   type Worker,
 } from '../../../queue/read/index.js';
 import { idOf, isSameResource, resourceOf } from '../resource-id.js';
@@ -156,6 +157,7 @@ export class QueuePages {
       jobs: { ...jobs, count: { ...counts, all: total, recent: 0 }[state] ?? jobs.rows.length },
       ...(found && { search: found.progress }),
       ...((queue ? !list?.jobs : mayBeMissing(snapshot, thing)) && { isUnread: true }),
+      ...(hasOtherFormat(snapshot, thing) && { hasOtherFormat: true }),
       ...(list?.order && { order: list.order }),
       errorGroups: groups.slice(0, maxErrorGroups),
       groupedCount: summaries.length,
@@ -223,13 +225,16 @@ export class QueuePages {
   ): Promise<Pick<View & { readonly view: 'home' }, 'jobs' | 'unsearchedQueues' | 'isSearching'>> {
     const id = search.trim();
     if (!isValidId(id)) return { jobs: [] };
-    const all = snapshot.queues.filter((queue) => namespace === undefined || queue.namespace === namespace);
+    const isInScope = (queue: ResourceId): boolean =>
+      namespace === undefined || queue.namespace === namespace;
+    const all = snapshot.queues.filter(isInScope);
     const input = { queues: all.slice(0, maxSearchedQueues).map(resourceOf), id };
     const found = await read(this.#searches, snapshot, { id: JSON.stringify([namespace, id]), input });
     const { jobs = [], searched = 0 } = found ?? {};
+    const unsearchedQueues = all.length - searched + snapshot.unreadQueues.filter(isInScope).length;
     return {
       jobs,
-      ...(searched < all.length && { unsearchedQueues: all.length - searched }),
+      ...(unsearchedQueues > 0 && { unsearchedQueues }),
       ...(searched < input.queues.length && snapshot.summary.store.isAnswering && { isSearching: true }),
     };
   }
@@ -247,13 +252,14 @@ async function read<Input, Page>(
 /**
  * Reads the limits and job counts of one group.
  *
- * @returns undefined if a newer version wrote its jobs
+ * @returns undefined if a newer version wrote its jobs, or if the queue has got another format since its sample
  * @throws the same errors as `Queue.inspect`
  */
 async function countJobGroup(
   conclave: Conclave,
   { queue, group }: JobGroupRequest,
 ): Promise<CountedGroup | undefined> {
+  if (await whyUnread(conclave.store, queue)) return undefined; // `inspect` would convert it
   await using client = conclave.inNamespace(queue.namespace);
   const [state, jobGroup] = await Promise.all([
     client.queue(queue.name).inspect({ group }).catch(unlessNewerVersion),
@@ -268,10 +274,15 @@ async function countJobGroup(
 }
 
 /** Returns whether a queue can exist although it is not in the snapshot. */
-function mayBeMissing({ unread }: Snapshot, queue: ResourceId): boolean {
-  return unread.some(
+function mayBeMissing(snapshot: Snapshot, queue: ResourceId): boolean {
+  if (hasOtherFormat(snapshot, queue)) return true;
+  return snapshot.unread.some(
     ({ namespace = queue.namespace, includesQueues }) => includesQueues && namespace === queue.namespace,
   );
+}
+
+function hasOtherFormat({ unreadQueues }: Snapshot, queue: ResourceId): boolean {
+  return unreadQueues.some((each) => isSameResource(each, queue));
 }
 
 /** Returns the state that shows the queue's problem, or else the first state that has jobs. */

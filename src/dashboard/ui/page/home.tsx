@@ -9,7 +9,7 @@ import { linkStateLabels } from './queue/states.js';
 import { type Filter, hrefOf, listNames, listTitles, resourceKey } from './route.js';
 import { Section } from './section.js';
 import { SummaryStrip } from './summary-strip.js';
-import { isSelected, problemCounts, problemsIn } from './summary.js';
+import { isSelected, problemCounts, problemsIn, unreadQueuesIn } from './summary.js';
 import { type Column, Table } from './table.js';
 import { WaitCycles } from './wait-chain.js';
 
@@ -31,7 +31,7 @@ export function Home({ view, filter }: HomeProps): JSX.Element {
       {filter.search === undefined ? (
         <Overview view={view} filter={filter} />
       ) : (
-        <SearchResults view={view} search={filter.search} />
+        <SearchResults view={view} filter={filter} />
       )}
       {list('queues')}
       {filter.search === undefined && <WaitCycles cycles={cycles} />}
@@ -64,7 +64,7 @@ function Overview({ view, filter: { namespace } }: HomeProps): JSX.Element {
         </p>
       )}
       {history && first.queues.count > 0 && <HistoryCharts history={history} />}
-      {isEmpty && summary.store.isAnswering && (
+      {isEmpty && summary.store.isAnswering && unreadQueuesIn(summary, namespace).length === 0 && (
         <p class="empty">
           There are no locks or queues yet. Locks appear here as soon as they are acquired. To try it, run{' '}
           <code>npx conclave lock orders/42 -- sleep 60</code>
@@ -75,9 +75,10 @@ function Overview({ view, filter: { namespace } }: HomeProps): JSX.Element {
 }
 
 function SearchResults({
-  view: { first, jobs = [], unsearchedQueues, isSearching },
-  search,
-}: Pick<HomeProps, 'view'> & { readonly search: string }): JSX.Element {
+  view: { summary, first, jobs = [], unsearchedQueues, isSearching },
+  filter: { namespace, search = '' },
+}: HomeProps): JSX.Element {
+  const unread = unreadQueuesIn(summary, namespace);
   const count = rowCount(first) + jobs.length;
   return (
     <>
@@ -92,6 +93,7 @@ function SearchResults({
             : `${counted(unsearchedQueues, 'queue was', 'queues were')} not searched for a job with this id. To search one, use "Find job by id" on its page.`}
         </p>
       )}
+      {unread.length > 0 && <ProblemList problems={unread} />}
       {count === 0 && !isSearching && (
         <p class="empty">Any part of a name matches. To find a job, enter its complete id.</p>
       )}

@@ -7,17 +7,20 @@ import { GroupTable } from './groups.js';
 import { ElectionTable, LockTable } from './locks.js';
 import { Name } from './names.js';
 import { Pagination } from './pagination.js';
+import { ProblemList } from './problems.js';
 import { ProcessTable } from './processes.js';
 import { QueueTable } from './queues.js';
 import { RateLimiterTable } from './rate-limiters.js';
 import { filterOf, hrefOf, isSortable, type ListRoute, listTitles } from './route.js';
+import { unreadQueuesIn } from './summary.js';
 
 interface ListPageProps {
   readonly view: Extract<View, { readonly page: unknown }>;
   readonly route: ListRoute;
 }
 
-export function ListPage({ view: { view: name, page }, route }: ListPageProps): JSX.Element {
+export function ListPage({ view: { view: name, page, summary }, route }: ListPageProps): JSX.Element {
+  const unread = name === 'queues' ? unreadQueuesIn(summary, route.namespace) : [];
   return (
     <>
       <h1 tabIndex={-1}>
@@ -36,6 +39,7 @@ export function ListPage({ view: { view: name, page }, route }: ListPageProps): 
         <ListTable key={hrefOf(route)} name={name} rows={page.rows} />
       )}
       <Pagination route={route} page={page} />
+      {unread.length > 0 && <ProblemList problems={unread} />}
     </>
   );
 }

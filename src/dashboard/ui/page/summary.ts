@@ -29,6 +29,11 @@ export function problemsIn({ problems }: Summary, namespace: string | undefined)
   );
 }
 
+/** Returns the problems of the queues that no list has, because of their format. */
+export function unreadQueuesIn(summary: Summary, namespace: string | undefined): readonly Problem[] {
+  return problemsIn(summary, namespace).filter(({ cause, about }) => cause === 'unreadable' && about);
+}
+
 /** Counts the problems that affect a namespace, including those that the summary does not list. */
 export function problemCounts(
   summary: Summary,

@@ -19,6 +19,7 @@ import type {
 import { tryDecode } from '../../read/try-decode.js';
 import { type ListKeys, listKeysOf } from '../keys.js';
 import { locate } from '../locate.js';
+import { formatIn, formatReads } from '../stored-format.js';
 import { offsetOf } from '../stretch.js';
 import { ListSweep, prepareGroups } from './groups.js';
 import { countBefore, list, relist } from './listing.js';
@@ -33,12 +34,21 @@ export class ListReader implements QueueReader {
   readonly keys: ListKeys;
   readonly usedMark: string;
   readonly groups: string;
+  readonly formatCheck: QueueReader['formatCheck'];
 
   constructor(store: Store, layout: QueueLayout) {
     this.store = store;
     this.keys = listKeysOf(layout);
     this.usedMark = this.keys.arrivals;
     this.groups = this.keys.grouped;
+    this.formatCheck = {
+      reads: formatReads(layout),
+      finish(results) {
+        const format = tryDecode(() => formatIn(layout, results));
+        if (format === undefined) return 'newer';
+        return format === 'old' ? 'older' : undefined;
+      },
+    };
   }
 
   list(scope: ListScope, limit: number): Promise<Listing> {

@@ -35,6 +35,7 @@ const maxLimitKeys = 200;
 export class KeyedReader implements QueueReader {
   readonly usedMark: string;
   readonly groups: string;
+  readonly formatCheck: QueueReader['formatCheck'] = { reads: [], finish: () => undefined };
   readonly #store: Store;
   readonly #layout: QueueLayout;
 

@@ -8,6 +8,7 @@ import { isDenied } from '../../../store/request/rejections.js';
 import type { Store } from '../../../store/store.js';
 import type { Watch } from '../../../store/watch/watch.js';
 import { readQueues } from '../count-slicer.js';
+import type { UnreadQueue } from '../other-format.js';
 import type { Pending } from '../reader.js';
 import { type FinishCounter, finishRange } from './finishes.js';
 import { ObservedQueue } from './observed-queue.js';
@@ -42,7 +43,18 @@ export class NamespaceQueues {
   }
 
   get states(): readonly QueueSample[] {
-    return [...this.#queues.values()].flatMap(({ state }) => state ?? []);
+    return this.#readable.flatMap(({ state }) => state ?? []);
+  }
+
+  /** The queues that `states` omits because of their format. */
+  get unread(): readonly UnreadQueue[] {
+    return [...this.#queues.values()].flatMap(({ layout: { name }, otherFormat: format }) =>
+      format ? ({ namespace: this.#namespace, kind: 'queue', name, format } as const) : [],
+    );
+  }
+
+  get #readable(): readonly ObservedQueue[] {
+    return [...this.#queues.values()].filter(({ otherFormat }) => !otherFormat);
   }
 
   get isEmpty(): boolean {
@@ -74,7 +86,7 @@ export class NamespaceQueues {
       });
       this.#hasSearched = true;
       this.add(names);
-      const idle = [...this.#queues.values()].filter(({ state }) => state && isEmpty(state));
+      const idle = this.#readable.filter(({ state }) => state && isEmpty(state));
       // A queue that has had jobs keeps a mark, so the keys of its finished jobs are not visited.
       const unused = await this.#withoutKeys(idle, ({ reader }) => reader.usedMark);
       this.#forget(await this.#withoutKeys(unused, ({ layout }) => layout.prefix));
@@ -85,7 +97,9 @@ export class NamespaceQueues {
   count(): Promise<void> {
     return this.#attempt('count', async () => {
       const queues = [...this.#queues.values()];
-      for (const queue of queues) this.#watchFinishingJobs(queue);
+      for (const queue of queues)
+        if (queue.otherFormat) this.#unwatch(queue);
+        else this.#watchFinishingJobs(queue);
       while (queues.length > 0) await this.#count(queues.splice(0, queuesPerRead));
     });
   }
@@ -93,7 +107,7 @@ export class NamespaceQueues {
   /** Never rejects. */
   index(): Promise<void> {
     return this.#attempt('index', async () => {
-      for (const queue of [...this.#queues.values()]) await queue.index(this.#signal);
+      for (const queue of this.#readable) await queue.index(this.#signal);
     });
   }
 

@@ -7,7 +7,7 @@ import { versionedPauseIn } from '../../limits/pause.js';
 import { QueueLayout } from '../../model/keys.js';
 import type { CountSlicer, QueueReads } from '../count-slicer.js';
 import { openReader } from '../open-reader.js';
-import type { JobSampler, Pending, QueueReader } from '../reader.js';
+import type { JobSampler, OtherFormat, Pending, QueueReader } from '../reader.js';
 import { AheadSchedules } from './ahead-schedules.js';
 import { BacklogAges } from './backlog-ages.js';
 import { BlockedSchedules } from './blocked-schedules.js';
@@ -33,6 +33,8 @@ export class ObservedQueue {
   readonly slicer: CountSlicer;
   /** Undefined before the first count. */
   state: QueueSample | undefined;
+  /** While this is set, `state` is outdated. */
+  otherFormat: OtherFormat | undefined;
   readonly #store: Store;
   readonly #namespace: string;
   readonly #ages = new BacklogAges();
@@ -49,6 +51,8 @@ export class ObservedQueue {
   /** Undefined while the queue's finishing jobs are not watched. */
   #watched: { readonly counter: FinishCounter; readonly rates: Rates } | undefined;
   #deadChanges = 0;
+  /** The latest count found another format, so the next one reads only the format. */
+  #isSkipped = false;
 
   /** @throws RangeError for an invalid name */
   constructor(store: Store, namespace: string, name: string) {
@@ -83,8 +87,12 @@ export class ObservedQueue {
   /** Returns the reads of the first phase of a count. */
   reads(signal: AbortSignal): QueueReads {
     const { layout, slicer } = this;
-    const counted = [layout.maintenance, layout.schedules];
-    const own = [...counted.map((start) => get(prefix(start), { countOnly: true })), get(layout.controls)];
+    const format = this.reader.formatCheck.reads;
+    if (this.#isSkipped) return { slicer, reads: format };
+    const counts = [layout.maintenance, layout.schedules].map((each) =>
+      get(prefix(each), { countOnly: true }),
+    );
+    const own = [...format, ...counts, get(layout.controls)];
     const beforeLast = this.#sampler.beforeLast?.(signal);
     return {
       slicer,
@@ -101,9 +109,15 @@ export class ObservedQueue {
   ): Promise<Pending<void>> {
     const { layout } = this;
     const now = this.#store.runtime.wallNow();
-    const [maintainers, schedules, controls, ...rest] = results;
+    const { formatCheck } = this.reader;
+    const [maintainers, schedules, controls, ...rest] = results.slice(formatCheck.reads.length);
+    const format = formatCheck.finish(results.slice(0, formatCheck.reads.length));
+    this.#isSkipped = format !== undefined;
+    if (format) this.otherFormat = format;
+    // Without `controls`, only the format was read.
+    if (format || !controls) return { reads: [], finish: () => {} };
     const [paused, limits] = [layout.paused, layout.limits].map((key) =>
-      controls?.kvs.find((kv) => toText(kv.key) === key),
+      controls.kvs.find((kv) => toText(kv.key) === key),
     );
     const overrides = limits && overridesIn(limits);
     const { activity, ...counts } = await this.#sampler.prepare(rest, { revision, now, overrides, signal });
@@ -130,6 +144,7 @@ export class ObservedQueue {
       this.#unattendedSince = isUnattended ? (this.#unattendedSince ?? now) : undefined;
       const reported = this.#statistics.observe(current.workers, now);
       const interval = intervalAfter(this.state, { now, dead, reported, finishes });
+      this.otherFormat = undefined;
       this.state = {
         namespace: this.#namespace,
         kind: 'queue',

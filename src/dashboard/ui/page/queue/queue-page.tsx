@@ -22,6 +22,13 @@ interface QueuePageProps {
 export function QueuePage({ view, route }: QueuePageProps): JSX.Element {
   const { queue, problems, history, jobGroup, jobGroups = [], pausedGroups = [] } = view;
   const { group } = route;
+  if (view.hasOtherFormat)
+    return (
+      <div class="queue-page" key={resourceKey(queue)}>
+        <Heading kind="queue" resource={queue} />
+        <ProblemList problems={problems} subject={queue} />
+      </div>
+    );
   return (
     <div class="queue-page" key={resourceKey(queue)}>
       <Heading kind="queue" resource={queue}>

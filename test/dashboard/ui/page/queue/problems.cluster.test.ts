@@ -27,3 +27,23 @@ it.each([
   const parts = ['Fix the cause.', ...[root, ...consequences].map(({ title }) => title), 'more consequence'];
   expect(parts.map((part) => text.split(part).length - 1)).toEqual([1, 1, 1, 1, 0]);
 });
+
+it.each(['#/queue/shop/mails', '#/queues', '#/', '#/?search=mails'])(
+  'shows only why a queue in another format cannot be read, at %s',
+  async (hash) => {
+    const problems = [problemOf(symptom('unreadable', 'Waiting for conversion'))];
+    const summary = sample.summary({ problems, problemCount: 1 });
+    ui.server.show(({ view }) => {
+      if (view === 'queue') return queuePage({ summary, problems, hasOtherFormat: true });
+      return view === 'queues'
+        ? { view, summary, page: { rows: [], count: 0 } }
+        : sample.home({}, { summary });
+    });
+    const page = await ui.open(hash);
+
+    expect(await page.getByRole('list', { name: 'Problems' }).innerText()).toContain(
+      'Waiting for conversion',
+    );
+    expect(await page.locator('main').innerText()).not.toMatch(/Waiting jobs|no locks or queues/);
+  },
+);
