@@ -78,6 +78,8 @@ describe('the overview', () => {
     expect(await causesOf('new')).toEqual(['no-worker']);
     for (const name of ['jobs', 'paused', 'tenants', 'flow'])
       expect(await causesOf(name), name).toEqual(['unreadable']);
+    // It has only schedules, which an old producer fires.
+    expect(await causesOf('sets')).toEqual([state === 'running' ? 'unreadable' : 'no-worker']);
     const report = reportOf(home, Date.parse(home.summary.at), { width: Infinity, height: Infinity });
     expect(report.join('\n')).toMatch(/warning .*queue alerted .*0\.5.*\n +Upgrade its workers/);
 
@@ -190,7 +192,7 @@ it('the dashboard rejects every action on an old queue', async () => {
 
 describe('the CLI', () => {
   const withClient: typeof withConclave = (_values, _settings, use) =>
-    use(client, new Signals(), { options: {} } as Parameters<typeof use>[2]);
+    use(client, new Signals(), { options: {} });
   const warningFor = async (resource: Omit<Resource & { kind: 'queue' }, 'kind'>): Promise<string> =>
     (await outputOf(() => warnIfUnknown(client, { kind: 'queue', ...resource }))).stderr;
 
