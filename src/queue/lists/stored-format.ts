@@ -49,9 +49,12 @@ export function hasCurrentFormat(layout: QueueLayout, result: GetResult | undefi
   return kvs.some(({ key }) => toText(key) === formatKey(layout, 2));
 }
 
-/** Returns the reads for `formatIn`. In format 1, each job has a floor, and pauses and limits are under `workers/`. */
+/**
+ * Returns the reads for `formatIn`. In format 1, each job has a floor, pauses and limits are under `workers/`, and a
+ * process that fires schedules has a ticket in `keepers/`.
+ */
 export function formatReads(layout: QueueLayout): readonly GetOp[] {
-  const old = ['floor/ready/', 'workers/'].map((each) => prefix(layout.prefix + each));
+  const old = ['floor/ready/', 'workers/', 'keepers/'].map((each) => prefix(layout.prefix + each));
   return [readFormatKeys(layout), ...old.map((each) => get(each, { limit: 1, keysOnly: true }))];
 }
 

@@ -148,8 +148,7 @@ async function convert(client: ClientContext, layout: QueueLayout): Promise<KeyV
       continue;
     }
     try {
-      if (format === 'unused' && seen === undefined) {
-        seen = 0n;
+      if (format === 'unused') {
         if (await sealUnused(steps)) return undefined;
         continue;
       }

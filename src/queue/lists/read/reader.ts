@@ -19,7 +19,6 @@ import type {
 import { tryDecode } from '../../read/try-decode.js';
 import { type ListKeys, listKeysOf } from '../keys.js';
 import { locate } from '../locate.js';
-import { OldKeys } from '../migration/old-keys.js';
 import { formatIn, formatReads } from '../stored-format.js';
 import { offsetOf } from '../stretch.js';
 import { ListSweep, prepareGroups } from './groups.js';
@@ -43,8 +42,7 @@ export class ListReader implements QueueReader {
     this.usedMark = this.keys.arrivals;
     this.groups = this.keys.grouped;
     this.formatCheck = {
-      // Until its first job, an old producer's schedule shows only in the ticket with which that process fires it.
-      reads: [...formatReads(layout), get(prefix(new OldKeys(layout).keepers), { countOnly: true })],
+      reads: formatReads(layout),
       finish(results) {
         const format = tryDecode(() => formatIn(layout, results));
         if (format === undefined) return 'newer';

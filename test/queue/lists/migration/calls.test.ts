@@ -207,7 +207,8 @@ describe('beside an old worker', () => {
     old.retry(['a'], world.wallNow() + 60_000);
     const kinds: string[] = [];
     const read = async (): Promise<void> => {
-      for await (const { kind } of queue.events(options)) if (kinds.push(kind) === 3) return;
+      for await (const { kind } of 'id' in options ? queue.events({ id: 'a' }) : queue.events())
+        if (kinds.push(kind) === 3) return;
     };
     await using worker = await oldProcess('idle worker');
     const reading = read();
