@@ -1,34 +1,21 @@
 // Builds 0.5 from the history of this clone, with its own dependencies, so this is part of `verify`.
-import { mkdtempDisposableSync } from 'node:fs';
-import { createRequire } from 'node:module';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import * as current from '../../../src/index.js';
 import { Cluster } from '../../support/rig/cluster.js';
-import { root, run } from '../program.js';
+import { buildRelease, buildTimeoutMs } from './build.js';
 
-const commit = '6043595';
-const timeoutMs = 300_000;
 const resources = new AsyncDisposableStack();
 let clients: Record<'0.5' | 'the current source', current.Conclave>;
 
 beforeAll(async () => {
-  const { path: cwd } = resources.use(mkdtempDisposableSync(join(tmpdir(), 'conclave-release-')));
-  await run('git', ['clone', '--quiet', '--no-checkout', root, '.'], { cwd });
-  await run('git', ['checkout', '--quiet', '--detach', commit], { cwd });
-  await run('npm', ['ci', '--include=dev', '--prefer-offline', '--no-audit', '--no-fund'], {
-    cwd,
-    timeoutMs,
-  }); // builds, too
-  const released = createRequire(join(cwd, 'package.json'))('conclave') as typeof current;
+  const released = await buildRelease(resources);
   const { endpoints } = resources.use(await Cluster.start());
   const options = { endpoints, sessionTtlMs: 60_000 };
   clients = {
     '0.5': resources.use(await released.connect(options)),
     'the current source': resources.use(await current.connect(options)),
   };
-}, timeoutMs);
+}, buildTimeoutMs);
 
 afterAll(() => resources.disposeAsync());
 
