@@ -34,7 +34,7 @@ const verify = {
   runtimes: clusterTests('project/runtimes/*', 'project/{bundlers,tsx,hot-reload,git-install,publishing}'),
   windows: clusterTests('windows/wine'),
   interop: clusterTests('**/go', 'dev-server/{clients,languages}'),
-  released: clusterTests('project/released/exclusion', 'project/previous-manual'),
+  released: clusterTests('project/released/{exclusion,rolling-deploy}', 'project/previous-manual'),
   migration: clusterTests('migration/*'),
   proxies: clusterTests('operations/proxies'),
   dashboard: clusterTests('dashboard/ui/page/**/*'),
