@@ -1,4 +1,5 @@
 // Builds 0.5 from the history of this clone, so this is part of `verify`. "Old" is 0.5, and "new" the current source.
+import { setTimeout as delay } from 'node:timers/promises';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import type {
   Conclave,
@@ -142,7 +143,7 @@ describe('a rolling deploy under load runs every confirmed job once', () => {
     await oldWorker.stop();
     await load.until('confirmed', 'old', 100);
     const producers = await replaceProducers([oldProducer]);
-    const handlers = Promise.withResolvers<void>();
+    const handlers: PromiseWithResolvers<void> = Promise.withResolvers();
     const exits: Promise<unknown>[] = [];
     const restart = async (step: number): Promise<void> => {
       const client = await deployment.start('old', 'restarted worker');
@@ -172,7 +173,7 @@ describe('a new call does not overlook an old worker', () => {
     expect(await deployment.isSealed()).toBe(false);
   }
 
-  it('that is between two jobs most of the time', async () => {
+  it('that is busy with empty handlers at concurrency 1', async () => {
     const count = 1_500;
     await (
       await queueOf('old', 'producer')
@@ -185,6 +186,21 @@ describe('a new call does not overlook an old worker', () => {
     for (; started.length < count; inspections++) await expectRejection(queue);
 
     expect(inspections).toBeGreaterThan(50);
+  });
+
+  it('that has no claim between its calls of `receive`', async () => {
+    const old = await queueOf('old', 'worker');
+    await old.enqueueAll(Array.from({ length: 10 }, (_, value) => ({ value })));
+    const queue = await queueOf('new', 'operator');
+    await (await old.receive()).ack();
+    await expect.poll(async () => (await deployment.keys('keepers/')).size).toBe(1);
+
+    for (let i = 0; i < 5; i++) {
+      const rejecting = expectRejection(queue);
+      const delivery = await delay(100).then(() => old.receive());
+      await rejecting;
+      await delivery.ack();
+    }
   });
 
   const rate = { max: 1, perMs: hourMs };
