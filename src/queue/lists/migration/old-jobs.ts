@@ -29,7 +29,7 @@ import type { Steps } from './steps.js';
 
 const pageSize = 400;
 /** A lane has this many slices from each end, where a burst is most likely. */
-const slicesPerEnd = 32;
+const slicesPerEnd = 256;
 const revisions = { even: 256, minWidth: 16 };
 
 /** The old record of a job, and what the conversion needs from its other keys. */
@@ -70,7 +70,13 @@ export async function convertJobs(steps: Steps): Promise<KeyValue | undefined> {
         await steps.commitEach(await readJobs(steps, some, pacer), (jobs) => conversionOf(steps, jobs));
     };
     const slices = ranges.map((keys): Slice => ({ keys, isLikelyEmpty: true }));
-    for await (const { kvs } of scanSlices(store, slices, { pageSize, revision, signal })) await convert(kvs);
+    // A slice may have only a few jobs, which share a transaction with those of the next.
+    const rest: KeyValue[] = [];
+    for await (const { kvs } of scanSlices(store, slices, { pageSize, revision, signal })) {
+      rest.push(...kvs);
+      await convert(rest.splice(0, rest.length - (rest.length % jobsPerTransaction)));
+    }
+    await convert(rest);
     const { claims, orphans } = await readActive(steps, revision);
     await convert(orphans);
     if (found === 0) return claims[0];
