@@ -22,6 +22,7 @@ const slow = [
   'test/**/{fleet,scale,contention,idle,many-idle-workers,maintenance-load,standby}.test.ts',
   'test/{queue,store}/**/{interleavings,txn-limit,expiry,poison-job,group-limits,resume-flow}.test.ts',
   'test/**/{concurrent-writes,given-up-memory}.test.ts',
+  'test/queue/lists/migration/{fixtures,large}.test.ts',
 ];
 
 /** The tests that only `npm run verify` runs, by part. `.ci/run` runs all others. */
@@ -76,6 +77,7 @@ const scaled = [
   'test/size/*.test.ts',
   'test/queue/manage/bulk-faults.test.ts',
   'test/queue/lists/{dispatcher,events,mirror,planner}.test.ts',
+  'test/queue/lists/migration/{fixtures,large}.test.ts',
   'test/cli/limits.realtime.test.ts',
   'test/shared-state/membership/scale.test.ts',
   ...clusterTests('transport/memory/differential'),
@@ -92,6 +94,7 @@ const bothFormats = [
   'test/store/**/{background-store,failover,other-store,throttle,txn-limit}.test.ts',
   'test/project/{destructuring,durations,fields,json-results,optional-options,shared-signal}.test.ts',
   'test/testing/fast-forward.test.ts',
+  'test/project/released/{store,dashboard}.test.ts',
   'test/project/snippets.smoke.cluster.test.ts',
   ...clusterTests('security/{changes,document,schedule-sets,secrets}'),
 ];

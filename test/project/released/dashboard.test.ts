@@ -1,5 +1,7 @@
 import { expect, it } from 'vitest';
+import { prefix, remove } from '../../../src/index.js';
 import { createUi } from '../../../src/dashboard/ui/index.js';
+import { isFormat2 } from '../../support/queue-format.js';
 import { OldStore, recordedSince } from './stored.js';
 
 const jobs = { namespace: 'conclave', kind: 'queue', name: 'jobs' };
@@ -21,6 +23,7 @@ const views = [
 
 it.each(recordedSince())('the dashboard shows what %s has stored', async (_, release) => {
   await using old = await OldStore.open(release);
+  if (isFormat2()) await convertQueues(old);
   const ui = createUi(old.client);
   try {
     for (const [view, text] of views) {
@@ -31,6 +34,13 @@ it.each(recordedSince())('the dashboard shows what %s has stored', async (_, rel
     await old.world.run(ui.close());
   }
 });
+
+/** Stops only the workers of the queues that the views show, because the other views need the old processes. */
+async function convertQueues({ client, world }: OldStore): Promise<void> {
+  const claims = ['running', 'stopping'].map((id) => remove(prefix(`conclave/queue/jobs/active/${id}/`)));
+  await world.store.txn({ then: claims });
+  for (const name of ['jobs', 'orphans']) await world.run(client.queue(name).inspect());
+}
 
 async function firstEventOf({ body }: Response): Promise<string> {
   for await (const chunk of body as AsyncIterable<Uint8Array>) {

@@ -5,6 +5,7 @@ import { runCoordinator } from '../../../src/integrations/node-cron/index.js';
 import { instrument } from '../../../src/integrations/otel/index.js';
 import { type OutboxRow, relayOutbox } from '../../../src/integrations/outbox/index.js';
 import { outcome } from '../../lock/observe.js';
+import { assertsFormat1, byFormat, isFormat2 } from '../../support/queue-format.js';
 import { document } from '../documents.js';
 import { OldStore, type RecordedRelease, recordedSince, storedBy } from './stored.js';
 
@@ -95,6 +96,16 @@ describe.each(recordedSince())('while processes of %s still run, the current ver
     await world.run(running);
   });
 
+  it('reports the jobs that they run, or that their queue awaits its conversion', async () => {
+    await using old = await OldStore.open(release);
+    expect(await old.world.run(outcome(old.client.queue('jobs').inspect()))).toMatchObject(
+      byFormat<object>(
+        { running: [{ id: 'running', progress: { done: 0.5 } }, { id: 'stopping' }] },
+        { code: 'UNAVAILABLE', message: expect.stringContaining('"living"') as string },
+      ),
+    );
+  });
+
   it('joins the barrier rounds in which they wait', async () => {
     await using old = await OldStore.open(release);
     const clients = [old.client, await old.world.client()];
@@ -111,11 +122,11 @@ describe.each(recordedSince())('when the processes of %s are gone, the current v
     await using old = await OldStore.open(release);
     const { client, world } = old;
     const queue = client.queue('jobs');
+    await old.endOldProcesses();
     expect(await queue.inspect()).toMatchObject({
       ...{ ready: 2, delayed: 2, grouped: 1, dead: 2 },
-      running: [{ id: 'running', progress: { done: 0.5 } }, { id: 'stopping' }],
+      running: [{ id: 'running' }, { id: 'stopping' }],
     });
-    await old.endOldProcesses();
 
     const done: unknown[] = [];
     const stop = new AbortController();
@@ -128,11 +139,12 @@ describe.each(recordedSince())('when the processes of %s are gone, the current v
     // Since eed2243 a running job stores the `maxCrashes` of its worker, which is 1 here.
     const isRetried = !release.isAtLeast('eed2243');
     expect(await queue.get('running')).toMatchObject({ state: isRetried ? 'completed' : 'dead' });
+    // In format 2, a group goes to the back when one of its jobs starts, and not when that job finishes.
+    const next = isFormat2() && !isRetried ? ['grouped', 'ready'] : ['ready', 'grouped'];
     expect(done).toEqual([
       ['urgent', { to: 'ann', cents: 250 }, 1],
       ...(isRetried ? [['running', 'x', 2]] : []),
-      ['ready', 'x', 1],
-      ['grouped', 'x', 1],
+      ...next.map((id) => [id, 'x', 1]),
       ['retried', 'x', 2],
       ['each minute@2023-11-14T22:14:20.000Z', 'tick', 1],
       ['nightly@2023-11-14T22:15:00.000Z', 'tock', 1],
@@ -161,8 +173,8 @@ describe.each(recordedSince())('when the processes of %s are gone, the current v
     expect(await queue.deadLetters.get('failed')).toMatchObject({
       ...{ reason: 'failed', value: 'to nobody', error: 'Error: no such address' },
     });
-    await queue.cancel('urgent');
-    await queue.cancel('ready');
+    await old.endOldProcesses();
+    for (const id of ['urgent', 'ready', 'grouped', 'running']) await queue.cancel(id);
     expect(await queue.deadLetters.retryAll()).toBe(2);
     const ids = [await world.run(queue.receive()), await world.run(queue.receive())].map(({ id }) => id);
     expect(ids).toEqual(['crashed', 'failed']);
@@ -256,6 +268,7 @@ describe.each(recordedSince())('when the processes of %s are gone, the current v
 
   it('reads every unfinished and dead-letter job of every queue', async () => {
     await using old = await OldStore.open(release);
+    await old.endOldProcesses();
     const states = new Set<string>();
     for (const { key } of storedBy(release).keys) {
       const [, name, id] = /^conclave\/queue\/([^/]+)\/(?:job|dead)\/([^/]+)$/.exec(key) ?? [];
@@ -276,12 +289,14 @@ describe.each(recordedSince('eed2243'))('with the features of %s, the current ve
     await using old = await OldStore.open(release);
     const queue = old.client.queue('flow');
     expect(await queue.get('charge')).toEqual({ state: 'completed', result: { receipt: 7 } });
+    await old.endOldProcesses();
     expect(await queue.get('ship')).toMatchObject({ state: 'held' });
     expect(await drain(old, queue, ({ id }) => id)).toEqual(['pack', 'ship', 'mail']);
   });
 
   it('starts a job whose dependency completed while no process maintained the queue', async () => {
     await using old = await OldStore.open(release);
+    await old.endOldProcesses();
     const queue = old.client.queue('unmaintained');
     expect(await queue.inspect()).toMatchObject({ ready: 0, held: 1 });
     expect(await drain(old, queue, ({ id }) => id)).toEqual(['second']);
@@ -303,6 +318,7 @@ describe.each(recordedSince('eed2243'))('with the features of %s, the current ve
 
   it('returns the stored result of a step without repeating it, and keeps the errors of earlier attempts', async () => {
     await using old = await OldStore.open(release);
+    await old.endOldProcesses();
     const queue = old.client.queue('steps');
     expect(await queue.get('order')).toMatchObject({
       errors: [{ attempt: 1, error: 'Error: out of paper' }],
@@ -455,6 +471,7 @@ describe.each(recordedSince('5411ad2'))('with the features of %s, the current ve
 
   it('claims a job behind stalled workers and their alert', async () => {
     await using old = await OldStore.open(release);
+    if (isFormat2()) await old.endOldProcesses(); // the alert remains
     const queue = old.client.queue('alerted');
     const receiving = queue.receive({ timeoutMs: 5_000 });
     await old.world.settle();
@@ -497,7 +514,6 @@ describe.each(recordedSince('26dedad'))('with the features of %s, the current ve
     expect(await once('running')).toBe('new');
     await old.world.advance(310_000);
     expect(await once('rates')).toBe('new');
-    await old.expireLeases();
   });
 
   it.each(['cyclicBarrier', 'doubleBarrier'] as const)(
@@ -525,6 +541,7 @@ describe.each(recordedSince('26dedad'))('with the features of %s, the current ve
 
   it('obeys the stored overrides, pauses and recent starts of groups', async () => {
     await using old = await OldStore.open(release);
+    await old.endOldProcesses();
     const queue = old.client.queue('tenants', { groupRate: { max: 2, perMs: 300_000 } });
     const started = async (): Promise<unknown[]> => (await drain(old, queue, ({ id }) => id)).sort();
     expect(await queue.limits()).toMatchObject({ concurrency: 4, rate: { max: 100, perMs: 1_000 } });
@@ -536,7 +553,6 @@ describe.each(recordedSince('26dedad'))('with the features of %s, the current ve
     ]);
     await queue.resume({ group: 'paused' });
     expect(await started()).toEqual(['paused 1', 'paused 2']);
-    await old.expireLeases();
   });
 
   it('ends a timed pause of a queue on time', async () => {
@@ -545,7 +561,6 @@ describe.each(recordedSince('26dedad'))('with the features of %s, the current ve
     const startedAt = old.world.now();
     await old.world.run(old.client.queue('timed pause').receive(), { limitMs: 310_000 });
     expect(old.world.now() - startedAt).toBeGreaterThanOrEqual(300_000);
-    await old.expireLeases();
   });
 
   it.each([
@@ -657,7 +672,6 @@ describe.each(recordedSince('12a7474'))('with the features of %s, the current ve
     });
     expect(await mutex.unreserve('run/7')).toBe(true);
     expect((await mutex.tryAcquire())?.fencingToken).toBeGreaterThan(fencingToken);
-    await old.expireLeases();
   });
 
   it('acquires a reserved lock when the reservation expires', async () => {
@@ -675,10 +689,10 @@ describe.each(recordedSince('12a7474'))('with the features of %s, the current ve
     expect(await queue.get('charge')).toBeUndefined();
     expect(await old.world.run(queue.deadLetters.retryAll())).toBe(2);
     expect(await drain(old, queue, ({ id }) => id)).toEqual(['pack', 'ship']);
-    await old.expireLeases();
   });
 
   it('keeps a pinned floor in place while it runs the jobs of that group', async () => {
+    assertsFormat1('pins');
     await using old = await OldStore.open(release);
     const queue = old.client.queue('pinned');
     const floor = async (): Promise<string> =>

@@ -63,12 +63,15 @@ function leasesOf(keys: readonly StoredKey[]): Set<bigint> {
 export class OldStore implements AsyncDisposable {
   readonly world: World;
   readonly client: Conclave;
+  readonly #leases: ReadonlySet<bigint>;
   readonly #sessions: Set<bigint>;
 
-  private constructor(world: World, client: Conclave, sessions: Set<bigint>) {
+  private constructor(world: World, client: Conclave, { keys }: Stored) {
     this.world = world;
     this.client = client;
-    this.#sessions = sessions;
+    this.#leases = leasesOf(keys);
+    // A maintenance ticket can be on a role lease, which ends with its process.
+    this.#sessions = leasesOf(keys.filter(({ key }) => /^\w+\/session\/|\/keepers\//.test(key)));
   }
 
   static async open(release: RecordedRelease): Promise<OldStore> {
@@ -85,9 +88,7 @@ export class OldStore implements AsyncDisposable {
       const puts = due.map(({ key, value, lease = 0 }) => put(key, value, { lease: BigInt(lease) }));
       engine.execute('txn', txn({ then: puts.length > 0 ? puts : [put('nothing', '')] }));
     }
-    // A maintenance ticket can be on a role lease, which ends with its process.
-    const sessions = leasesOf(stored.keys.filter(({ key }) => /^\w+\/session\/|\/keepers\//.test(key)));
-    return new OldStore(world, await world.client(), sessions);
+    return new OldStore(world, await world.client(), stored);
   }
 
   /**
@@ -98,12 +99,14 @@ export class OldStore implements AsyncDisposable {
     this.#sessions.clear();
   }
 
-  /** Lets the loaded leases expire. One that has lost its keys would count as a leak, because no client granted it. */
+  /** Lets the loaded leases expire. */
   expireLeases(): Promise<void> {
     return this.world.advance(leaseSeconds * 1_000);
   }
 
   [Symbol.asyncDispose](): Promise<void> {
+    // A lease that has lost its keys would count as a leak, because no client granted it.
+    for (const id of this.#leases) this.world.engine.expireLease(id);
     return this.world[Symbol.asyncDispose]();
   }
 }
