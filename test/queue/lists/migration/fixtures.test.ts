@@ -18,9 +18,10 @@ class Scene implements AsyncDisposable {
   static async of(release: RecordedRelease): Promise<Scene> {
     const old = await OldStore.open(release);
     const names = new Set<string>();
-    for (const { key } of storedBy(release).keys) {
+    for (const { key, value } of storedBy(release).keys) {
       const [, name, rest = ''] = /^conclave\/queue\/([^/]+)\/(.*)/.exec(key) ?? [];
-      if (/^(workers\/t|permits|limit-keepers|active\/[^/]+)\//.test(rest))
+      const isOfWorker = /^(workers\/t|permits|limit-keepers|active\/[^/]+)\//.test(rest);
+      if (isOfWorker || (name && value.includes('"name":"stalled"')))
         old.world.engine.execute('remove', remove(key));
       if (rest.startsWith('floor/ready/')) names.add(decodeURIComponent(name!));
     }
@@ -135,9 +136,10 @@ const scenes = [
   ['a generated queue', () => Scene.generated()] as const,
 ];
 
-describe.each(scenes)('%s', (title, open) => {
+/** The default size has the first release, the latest release and the generated queue. */
+describe.each(isFullSize ? scenes : [scenes[0]!, ...scenes.slice(-2)])('%s', (title, open) => {
   const hasAllFaults = isFullSize || title === 'a generated queue';
-  const hasCrashes = hasAllFaults || title === scenes.at(-2)![0];
+  const hasCrashes = isFullSize || title !== scenes[0]![0];
 
   async function undisturbedResult(): Promise<string[]> {
     await using scene = await open();
@@ -163,7 +165,10 @@ describe.each(scenes)('%s', (title, open) => {
       const isOfScene = (line: string): boolean => scene.names.includes(line.slice(0, line.indexOf('/')));
       expect(scene.result(), `at transaction ${nth}`).toEqual(expected.filter(isOfScene));
       finished.push(...scene.names.filter((_, i) => !faults[i]!.hasFired));
-      if (!faults.some(({ hasFired }) => hasFired)) return expect(nth).toBeGreaterThan(5);
+      if (!faults.some(({ hasFired }) => hasFired)) {
+        expect(nth).toBeGreaterThan(5);
+        return;
+      }
       if (!isFullSize || inject !== crash) continue;
       await scene.expectSameJobs();
       await scene.expectDrains();

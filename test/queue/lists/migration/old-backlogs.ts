@@ -47,7 +47,7 @@ const backlogs = {
       (index) => ({ id: `user/${index}` }),
       (index) => ({ priority: index % 3 }),
       (index) => ({ runAt: later + (index % 7) }),
-      () => ({ group: 'strict 1' }),
+      (index) => (index % 100 < 20 ? { group: 'strict 1' } : {}),
       (index) => ({ group: `g${index % 100}` }),
       (index) => (index % 100 < 10 ? { id: `held/${index}`, after: ['dependency'] } : {}),
     ];

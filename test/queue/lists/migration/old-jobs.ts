@@ -63,20 +63,20 @@ export function keysOf({ engine }: World, name: string): QueueKeys {
 
 /** Returns the unfinished jobs. Those of one state, and those of one group, are in the order of their starts. */
 export function oldJobsIn(keys: QueueKeys): readonly OldJob[] {
-  const parse = <Content>(key: string): Content => JSON.parse(keys.get(key)?.value ?? '{}') as Content;
+  const parse = (key: string): unknown => JSON.parse(keys.get(key)?.value ?? '{}');
   const found = [...keys].flatMap(([key, { created }]) => {
     const [, path, name] = recordKey.exec(key) ?? [];
     if (path === undefined || name === undefined) return [];
-    const record = parse<JobRecord>(key);
+    const record = parse(key) as JobRecord;
     if (record.next) return [];
     const [state, due = ''] = path.split('/') as [OldJob['state'], string?];
     const id = decodeURIComponent(name);
-    const body = parse<Body>(`job/${name}`);
+    const body = parse(`job/${name}`) as Body;
     const slot = body.group === undefined ? undefined : keys.get(`slot/${encodeURIComponent(body.group)}/0`);
     const job: OldJob = {
       ...{ id, state, body, record },
       dueAt: state === 'delayed' ? Number.parseInt(due, 16) : undefined,
-      nextRun: parse<JobRecord>(`held/${name}`).next,
+      nextRun: (parse(`held/${name}`) as JobRecord).next,
       isCancelled: keys.has(`cancel/${name}`),
       hasSlot: slot?.value === id && record.delay?.groupConcurrency === undefined,
     };

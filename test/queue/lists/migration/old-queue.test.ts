@@ -3,6 +3,7 @@ import { prefix, toText } from '../../../../src/index.js';
 import { World } from '../../../../src/testing/index.js';
 import { recordedSince, storedBy } from '../../../project/released/stored.js';
 import { OldQueue } from './old-queue.js';
+import { checkOneHome } from './one-home.js';
 
 /** Returns the form of a key, and of each field of its value. */
 function formsOf({ key, value }: { key: string; value: string }): string[] {
@@ -48,9 +49,20 @@ it('OldQueue writes only keys and fields that 0.5 has stored', async () => {
 
   const { kvs } = await world.store.get(prefix(old.prefix));
   const written = kvs.flatMap(({ key, value }) => formsOf({ key: toText(key), value: toText(value) }));
-  const [[, release]] = recordedSince('6043595') as [ReturnType<typeof recordedSince>[number]];
+  const [, release] = recordedSince('6043595')[0]!;
   const recorded = new Set(storedBy(release).keys.flatMap(formsOf));
   expect(written.length).toBeGreaterThan(100);
   expect(written.filter((each) => !recorded.has(each))).toEqual([]);
   await world.store.lease.revoke(lease);
+});
+
+it('checkOneHome reports a job that was in no key for one revision', async () => {
+  await using world = await World.open();
+  const old = new OldQueue(world);
+  old.enqueue([{ id: 'a', value: 0 }]);
+  const invariant = checkOneHome(world);
+  const [record] = (await world.store.get(prefix(`${old.prefix}ready/`))).kvs;
+  await world.store.remove(record!.key);
+  await world.store.put(record!.key, record!.value);
+  await expect(invariant[Symbol.asyncDispose]()).rejects.toThrow('has a body, and is in []');
 });
