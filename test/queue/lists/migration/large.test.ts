@@ -20,7 +20,7 @@ interface Exemption {
   readonly reason: string;
 }
 
-/** Only the last two are not in the stall contract, whose largest queue has 10,000 jobs. */
+/** The last three are not in the stall contract, which drains no backlog and has at most 10,000 jobs. */
 const exemptions: readonly Exemption[] = [
   { stalls: /: ready$/, upTo: () => maxKeysAtHead, reason: 'A lane is read in slices of its revisions.' },
   { stalls: /: group$/, reason: 'The jobs that wait for a slot are stored by the name of their group.' },
@@ -35,6 +35,7 @@ const exemptions: readonly Exemption[] = [
   { stalls: /^held, named ids, .*: (job|held)$/, reason: 'Ids that callers choose fall into one slice.' },
   { stalls: /^held, .*first worker: held$/, reason: 'Maintenance reads all held records.' },
   { stalls: /first worker: live$/, reason: 'The first read of a mirror has no floor to start from.' },
+  { stalls: /drain: write$/, upTo: () => 1_500, reason: 'One transaction releases up to 500 held jobs.' },
   {
     stalls: /first worker: ready$/,
     upTo: () => 256 * 20,
