@@ -13,7 +13,7 @@ interface Filling {
 /** Leaves deleted keys below the floor, and then returns the first jobs of the rest to the front. */
 function returned({ old, size, enqueue }: Filling, count = size): void {
   const ids = enqueue(undefined, 2 * count);
-  const running = ids.slice(0, Math.ceil(count / 20));
+  const running = ids.slice(0, Math.min(Math.ceil(count / 20), 500)); // their keys will share a revision
   old.claim(running);
   old.complete(ids.slice(running.length, count + running.length));
   old.raiseFloors();
