@@ -2,6 +2,7 @@ import { isObject } from '../../base/collections.js';
 import type { Rate } from '../../core/rate-tokens/rate.js';
 import type { Holder } from '../../core/session/holder.js';
 import type { KeyValue } from '../../store/model/results.js';
+import { ifReadable } from '../model/if-readable.js';
 import { decode, type JobRun } from '../model/records.js';
 import { blockSize, type StoredStretch, type Stretch } from './stretch.js';
 import type { Counted, Terms } from './terms.js';
@@ -89,12 +90,19 @@ export interface Log {
   readonly starts: readonly (readonly [count: number, revision: number, at: number, perMs: number])[];
 }
 
+/** The value of a format key. */
+export interface FormatMark {
+  /** The lowest revision in the lanes of format 1. Converted lists are older than the counters. */
+  readonly since?: number | undefined;
+}
+
 const format = 2;
 
 export function encodeValue(
-  content: List<StoredStretch> | Offer | Run | WorkerEntry | Turn | Note | Log,
+  content: List<StoredStretch> | Offer | Run | WorkerEntry | Turn | Note | Log | FormatMark,
 ): string {
-  return `{"v":${format},${JSON.stringify(content).slice(1)}`;
+  const fields = JSON.stringify(content).slice(1);
+  return `{"v":${format}${fields === '}' ? '' : ','}${fields}`;
 }
 
 /** Like `decode`, each decoder here returns undefined for another application's value. */
@@ -120,6 +128,11 @@ export function workerIn(kv: KeyValue): WorkerEntry | undefined {
   const entry = decodeValue<WorkerEntry>(kv);
   const numbers = [entry?.capacity, entry?.patienceMs, entry?.groupConcurrency];
   return numbers.every(Number.isSafeInteger) ? (entry as WorkerEntry) : undefined;
+}
+
+export function sinceIn(kv: KeyValue | undefined): number | undefined {
+  const { since } = (kv && ifReadable(() => decodeValue<FormatMark>(kv))) ?? {};
+  return Number.isSafeInteger(since) ? since : undefined;
 }
 
 export function turnIn(kv: KeyValue): Turn | undefined {

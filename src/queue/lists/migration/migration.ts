@@ -36,11 +36,12 @@ import {
   unconverted,
   UnconvertedError,
 } from '../stored-format.js';
+import { encodeValue } from '../values.js';
 import { convertHeld } from './old-held.js';
 import { convertJobs } from './old-jobs.js';
 import { controlsMove, convertGroupRates, convertQueueRate } from './old-limits.js';
 import { describeWorker, findOldWorker, untilWorkerMayBeGone } from './old-workers.js';
-import { endOldMaintenance, newerValue, seal, sealUnused } from './seal.js';
+import { endOldMaintenance, seal, sealUnused } from './seal.js';
 import { overtaken, Steps } from './steps.js';
 
 type Context = Pick<QueueContext, 'client' | 'layout'>;
@@ -141,7 +142,7 @@ async function convert(client: ClientContext, layout: QueueLayout): Promise<KeyV
     const format = formatIn(layout, results);
     if (format === 'current') return undefined;
     const step = results[0]?.kvs.find(({ key }) => toText(key) === formatKey(layout, 1));
-    const steps = new Steps(client, layout, step?.modRevision ?? 0n);
+    const steps = new Steps(client, layout, step);
     if (step && step.modRevision !== seen) {
       seen = step.modRevision;
       await sleep(runtime, patienceMs, { signal });
@@ -177,7 +178,7 @@ async function convertSealed(steps: Steps): Promise<KeyValue | undefined> {
       const [first = '', last = first] = [page[0], page.at(-1)].map((kv) => kv && toText(kv.key));
       await steps.commit({ if: [], then: [remove(range(first, `${last}\0`))] });
     }
-  const finish = { if: [], then: [put(formatKey(keys.layout, 2), newerValue)] };
+  const finish = { if: [], then: [put(formatKey(keys.layout, 2), encodeValue({ since: steps.since }))] };
   while (!(await steps.commit(combineMoves([await controlsMove(steps), finish]), remove(steps.key))));
   return undefined;
 }

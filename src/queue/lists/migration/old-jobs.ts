@@ -136,6 +136,8 @@ function conversionOf(steps: Steps, jobs: readonly OldJob[]): Move {
       body ? put(keys.oldPointer(name), keys.oldTarget) : remove(keys.oldPointer(name)),
     );
     if (!body) continue;
+    const [inLane] = positionIn(toText(kv.key));
+    if (inLane > 0) steps.since = Math.min(steps.since ?? inLane, inLane);
     const {
       at: [revision, inRevision],
       ...destination

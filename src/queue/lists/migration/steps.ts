@@ -1,11 +1,12 @@
 import { chunks } from '../../../base/collections.js';
 import type { ClientContext } from '../../../core/context/client-context.js';
 import { compare, get, type Op, put, putBytesOf, txn } from '../../../store/model/operations.js';
+import type { KeyValue } from '../../../store/model/results.js';
 import { jobsPerTransaction, type Move } from '../../model/batch.js';
 import type { QueueLayout } from '../../model/keys.js';
-import { encode } from '../../model/records.js';
 import { type ListKeys, listKeysOf } from '../keys.js';
 import { formatKey } from '../stored-format.js';
+import { encodeValue, sinceIn } from '../values.js';
 import { OldKeys } from './old-keys.js';
 
 /** Leaves most of a request for the keys, which repeat the names of jobs and groups. */
@@ -25,14 +26,17 @@ export class Steps {
   readonly signal: AbortSignal;
   /** The mod revision of that key, which is 0 before the seal. */
   revision: bigint;
+  /** See `FormatMark`. Each step stores it. */
+  since: number | undefined;
   readonly key: string;
 
-  constructor(client: ClientContext, layout: QueueLayout, revision: bigint) {
+  constructor(client: ClientContext, layout: QueueLayout, latest: KeyValue | undefined) {
     this.client = client;
     this.keys = listKeysOf(layout);
     this.old = new OldKeys(layout);
     this.signal = client.closing;
-    this.revision = revision;
+    this.revision = latest?.modRevision ?? 0n;
+    this.since = sinceIn(latest);
     this.key = formatKey(layout, 1);
   }
 
@@ -41,7 +45,10 @@ export class Steps {
    * @returns false if a comparison of the move failed
    * @throws `overtaken`
    */
-  async commit(move: Move, progress: Op = put(this.key, encode({}))): Promise<boolean> {
+  async commit(
+    move: Move,
+    progress: Op = put(this.key, encodeValue({ since: this.since })),
+  ): Promise<boolean> {
     const { key, signal } = this;
     const parts = {
       if: [compare.modRevision(key, '=', this.revision), ...move.if],

@@ -11,9 +11,9 @@ import { tryDecode } from '../../read/try-decode.js';
 import { byKey, validJobs, validSince } from '../bodies.js';
 import type { ListKeys } from '../keys.js';
 import type { Entry } from '../locate.js';
-import { checkConverted, formatReads } from '../stored-format.js';
+import { checkConverted, formatKey, formatReads } from '../stored-format.js';
 import { countOf, hex, inOrder, namesOf, revisionDigits, slice } from '../stretch.js';
-import { isPending, type List, listIn, turnIn, workerIn } from '../values.js';
+import { isPending, type List, listIn, sinceIn, turnIn, workerIn } from '../values.js';
 
 /** A queue often starts with an import, whose keys get narrow slices for this many revisions. */
 const importRevisions = 1_000;
@@ -33,7 +33,9 @@ export interface Source {
 
 export function snapshotReads(keys: ListKeys): readonly GetOp[] {
   const { assigned, workers, arrivals, stale, moves, turn } = keys;
-  return [prefix(assigned), prefix(workers), arrivals, stale, moves, turn].map((each) => get(each));
+  return [prefix(assigned), prefix(workers), arrivals, stale, moves, turn, formatKey(keys.layout, 2)].map(
+    (each) => get(each),
+  );
 }
 
 /**
@@ -79,7 +81,7 @@ export class Snapshot {
     { revision, results }: { readonly revision: bigint; readonly results: readonly GetResult[] },
     decode: (kv: KeyValue) => List | undefined = (kv) => tryDecode(() => listIn(kv)),
   ) {
-    const [arrivals, stale, moves, turn] = results.slice(2).map(({ kvs }) => kvs[0]);
+    const [arrivals, stale, moves, turn, format] = results.slice(2).map(({ kvs }) => kvs[0]);
     this.store = store;
     this.keys = keys;
     this.at = { revision, signal };
@@ -96,9 +98,10 @@ export class Snapshot {
       .map(({ stretch }) => stretch)
       .sort(inOrder)
       .at(-1);
-    const from = last?.order ?? Number(turn?.modRevision ?? arrivals?.createRevision ?? 0);
+    const first = sinceIn(format) ?? Number(arrivals?.createRevision ?? 0);
+    const from = last?.order ?? Number(turn?.modRevision ?? first);
     const to = Math.max(from, Number(arrivals?.modRevision ?? revision), Number(moves?.modRevision ?? 0));
-    this.#landmarks = { first: Number(arrivals?.createRevision ?? 0), from, to };
+    this.#landmarks = { first, from, to };
   }
 
   /** The revision at which the next ready jobs have probably arrived. */

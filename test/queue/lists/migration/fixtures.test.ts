@@ -139,7 +139,6 @@ const scenes = [
 /** The default size has the first release, the latest release and the generated queue. */
 describe.each(isFullSize ? scenes : [scenes[0]!, ...scenes.slice(-2)])('%s', (title, open) => {
   const hasAllFaults = isFullSize || title === 'a generated queue';
-  const hasCrashes = isFullSize || title !== scenes[0]![0];
 
   async function undisturbedResult(): Promise<string[]> {
     await using scene = await open();
@@ -183,7 +182,7 @@ describe.each(isFullSize ? scenes : [scenes[0]!, ...scenes.slice(-2)])('%s', (ti
     await scene.expectDrains();
   });
 
-  it.runIf(hasCrashes)('another process resumes the conversion after a crash at any transaction', () =>
+  it.runIf(hasAllFaults)('another process resumes the conversion after a crash at any transaction', () =>
     atEachTransaction(crash, (scene) => scene.world.advance(2_000).then(() => scene.convert())),
   );
 

@@ -20,7 +20,7 @@ interface Exemption {
   readonly reason: string;
 }
 
-/** The last three are not in the stall contract, which drains no backlog and has at most 10,000 jobs. */
+/** The last two are not in the stall contract, which drains no backlog and has at most 10,000 jobs. */
 const exemptions: readonly Exemption[] = [
   { stalls: /: ready$/, upTo: () => maxKeysAtHead, reason: 'A lane is read in slices of its revisions.' },
   { stalls: /: group$/, reason: 'The jobs that wait for a slot are stored by the name of their group.' },
@@ -40,11 +40,6 @@ const exemptions: readonly Exemption[] = [
     stalls: /first worker: ready$/,
     upTo: () => 256 * 20,
     reason: 'A window visits the lists whose revisions share their first digits.',
-  },
-  {
-    stalls: /(inspect|jobs): ready$/,
-    upTo: (size) => size / 2,
-    reason: 'Without an offer or a run, a reader does not know where the backlog starts.',
   },
 ];
 
