@@ -13,7 +13,7 @@ import type { PreparedJob } from '../model/prepared-job.js';
 import { onEnqueued } from './consumer.js';
 import { ListIntake } from './intake.js';
 import { listKeysOf } from './keys.js';
-import { hasCurrentFormat, hasNoLaterFormat, readFormatKeys } from './stored-format.js';
+import { formatKeyIn, hasNoLaterFormat, readFormatKeys } from './stored-format.js';
 import { offsetOf } from './stretch.js';
 import { listIn } from './values.js';
 
@@ -48,7 +48,7 @@ class ListEnqueue<Batch extends JobBatch> extends EnqueueTransaction<Batch> {
 
   /** @throws ConflictError if the queue has a later format */
   override recordConflict({ responses }: ExactlyOnceResult): void {
-    hasCurrentFormat(this.context.layout, responses?.[0] as GetResult | undefined);
+    formatKeyIn(this.context.layout, responses?.[0] as GetResult | undefined, 2);
   }
 
   /** Whether a job is running shows only in the runs, so a taken id costs a read at the revision of the transaction. */

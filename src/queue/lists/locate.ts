@@ -26,7 +26,7 @@ import type { WaitingState } from '../model/state.js';
 import { byKey } from './bodies.js';
 import type { ListedJob } from './change.js';
 import { type ListKeys, listKeysOf } from './keys.js';
-import { checkConverted, formatReads, hasCurrentFormat, readFormatKeys } from './stored-format.js';
+import { checkConverted, formatKeyIn, formatReads, readFormatKeys } from './stored-format.js';
 import { blockIn, entryAmong, type Stretch } from './stretch.js';
 import { type List, listIn, type Run } from './values.js';
 
@@ -73,7 +73,7 @@ async function locateOnce(
   client.closing.throwIfAborted();
   const first = await readFor(context, reads, signal);
   const read = { revision: first.revision, also: kvsOf(first.results.slice(reads.length - also.length))[0] };
-  const isConverted = hasCurrentFormat(layout, first.results.at(-1 - also.length));
+  const isConverted = formatKeyIn(layout, first.results.at(-1 - also.length), 2) !== undefined;
   const stored = byKey(first.results.slice(0, reads.length - also.length));
   const name = names.find((each) => stored.has(keys.body(each))) ?? '';
   const body = stored.get(keys.body(name));

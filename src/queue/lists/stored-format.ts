@@ -1,10 +1,18 @@
 /* Finds out which format the keys of a queue have. `migration/` converts those of format 1. */
 import { toText } from '../../base/bytes.js';
 import { UnavailableError } from '../../base/errors.js';
-import { compare, type Compare, get, type GetOp, prefix, range } from '../../store/model/operations.js';
-import type { GetResult } from '../../store/model/results.js';
+import { checkFormat } from '../../base/json.js';
+import {
+  compare,
+  type Compare,
+  get,
+  type GetOp,
+  type KeyRange,
+  prefix,
+  range,
+} from '../../store/model/operations.js';
+import type { GetResult, KeyValue } from '../../store/model/results.js';
 import type { QueueLayout } from '../model/keys.js';
-import { decodeValue } from './values.js';
 
 /** `unused`: no worker has used the queue, and it has no keys of format 1. `old`: it awaits or is in its conversion. */
 export type StoredFormat = 'current' | 'unused' | 'old';
@@ -25,28 +33,33 @@ export class UnconvertedError extends UnavailableError {
 }
 
 /** Returns the key that shows that a queue has a format. That of format 1 exists only during the conversion. */
-export function formatKey(layout: QueueLayout, format: number | ''): string {
+export function formatKey(layout: QueueLayout, format: number): string {
   return `${layout.prefix}format/${format}`;
+}
+
+function formatsFrom(layout: QueueLayout, first: number): KeyRange {
+  return range(formatKey(layout, first), `${layout.prefix}format/:`); // sorts after all digits
 }
 
 /** Compares that no later version has started to convert the queue. */
 export function hasNoLaterFormat(layout: QueueLayout): Compare {
-  return compare.createRevision(
-    range(formatKey(layout, 3), formatKey(layout, '').replace(/\/$/, '0')),
-    '=',
-    0n,
-  );
+  return compare.createRevision(formatsFrom(layout, 3), '=', 0n);
 }
 
 export function readFormatKeys(layout: QueueLayout): GetOp {
-  return get(prefix(formatKey(layout, '')));
+  return get(formatsFrom(layout, 1));
 }
 
-/** @param result the response to `readFormatKeys` @throws ConflictError if the queue has a later format */
-export function hasCurrentFormat(layout: QueueLayout, result: GetResult | undefined): boolean {
+/** Finds a format key. @param result the response to `readFormatKeys` @throws ConflictError if there is a later one */
+export function formatKeyIn(
+  layout: QueueLayout,
+  result: GetResult | undefined,
+  format: 1 | 2,
+): KeyValue | undefined {
   const kvs = result?.kvs ?? [];
-  for (const kv of kvs) decodeValue(kv);
-  return kvs.some(({ key }) => toText(key) === formatKey(layout, 2));
+  const digitAt = formatKey(layout, 1).length - 1;
+  for (const { key } of kvs) checkFormat(key, Number(toText(key).charAt(digitAt)), 2);
+  return kvs.find(({ key }) => toText(key) === formatKey(layout, format));
 }
 
 /**
@@ -60,8 +73,8 @@ export function formatReads(layout: QueueLayout): readonly GetOp[] {
 
 /** @throws ConflictError if the queue has a later format */
 export function formatIn(layout: QueueLayout, [format, ...old]: readonly GetResult[]): StoredFormat {
-  if (hasCurrentFormat(layout, format)) return 'current';
-  return old.some(({ count }) => count > 0) ? 'old' : 'unused';
+  if (formatKeyIn(layout, format, 2)) return 'current';
+  return formatKeyIn(layout, format, 1) || old.some(({ count }) => count > 0) ? 'old' : 'unused';
 }
 
 /** @param results the responses to `formatReads` @throws UnconvertedError, or the error of `formatIn` */

@@ -8,7 +8,7 @@ import { backgroundClient } from '../../core/context/background-client.js';
 import type { ClientContext } from '../../core/context/client-context.js';
 import type { Rate } from '../../core/rate-tokens/rate.js';
 import { exclusive, withSpecFields } from '../../core/wait-queue/ticket-spec.js';
-import { restartBackoff, retry } from '../../store/request/retry.js';
+import { restartDelayMs } from '../../store/request/retry.js';
 import { isSameRate } from '../limits/limits.js';
 import { QueueLimits } from '../limits/queue-limits.js';
 import type { QueueContext } from '../model/context.js';
@@ -25,6 +25,7 @@ import {
   type MaintenanceContext,
   type MaintenanceTask,
   reconcile,
+  reportRetry,
   type TaskLoop,
   type TaskPass,
   type TermContext,
@@ -115,7 +116,7 @@ export class QueueMaintenance {
         spec: exclusive,
         work: async (signal) => {
           const context = inTerm(shared, signal);
-          if (context.form.migration && !(await this.#untilConverted(signal))) return;
+          if (context.form.migration && !(await waitForConversion(context))) return;
           await Promise.all([
             ...[...(context.groups ? keyedTasks : [trimRecent]), ...tasks].map((task) =>
               reconcile(context, task, loops),
@@ -162,23 +163,6 @@ export class QueueMaintenance {
   async sweepBeforeExit(): Promise<void> {
     if (this.#context.client.stopping.aborted) return; // `close` sweeps
     if (this.#maintainsFlows) await this.#sweep();
-  }
-
-  /** Until the conversion, the processes of format 1 run the maintenance. @returns false if the signal aborted */
-  async #untilConverted(signal: AbortSignal): Promise<boolean> {
-    const { client, form } = this.#context;
-    const shouldRetry = (error: unknown): boolean => {
-      this.#resignIfRejected(error);
-      return !signal.aborted;
-    };
-    const convert = async (): Promise<void> => form.migration?.untilConverted(this.#context, signal);
-    await retry(client.runtime, convert, {
-      signal,
-      shouldRetry,
-      backoff: restartBackoff,
-      isBackground: true,
-    }).catch(() => {});
-    return !signal.aborted;
   }
 
   get #maintainsFlows(): boolean {
@@ -246,6 +230,23 @@ export class QueueMaintenance {
 /** Returns the writer of any `Queue` object with `keepRecent` that takes part in the maintenance. */
 export function recentWriterOf({ client, layout }: QueueContext): QueueContext['recent'] {
   return candidaciesOf(client).get(layout.prefix)?.recent;
+}
+
+/** Until the conversion, the processes of format 1 run the maintenance. @returns false if the term ended first */
+async function waitForConversion(context: MaintenanceContext): Promise<boolean> {
+  const { client, form, signal } = context;
+  for (let failures = 0; ; failures++) {
+    try {
+      await form.migration?.untilConverted(context, signal);
+      return true;
+    } catch (error) {
+      if (signal.aborted) return false;
+      reportRetry(context, 'the format', error, failures + 1);
+      context.onError(error);
+      const options = { signal, background: true };
+      await sleep(client.runtime, restartDelayMs(client.runtime, failures, error), options).catch(() => {});
+    }
+  }
 }
 
 /** A writer may have exited before its trim. */

@@ -115,7 +115,7 @@ export interface StoredForm {
 /** See `lists/migration/migration.ts`. `locate` and `inspector` convert a queue themselves. */
 interface Migration {
   converting<T>(context: QueueContext, read: () => Promise<T>, signal: AbortSignal | undefined): Promise<T>;
-  convertIfOld(context: QueueContext, signal: AbortSignal | undefined): Promise<void>;
+  convertIfOld(context: QueueContext, signal: AbortSignal | undefined): Promise<boolean>;
   untilConverted(context: QueueContext, signal: AbortSignal): Promise<void>;
   warnOfWait(context: QueueContext, error: unknown): void;
 }

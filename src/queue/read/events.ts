@@ -88,13 +88,12 @@ async function* watchQueue(context: QueueContext, signal: AbortSignal): Stream<Q
   }
 }
 
+/** Waits until the queue is converted. @returns whether that may have happened during the call */
 async function waitedForConversion(context: QueueContext, signal: AbortSignal): Promise<boolean> {
-  const { migration } = context.form;
-  let reads = 0;
-  const convert = async (): Promise<void> => {
-    reads++;
-    await migration?.convertIfOld(context, signal);
+  let attempts = 0;
+  const convert = async (): Promise<boolean | undefined> => {
+    attempts++;
+    return context.form.migration?.convertIfOld(context, signal);
   };
-  await whenReadable(context, convert, signal);
-  return reads > 1;
+  return (await whenReadable(context, convert, signal)) === true || attempts > 1;
 }

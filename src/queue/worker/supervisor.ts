@@ -143,6 +143,9 @@ export class WorkerSupervisor {
       this.report(error);
       return false;
     };
+    // The runners report its errors.
+    const { migration } = this.#context.form;
+    if (migration) await migration.untilConverted(this.#context, options.signal).catch(() => {});
     await this.#fireDueSchedules(); // only once, or a frequent schedule would keep the worker running
     try {
       for await (const { state } of observeQueue(this.#context, options)) {

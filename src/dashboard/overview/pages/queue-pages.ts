@@ -252,7 +252,7 @@ async function read<Input, Page>(
 /**
  * Reads the limits and job counts of one group.
  *
- * @returns undefined if a newer version wrote its jobs, or if the queue has got another format since its sample
+ * @returns undefined if a newer version wrote its jobs, or if the queue's format changed after its sample
  * @throws the same errors as `Queue.inspect`
  */
 async function countJobGroup(

@@ -3,8 +3,9 @@
  *
  * 1. Wait until no old worker is left (old-workers.ts). Until then, each version enqueues in its own format.
  * 2. Seal the queue against old processes (seal.ts).
- * 3. Convert the jobs (old-jobs.ts) and the used rates (old-limits.ts), and delete what is obsolete.
- * 4. Move the queue's limits, and write the format key. No worker registers before that.
+ * 3. Convert the jobs (old-jobs.ts).
+ * 4. Convert the held records (old-held.ts) and the used rates (old-limits.ts), and delete what is obsolete.
+ * 5. Move the queue's limits, and write the format key. No worker registers before that.
  *
  * A queue without keys of format 1 gets the seal and the format key in one transaction, from its first worker.
  */
@@ -32,6 +33,7 @@ import {
   checkConverted,
   formatIn,
   formatKey,
+  formatKeyIn,
   formatReads,
   unconverted,
   UnconvertedError,
@@ -41,7 +43,7 @@ import { convertHeld } from './old-held.js';
 import { convertJobs } from './old-jobs.js';
 import { controlsMove, convertGroupRates, convertQueueRate } from './old-limits.js';
 import { describeWorker, findOldWorker, untilWorkerMayBeGone } from './old-workers.js';
-import { endOldMaintenance, seal, sealUnused } from './seal.js';
+import { revokeOldMaintenance, seal, sealUnused } from './seal.js';
 import { overtaken, Steps } from './steps.js';
 
 type Context = Pick<QueueContext, 'client' | 'layout'>;
@@ -73,6 +75,10 @@ export async function converting<T>(
     if (!(error instanceof UnconvertedError)) throw error;
   }
   const worker = await raceSignal(attempt(context), signal).catch((cause: unknown) => {
+    if (cause === signal?.reason && isConclaveError(cause, 'UNAVAILABLE', 'WAIT_TIMEOUT'))
+      throw new UnconvertedError(context.layout, 'That did not finish within the timeout. Retry later.', {
+        cause,
+      });
     if (!isDenied(cause) && !isSpaceExceeded(cause)) throw cause;
     throw new UnconvertedError(context.layout, `This client cannot convert it: ${errorMessage(cause)}`, {
       cause,
@@ -82,12 +88,16 @@ export async function converting<T>(
   return read();
 }
 
-/** Converts the queue if it has format 1, for a call whose own reads would not show that. See `converting`. */
-export function convertIfOld(context: Context, signal: AbortSignal | undefined): Promise<void> {
+/** Converts the queue if it has format 1, for a call whose own reads would not show that. @returns whether it had */
+export async function convertIfOld(context: Context, signal: AbortSignal | undefined): Promise<boolean> {
   const { client, layout } = context;
-  const check = async (): Promise<void> =>
+  let reads = 0;
+  const check = async (): Promise<void> => {
+    reads++;
     checkConverted(layout, (await readTogether(client.store, formatReads(layout), { signal })).results);
-  return converting(context, check, signal);
+  };
+  await converting(context, check, signal);
+  return reads > 1;
 }
 
 /** Waits until the queue has the format key. @param onBlocked called each time that an old worker is found */
@@ -98,13 +108,13 @@ export async function untilConverted(
 ): Promise<void> {
   const { client, layout } = context;
   for (let checks = 0; ; checks++) {
+    signal.throwIfAborted();
     const worker = await raceSignal(attempt(context), signal);
     if (!worker) return;
     warnOfWait(context, new UnconvertedError(layout, adviceOn(worker)));
     onBlocked?.(`${unconverted}. ${adviceOn(worker)}`);
     const delayMs = backoffMs(client.runtime, checks, recheckBackoff);
     await untilWorkerMayBeGone(context, worker, { delayMs, signal });
-    signal.throwIfAborted();
   }
 }
 
@@ -141,7 +151,7 @@ async function convert(client: ClientContext, layout: QueueLayout): Promise<KeyV
     const { results } = await readTogether(store, formatReads(layout), { signal });
     const format = formatIn(layout, results);
     if (format === 'current') return undefined;
-    const step = results[0]?.kvs.find(({ key }) => toText(key) === formatKey(layout, 1));
+    const step = formatKeyIn(layout, results[0], 1);
     const steps = new Steps(client, layout, step);
     if (step && step.modRevision !== seen) {
       seen = step.modRevision;
@@ -167,7 +177,7 @@ async function convert(client: ClientContext, layout: QueueLayout): Promise<KeyV
 
 async function convertSealed(steps: Steps): Promise<KeyValue | undefined> {
   const { client, keys, old, signal } = steps;
-  await endOldMaintenance(steps);
+  await revokeOldMaintenance(steps);
   const claim = await convertJobs(steps);
   if (claim) return claim;
   await convertHeld(steps);

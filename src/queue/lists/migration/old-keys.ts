@@ -3,7 +3,7 @@ import { type KeyRange, prefix, range } from '../../../store/model/operations.js
 import type { KeyValue } from '../../../store/model/results.js';
 import type { QueueLayout } from '../../model/keys.js';
 
-/** The keys that only format 1 has, as described in `docs/internals/queue-migration.md`. */
+/** The keys that only format 1 has, as described in `docs/reference/keys.md`. */
 export class OldKeys {
   readonly ready: string;
   readonly grouped: string;

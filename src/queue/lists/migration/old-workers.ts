@@ -1,5 +1,6 @@
 /* Finds the workers of format 1, which must be gone before a queue is converted. */
 import { toText } from '../../../base/bytes.js';
+import { UnavailableError } from '../../../base/errors.js';
 import { sleep } from '../../../base/runtime.js';
 import { raceSignal } from '../../../base/wait.js';
 import { contentOf } from '../../../core/wait-queue/ticket-value.js';
@@ -47,8 +48,8 @@ async function nextClaim({ client: { store, runtime }, old, signal }: Steps): Pr
     resolve,
     reject,
   }: PromiseWithResolvers<KeyValue | undefined> = Promise.withResolvers();
-  // Without a watch, the next read reports the outage.
-  let timer = runtime.setTimer(store.timeoutMs, () => resolve(undefined));
+  const unwatched = `could not watch ${old.active} within ${store.timeoutMs} ms. Retry later.`;
+  let timer = runtime.setTimer(store.timeoutMs, () => reject(new UnavailableError(unwatched)));
   const watch = store.listen(
     prefix(old.active),
     {},

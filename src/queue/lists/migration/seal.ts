@@ -10,12 +10,12 @@ import type { Wait } from '../../../base/wait.js';
 import { withStoreTimeout } from '../../../core/context/with-store-timeout.js';
 import { messageOf, revokeTicket } from '../../../core/hold/request-release.js';
 import { encodeTicket } from '../../../core/wait-queue/ticket-value.js';
-import { compare, type Op, prefix, put, remove, txn } from '../../../store/model/operations.js';
+import { compare, type Compare, type Op, prefix, put, remove, txn } from '../../../store/model/operations.js';
 import type { KeyValue } from '../../../store/model/results.js';
 import { isDenied } from '../../../store/request/rejections.js';
 import { priorities } from '../../model/keys.js';
 import { encode } from '../../model/records.js';
-import { formatKey } from '../stored-format.js';
+import { formatKey, hasNoLaterFormat } from '../stored-format.js';
 import { hex } from '../stretch.js';
 import { nameIn } from './old-keys.js';
 import type { Steps } from './steps.js';
@@ -29,9 +29,9 @@ export const newerValue = '{"v":2}';
 /** Seals a queue that has no keys of format 1, and gives it the format key. @returns false if it has some */
 export async function sealUnused(steps: Steps): Promise<boolean> {
   const { client, keys, old, signal } = steps;
-  const absent = [formatKey(keys.layout, ''), old.floors, old.workers, old.keepers];
+  const absent = [old.floors, old.workers, old.keepers];
   const parts = {
-    if: absent.map((each) => compare.createRevision(prefix(each), '=', 0n)),
+    if: [...hasNoFormat(steps), ...absent.map((each) => compare.createRevision(prefix(each), '=', 0n))],
     then: [
       put(formatKey(keys.layout, 2), newerValue),
       put(old.limits, newerValue),
@@ -41,9 +41,9 @@ export async function sealUnused(steps: Steps): Promise<boolean> {
   return (await client.store.txn(parts, { signal })).succeeded;
 }
 
-/** @returns false if a lane has got its first job in the meantime, or the conversion has finished */
+/** @returns false if a lane got its first job in the meantime, or another process finished the conversion */
 export async function seal(steps: Steps): Promise<boolean> {
-  const { client, keys, old, signal } = steps;
+  const { client, old, signal } = steps;
   const { header, kvs } = await client.store.get(prefix(old.floors), { signal });
   const floors = new Map(kvs.map((kv) => [nameIn(kv), floorIn(kv) ?? 0]));
   const limits = txn({
@@ -52,12 +52,14 @@ export async function seal(steps: Steps): Promise<boolean> {
     else: [put(old.limits, '', { ignoreValue: true })],
   });
   return steps.commit({
-    if: [
-      compare.createRevision(prefix(formatKey(keys.layout, '')), '=', 0n),
-      compare.createRevision(prefix(old.floors), '<', header.revision + 1n),
-    ],
+    if: [...hasNoFormat(steps), compare.createRevision(prefix(old.floors), '<', header.revision + 1n)],
     then: [...sealOps(steps, floors), limits],
   });
+}
+
+function hasNoFormat({ keys: { layout } }: Steps): readonly Compare[] {
+  const known = [1, 2].map((format) => compare.createRevision(formatKey(layout, format), '=', 0n));
+  return [...known, hasNoLaterFormat(layout)];
 }
 
 function sealOps({ client, keys, old }: Steps, floors: ReadonlyMap<string, number>): readonly Op[] {
@@ -80,7 +82,7 @@ export function floorIn({ value }: KeyValue): number | undefined {
 }
 
 /** Force-releases the tickets for maintenance that precede the permanent one, newest first, so that none gets a turn. */
-export async function endOldMaintenance(steps: Steps): Promise<void> {
+export async function revokeOldMaintenance(steps: Steps): Promise<void> {
   const { client, keys, old, signal } = steps;
   const { kvs } = await client.store.get(prefix(old.keepers), { sort: ['create', 'descend'], signal });
   const notice = { message: messageOf(client, message) };

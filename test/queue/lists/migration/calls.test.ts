@@ -148,26 +148,30 @@ describe('beside an old worker', () => {
     expect(await leftoverKeys(world)).toEqual([]);
   });
 
-  it('a worker warns once, does not poll, and starts as soon as the old process exits', async () => {
-    old.enqueue([{ value: 1 }]);
-    await using worker = await oldProcess('idle worker');
-    const started: unknown[] = [];
-    const errors: unknown[] = [];
-    void queue.work(({ value }) => void started.push(value), {
-      concurrency: 10,
-      onError: (e) => errors.push(e),
-    });
-    await world.advance(60_000);
-    const sent = () => world.calls(client).filter(({ method }) => method !== 'keepAlive').length;
-    const before = sent();
-    await world.advance(60_000);
-    expect(sent() - before).toBeLessThanOrEqual(10);
-    expect([started, errors, warnings]).toEqual([[], [], [namesOldWorker]]);
+  it.each([false, true])(
+    'a worker warns once, does not poll, and starts as soon as the old process exits (untilEmpty: %s)',
+    async (untilEmpty) => {
+      old.enqueue([{ value: 1 }]);
+      await using worker = await oldProcess('idle worker');
+      const started: unknown[] = [];
+      const errors: unknown[] = [];
+      void queue.work(({ value }) => void started.push(value), {
+        concurrency: 10,
+        untilEmpty,
+        onError: (e) => errors.push(e),
+      });
+      await world.advance(60_000);
+      const sent = () => world.calls(client).filter(({ method }) => method !== 'keepAlive').length;
+      const before = sent();
+      await world.advance(60_000);
+      expect(sent() - before).toBeLessThanOrEqual(10);
+      expect([started, errors, warnings]).toEqual([[], [], [namesOldWorker]]);
 
-    await worker[Symbol.asyncDispose]();
-    await world.advance(10);
-    expect(started).toEqual([1]);
-  });
+      await worker[Symbol.asyncDispose]();
+      await world.advance(10);
+      expect(started).toEqual([1]);
+    },
+  );
 
   it('a worker starts if the old worker stops while its process remains', async () => {
     old.enqueue([{ value: 1 }]);
@@ -221,6 +225,7 @@ describe('beside an old worker', () => {
 });
 
 it('a stream that converts a queue itself reports none of that', async () => {
+  await world.store.put(`${old.prefix}workers/paused`, '{"v":1}');
   const ids = old.enqueue([{ value: 1 }, { value: 2 }]);
   old.claim(ids);
   old.retry(ids.slice(1), world.wallNow() + day);
@@ -335,6 +340,36 @@ describe('a converted job', () => {
 });
 
 describe('the conversion', () => {
+  it.each(['format/1x', 'format/readme'])('ignores the key %s of another application', async (key) => {
+    await world.store.put(old.prefix + key, 'text');
+    old.enqueue([{ value: 1 }]);
+    await queue.enqueue(2);
+    expect(await drain()).toEqual([1, 2]);
+  });
+
+  it('is repeated without the format key, for a job that got past a damaged seal', async () => {
+    await queue.enqueue(1);
+    expect(await drain()).toEqual([1]);
+    await world.advance(120_000);
+    await world.store.remove(`${old.prefix}floor/ready/0`);
+    old.enqueue([{ value: 2 }]);
+    await world.store.remove(`${old.prefix}format/2`);
+    expect(await drain()).toEqual([2]);
+    expect(await formatKeys()).toEqual(['format/2']);
+  });
+
+  it('continues after a call has timed out, which names it', async () => {
+    const [id = ''] = old.enqueue(Array.from({ length: 1_000 }, (_, value) => ({ value }))).slice(-1);
+    world.latency(client, { requestMs: 100, replyMs: 100 });
+    const message = expect.stringMatching(/conversion.*Retry later/) as string;
+    expect(await world.run(Promise.all([queue.cancel(id), queue.pause()].map(outcome)))).toMatchObject([
+      { code: 'UNAVAILABLE', message },
+      { code: 'UNAVAILABLE', message },
+    ]);
+    await world.advance(60_000);
+    expect(await formatKeys()).toEqual(['format/2']);
+  });
+
   it('divides held records that do not fit in one request', async () => {
     const after = Array.from({ length: 1_000 }, (_, i) => `${i}`.padStart(40, '0'));
     old.enqueue([{ id: 'first', value: 0 }]);
