@@ -133,7 +133,6 @@ export class ListConsumer implements JobSource {
     let failures = 0;
     do {
       try {
-        client.session().catch(() => {}); // opens it during the read
         if (!(await this.#untilConverted(calls))) continue;
         const session = await client.session();
         const worker = new Worker(this.#context, session, { settings: this.#settings, limits, calls });
@@ -157,9 +156,12 @@ export class ListConsumer implements JobSource {
   /** Keeps a worker off a queue that has format 1. @returns false if the calls have ended first */
   async #untilConverted(calls: Calls): Promise<boolean> {
     const stop = new AbortController();
+    const unused = new Error('no call is left');
+    // The session opens during the read, and its failure must not wait for that.
+    this.#context.client.session().catch((error: unknown) => stop.abort(error));
     let isBlocked = false;
     const stopIfUnused = (): void => {
-      if (isBlocked && calls.size === 0) stop.abort();
+      if (isBlocked && calls.size === 0) stop.abort(unused);
     };
     calls.onChange = stopIfUnused;
     const onBlocked = (why: string): void => {
@@ -169,12 +171,13 @@ export class ListConsumer implements JobSource {
     };
     try {
       await untilConverted(this.#context, stop.signal, onBlocked);
+      return true;
     } catch (error) {
-      if (!stop.signal.aborted) throw error;
+      if (error !== unused) throw error;
+      return false;
     } finally {
       calls.onBlocked(undefined);
     }
-    return !stop.signal.aborted;
   }
 }
 

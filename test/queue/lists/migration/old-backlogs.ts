@@ -20,7 +20,7 @@ function returned({ old, size, enqueue }: Filling, count = size): void {
   old.release(running);
 }
 
-const backlogs = {
+const backlogs: Readonly<Record<string, (filling: Filling) => unknown>> = {
   ready: ({ enqueue }) => enqueue(),
   'of several priorities': ({ enqueue }) => enqueue((index) => ({ priority: (index * 7) % 10 })),
   returned,
@@ -53,15 +53,15 @@ const backlogs = {
     ];
     enqueue((index) => kinds[index % kinds.length]!(index), size - part - 2 * Math.min(part, 20) - 1);
   },
-} satisfies Record<string, (filling: Filling) => unknown>;
+};
 
 export interface OldBacklog {
-  readonly state: keyof typeof backlogs;
+  readonly state: string;
   readonly ids: 'generated' | 'named';
   readonly size: number;
 }
 
-export const oldBacklogStates = Object.keys(backlogs) as readonly OldBacklog['state'][];
+export const oldBacklogStates: readonly string[] = Object.keys(backlogs);
 
 export function fillOldQueue(world: World, name: string, { state, ids, size }: OldBacklog): void {
   const old = new OldQueue(world, name);
@@ -73,5 +73,5 @@ export function fillOldQueue(world: World, name: string, { state, ids, size }: O
         return { value, ...(ids === 'named' && { id: `user-${value}` }), ...optionsOf?.(index) };
       }),
     );
-  backlogs[state]({ old, size, later: world.wallNow() + 60_000, enqueue });
+  backlogs[state]!({ old, size, later: world.wallNow() + 60_000, enqueue });
 }
