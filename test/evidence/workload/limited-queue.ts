@@ -6,7 +6,7 @@ import { checkClaims, checkQueueRate } from '../history/limits/check-claims.js';
 import { checkGroupOrder } from '../history/limits/check-order.js';
 import { checkPauses } from '../history/limits/check-pauses.js';
 import { Clocks, ordinaryLatencyMs } from '../history/limits/clocks.js';
-import { StoredLimits } from '../history/limits/stored-limits.js';
+import { isSeal, StoredLimits } from '../history/limits/stored-limits.js';
 import type { Violation } from '../history/record.js';
 import { contextOf } from './client-context.js';
 import { checkJobs, historyOf } from './mixed-queue.js';
@@ -107,7 +107,11 @@ function check(evidence: Evidence): Violation[] {
 }
 
 function checkCleanup(history: JobHistory, { groupRate }: ReturnType<typeof drawDefaults>): Violation[] {
-  const latest = new Map(history.changes.map(({ key, type }) => [key.slice(history.prefix.length), type]));
+  const latest = new Map(
+    history.changes
+      .filter((change) => !isSeal(change))
+      .map(({ key, type }) => [key.slice(history.prefix.length), type]),
+  );
   if (groupRate) latest.delete('workers/limits'); // the workers still have a limit
   return [...latest]
     .filter(

@@ -41,7 +41,7 @@ export class StoredLimits {
     for (const change of changes) {
       const key = change.key.startsWith(prefix) ? change.key.slice(prefix.length) : '';
       const name = controlIn(key) ?? /^limits\/.*\/(overrides|paused)$/.exec(key)?.[0];
-      if (name !== undefined) this.#changes.getOrInsert(name, []).push(change);
+      if (name !== undefined && !isSeal(change)) this.#changes.getOrInsert(name, []).push(change);
     }
   }
 
@@ -77,6 +77,11 @@ export class StoredLimits {
 /** Returns which of the queue's own limits a key has, in either format. @param key lacks the queue's prefix */
 export function controlIn(key: string): 'limits' | 'paused' | undefined {
   return /^(?:workers|live\/controls)\/(limits|paused)$/.exec(key)?.[1] as 'limits' | 'paused' | undefined;
+}
+
+/** In format 2, the key of the old limits only makes a process of 0.5 reject. */
+export function isSeal({ key, value }: Change): boolean {
+  return key.endsWith('/workers/limits') && value === '{"v":2}';
 }
 
 export function describeScope(scope: Scope): string {
