@@ -184,8 +184,8 @@ export const queueListsMutants: readonly Mutant[] = [
   {
     name: 'queue lists: a finished job keeps its record',
     file: 'src/queue/lists/change.ts',
-    find: ', remove(keys.record(name, stretch.born))]',
-    replace: ']',
+    find: 'remove(keys.record(name, stretch.born)), ...old]',
+    replace: '...old]',
     simulation: { workload: 'lists-mixed-queue', size: 'micro', rule: 'layout', what: 'without an entry' },
   },
   {

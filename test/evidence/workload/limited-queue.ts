@@ -77,10 +77,10 @@ async function awaitCleanup(actor: Actor): Promise<void> {
   const start = `${contextOf(conclave).namespace}/queue/${queueName}/`;
   const exists = async (name: string): Promise<boolean> =>
     (await conclave.store.get(prefix(start + name), { countOnly: true })).count > 0;
-  // `workers/limits` stays while the workers have a group rate.
+  // `workers/limits` stays while the workers have a group rate, and in format 2 as a part of the seal.
   const hasLeftovers = async (): Promise<boolean> =>
     (await Promise.all(['limits/', 'live/controls/', 'live/starts/'].map(exists))).includes(true) ||
-    (!actor.limits?.groupRate && (await exists('workers/limits')));
+    (!actor.limits?.groupRate && !(await exists('format/2')) && (await exists('workers/limits')));
   const stop = new AbortController();
   const working = completeAll(actor, stop.signal);
   for (let ms = 0; ms < 150_000 && (await hasLeftovers()); ms += 5_000) await actor.context.pause(5_000);
