@@ -127,7 +127,7 @@ describe('the overview', () => {
     await fixture.read({ view: 'home' });
     const requests = await visitsDuring(world, () => world.advance(3_000));
     const starts = requests.flatMap(({ visits }) => visits).map(({ from }) => from);
-    expect(starts).toContain('conclave/queue/jobs/format/');
+    expect(starts).toContain('conclave/queue/jobs/format/1');
     expect(starts).not.toContain('conclave/queue/jobs/dead/');
   });
 
