@@ -182,18 +182,17 @@ describe.each(isFullSize ? scenes : [scenes[0]!, ...scenes.slice(-2)])('%s', (ti
     await scene.expectDrains();
   });
 
-  it.runIf(hasAllFaults)('another process resumes the conversion after a crash at any transaction', () =>
-    atEachTransaction(crash, (scene) => scene.world.advance(2_000).then(() => scene.convert())),
-  );
+  if (hasAllFaults)
+    it('another process resumes the conversion after a crash at any transaction', () =>
+      atEachTransaction(crash, (scene) => scene.world.advance(2_000).then(() => scene.convert())));
 
-  it.runIf(hasAllFaults).each(Object.entries(survivable))(
-    'the conversion survives %s at any transaction',
-    (_, inject) => atEachTransaction(inject, (scene, calls) => scene.world.run(calls)),
-  );
+  if (hasAllFaults)
+    it.each(Object.entries(survivable))('the conversion survives %s at any transaction', (_, inject) =>
+      atEachTransaction(inject, (scene, calls) => scene.world.run(calls)),
+    );
 
-  it.runIf(hasAllFaults)(
-    'another process takes over from one that stalls at any transaction, and then continues',
-    () =>
+  if (hasAllFaults)
+    it('another process takes over from one that stalls at any transaction, and then continues', () =>
       atEachTransaction(
         (world, client, nth) => world.delayRequest(client, { ...nthWrite(nth), ms: 4_000, isSilent: true }),
         async (scene, calls) => {
@@ -201,24 +200,24 @@ describe.each(isFullSize ? scenes : [scenes[0]!, ...scenes.slice(-2)])('%s', (ti
           await scene.convert();
           await scene.world.run(calls);
         },
-      ),
-  );
+      ));
 
-  it.runIf(hasAllFaults).each([[[0, 0, 0]], [[2, 10, 30]], [[300, 300, 400]]])(
-    'processes with round trips of %j ms convert concurrently',
-    async (roundTripsMs) => {
-      const expected = await undisturbedResult();
-      await using scene = await open();
-      const { world } = scene;
-      const calls: Promise<unknown>[] = [];
-      for (const ms of roundTripsMs) {
-        const client = await world.client();
-        world.latency(client, { requestMs: [ms / 4, ms / 2], replyMs: ms / 2 });
-        calls.push(...scene.names.map((name) => client.queue(name).inspect()));
-      }
-      await world.run(Promise.all(calls));
-      expect(scene.result()).toEqual(expected);
-      await scene.expectSameJobs();
-    },
-  );
+  if (hasAllFaults)
+    it.each([[[0, 0, 0]], [[2, 10, 30]], [[300, 300, 400]]])(
+      'processes with round trips of %j ms convert concurrently',
+      async (roundTripsMs) => {
+        const expected = await undisturbedResult();
+        await using scene = await open();
+        const { world } = scene;
+        const calls: Promise<unknown>[] = [];
+        for (const ms of roundTripsMs) {
+          const client = await world.client();
+          world.latency(client, { requestMs: [ms / 4, ms / 2], replyMs: ms / 2 });
+          calls.push(...scene.names.map((name) => client.queue(name).inspect()));
+        }
+        await world.run(Promise.all(calls));
+        expect(scene.result()).toEqual(expected);
+        await scene.expectSameJobs();
+      },
+    );
 });

@@ -115,22 +115,24 @@ it('a backlog of several pages converts whole and in order', async () => {
   expect(stalls.get('conversion: write')).toBeLessThan(300);
 });
 
-it.runIf(isFullSize).each(cases)(
-  'a backlog converts within the stall contract: $state, with $ids ids',
-  (backlog) => expectWithinContract({ ...backlog, size: sizes[1] }, sizes[0]),
-);
+if (isFullSize)
+  it.each(cases)('a backlog converts within the stall contract: $state, with $ids ids', (backlog) =>
+    expectWithinContract({ ...backlog, size: sizes[1] }, sizes[0]),
+  );
 
-it.runIf(isFullSize)(
-  '100,000 jobs convert whole, in order, and within the stall contract',
-  () => expectWithinContract({ state: 'mixed', ids: 'generated', size: 100_000 }, sizes[1]),
-  600_000,
-);
+if (isFullSize)
+  it(
+    '100,000 jobs convert whole, in order, and within the stall contract',
+    () => expectWithinContract({ state: 'mixed', ids: 'generated', size: 100_000 }, sizes[1]),
+    600_000,
+  );
 
-it.runIf(isFullSize)('a lane of 100,000 jobs is read in short slices', async () => {
-  await using world = await openWorld();
-  fillOldQueue(world, queueName, { state: 'returned', ids: 'generated', size: 100_000 });
-  const queue = (await world.client()).queue(queueName);
-  const requests = await visitsDuring(world, () => world.run(queue.limits()));
-  expect(largestVisit(requests).keys).toBeLessThanOrEqual(maxKeysAtHead);
-  expect(await queue.inspect()).toMatchObject({ ready: 100_000 });
-});
+if (isFullSize)
+  it('a lane of 100,000 jobs is read in short slices', async () => {
+    await using world = await openWorld();
+    fillOldQueue(world, queueName, { state: 'returned', ids: 'generated', size: 100_000 });
+    const queue = (await world.client()).queue(queueName);
+    const requests = await visitsDuring(world, () => world.run(queue.limits()));
+    expect(largestVisit(requests).keys).toBeLessThanOrEqual(maxKeysAtHead);
+    expect(await queue.inspect()).toMatchObject({ ready: 100_000 });
+  });
