@@ -44,7 +44,7 @@ import { convertJobs } from './old-jobs.js';
 import { controlsMove, convertGroupRates, convertQueueRate } from './old-limits.js';
 import { describeWorker, findOldWorker, untilWorkerMayBeGone } from './old-workers.js';
 import { revokeOldMaintenance, seal, sealUnused } from './seal.js';
-import { overtaken, Steps } from './steps.js';
+import { overtaken, ConversionSteps } from './steps.js';
 
 type Context = Pick<QueueContext, 'client' | 'layout'>;
 
@@ -152,7 +152,7 @@ async function convert(client: ClientContext, layout: QueueLayout): Promise<KeyV
     const format = formatIn(layout, results);
     if (format === 'current') return undefined;
     const step = formatKeyIn(layout, results[0], 1);
-    const steps = new Steps(client, layout, step);
+    const steps = new ConversionSteps(client, layout, step);
     if (step && step.modRevision !== seen) {
       seen = step.modRevision;
       await sleep(runtime, patienceMs, { signal });
@@ -175,7 +175,7 @@ async function convert(client: ClientContext, layout: QueueLayout): Promise<KeyV
   }
 }
 
-async function convertSealed(steps: Steps): Promise<KeyValue | undefined> {
+async function convertSealed(steps: ConversionSteps): Promise<KeyValue | undefined> {
   const { client, keys, old, signal } = steps;
   await revokeOldMaintenance(steps);
   const claim = await convertJobs(steps);

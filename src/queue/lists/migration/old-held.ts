@@ -7,10 +7,10 @@ import { slicesById } from '../../model/id-slices.js';
 import { ifReadable } from '../../model/if-readable.js';
 import { decode, encode, type HeldRecord, type NextRunRecord } from '../../model/records.js';
 import { nameIn } from './old-keys.js';
-import type { Steps } from './steps.js';
+import type { ConversionSteps } from './steps.js';
 
 /** Adds what format 2 stores about held records: the size of a held job, and a marker for a pending next run. */
-export async function convertHeld(steps: Steps): Promise<void> {
+export async function convertHeld(steps: ConversionSteps): Promise<void> {
   const { client, keys, signal } = steps;
   const { layout } = keys;
   const pacer = new ReadPacer(client.store);

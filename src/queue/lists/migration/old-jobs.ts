@@ -25,7 +25,7 @@ import { hex, revisionDigits, type Stretch } from '../stretch.js';
 import { nameIn, type OldKeys } from './old-keys.js';
 import { readActive } from './old-workers.js';
 import { floorIn } from './seal.js';
-import type { Steps } from './steps.js';
+import type { ConversionSteps } from './steps.js';
 
 const pageSize = 400;
 /** A lane has this many slices from each end, where a burst is most likely. */
@@ -50,7 +50,7 @@ interface OldJob {
  *
  * @returns the claim of an old worker, if that is all that is left
  */
-export async function convertJobs(steps: Steps): Promise<KeyValue | undefined> {
+export async function convertJobs(steps: ConversionSteps): Promise<KeyValue | undefined> {
   const { client, old, signal } = steps;
   const { store, runtime } = client;
   const pacer = new ReadPacer(store);
@@ -95,7 +95,7 @@ function laneSlices(lane: string, floor: number | undefined, revision: number): 
 
 /** Reads the bodies, because etcd reports neither the size nor a field of a value. */
 async function readJobs(
-  steps: Steps,
+  steps: ConversionSteps,
   kvs: readonly KeyValue[],
   pacer: ReadPacer,
 ): Promise<readonly OldJob[]> {
@@ -123,7 +123,7 @@ async function readJobs(
   });
 }
 
-function conversionOf(steps: Steps, jobs: readonly OldJob[]): Move {
+function conversionOf(steps: ConversionSteps, jobs: readonly OldJob[]): Move {
   const { keys, old, client } = steps;
   const change = new ListChange(keys);
   change.isArrival = true;

@@ -16,10 +16,10 @@ import { encodeLog, entryOf } from '../starts.js';
 import { queueScope } from '../terms.js';
 import { nameIn } from './old-keys.js';
 import { newerValue, noLimits } from './seal.js';
-import type { Steps } from './steps.js';
+import type { ConversionSteps } from './steps.js';
 
 /** The tokens of the queue's rate are tickets. They do not record their use, so each counts until its lease expires. */
-export async function convertQueueRate(steps: Steps): Promise<void> {
+export async function convertQueueRate(steps: ConversionSteps): Promise<void> {
   const { client, keys, old, signal } = steps;
   const { store, runtime } = client;
   const { kvs } = await readAll(store, prefix(old.rate), { signal });
@@ -39,7 +39,7 @@ export async function convertQueueRate(steps: Steps): Promise<void> {
 }
 
 /** The starts of a group are a log, and a token for each slot whose job has started since. */
-export async function convertGroupRates(steps: Steps): Promise<void> {
+export async function convertGroupRates(steps: ConversionSteps): Promise<void> {
   const { client, keys, signal } = steps;
   const { layout } = keys;
   const groupOf = (kv: KeyValue): string => layout.limitIn(toText(kv.key)).group;
@@ -97,7 +97,12 @@ function addLog(change: ListChange, scope: string, starts: readonly Starts[]): v
 }
 
 /** Returns the move of the queue's overrides and its pause, which keeps its lease. */
-export async function controlsMove({ client, keys: { layout }, old, signal }: Steps): Promise<Move> {
+export async function controlsMove({
+  client,
+  keys: { layout },
+  old,
+  signal,
+}: ConversionSteps): Promise<Move> {
   const reads = [old.limits, old.paused, layout.limits].map((key) => get(key));
   const { results } = await readTogether(client.store, reads, { signal });
   // A call of this version may have stored limits before any old process used the queue.

@@ -13,20 +13,20 @@ import type { QueueContext } from '../../model/context.js';
 import { finestSlices } from '../../model/id-slices.js';
 import { formatKey } from '../stored-format.js';
 import { OldKeys } from './old-keys.js';
-import type { Steps } from './steps.js';
+import type { ConversionSteps } from './steps.js';
 
 /** A busy worker has no key of its own between two jobs. It counts as gone if it claims none for this long. */
 const quietMs = 1_000;
 
 /** Returns a key that an old worker has written, and that has its holder. */
-export async function findOldWorker(steps: Steps): Promise<KeyValue | undefined> {
+export async function findOldWorker(steps: ConversionSteps): Promise<KeyValue | undefined> {
   const { worker, hasKeepers } = await inspectProcesses(steps);
   if (worker || !hasKeepers) return worker;
   return (await nextClaim(steps)) ?? (await inspectProcesses(steps)).worker;
 }
 
 async function inspectProcesses(
-  steps: Steps,
+  steps: ConversionSteps,
 ): Promise<{ worker: KeyValue | undefined; hasKeepers: boolean }> {
   const { client, old, signal } = steps;
   const reads = [
@@ -42,7 +42,11 @@ async function inspectProcesses(
   return { worker, hasKeepers: keepers?.count !== 0 };
 }
 
-async function nextClaim({ client: { store, runtime }, old, signal }: Steps): Promise<KeyValue | undefined> {
+async function nextClaim({
+  client: { store, runtime },
+  old,
+  signal,
+}: ConversionSteps): Promise<KeyValue | undefined> {
   const {
     promise: claim,
     resolve,
@@ -74,7 +78,7 @@ async function nextClaim({ client: { store, runtime }, old, signal }: Steps): Pr
 
 /** Reads the claims of running jobs, and the records of the *orphans*, which have lost theirs. */
 export async function readActive(
-  { client: { store }, old, signal }: Steps,
+  { client: { store }, old, signal }: ConversionSteps,
   revision: bigint,
 ): Promise<{ readonly claims: readonly KeyValue[]; readonly orphans: readonly KeyValue[] }> {
   const slices = finestSlices(store, old.active, 1).map((keys) => ({ keys, isLikelyEmpty: true }));

@@ -18,7 +18,7 @@ import { encode } from '../../model/records.js';
 import { formatKey, hasNoLaterFormat } from '../stored-format.js';
 import { hex } from '../stretch.js';
 import { nameIn } from './old-keys.js';
-import type { Steps } from './steps.js';
+import type { ConversionSteps } from './steps.js';
 
 const message = 'this queue has format 2. Upgrade Conclave';
 const ticketName = 'sealed';
@@ -27,7 +27,7 @@ export const noLimits: string = encode({ isSeal: true });
 export const newerValue = '{"v":2}';
 
 /** Seals a queue that has no keys of format 1, and gives it the format key. @returns false if it has some */
-export async function sealUnused(steps: Steps): Promise<boolean> {
+export async function sealUnused(steps: ConversionSteps): Promise<boolean> {
   const { client, keys, old, signal } = steps;
   const absent = [old.floors, old.workers, old.keepers];
   const parts = {
@@ -42,7 +42,7 @@ export async function sealUnused(steps: Steps): Promise<boolean> {
 }
 
 /** @returns false if a lane got its first job in the meantime, or another process finished the conversion */
-export async function seal(steps: Steps): Promise<boolean> {
+export async function seal(steps: ConversionSteps): Promise<boolean> {
   const { client, old, signal } = steps;
   const { header, kvs } = await client.store.get(prefix(old.floors), { signal });
   const floors = new Map(kvs.map((kv) => [nameIn(kv), floorIn(kv) ?? 0]));
@@ -57,12 +57,12 @@ export async function seal(steps: Steps): Promise<boolean> {
   });
 }
 
-function hasNoFormat({ keys: { layout } }: Steps): readonly Compare[] {
+function hasNoFormat({ keys: { layout } }: ConversionSteps): readonly Compare[] {
   const known = [1, 2].map((format) => compare.createRevision(formatKey(layout, format), '=', 0n));
   return [...known, hasNoLaterFormat(layout)];
 }
 
-function sealOps({ client, keys, old }: Steps, floors: ReadonlyMap<string, number>): readonly Op[] {
+function sealOps({ client, keys, old }: ConversionSteps, floors: ReadonlyMap<string, number>): readonly Op[] {
   const holder = { ...client.options.holder, name: message };
   return [
     ...priorities.map(String).map((lane) => {
@@ -82,7 +82,7 @@ export function floorIn({ value }: KeyValue): number | undefined {
 }
 
 /** Force-releases the tickets for maintenance that precede the permanent one, newest first, so that none gets a turn. */
-export async function revokeOldMaintenance(steps: Steps): Promise<void> {
+export async function revokeOldMaintenance(steps: ConversionSteps): Promise<void> {
   const { client, keys, old, signal } = steps;
   const { kvs } = await client.store.get(prefix(old.keepers), { sort: ['create', 'descend'], signal });
   const notice = { message: messageOf(client, message) };

@@ -19,7 +19,7 @@ export const overtaken: Error = new Error('another process is converting the que
  * One process's part in a conversion. Each transaction compares and rewrites the key of format 1, so only one process
  * continues, a duplicate request has no effect, and the others see whether the conversion advances.
  */
-export class Steps {
+export class ConversionSteps {
   readonly client: ClientContext;
   readonly keys: ListKeys;
   readonly old: OldKeys;
